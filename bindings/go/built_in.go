@@ -2,11 +2,11 @@ package porcupine
 
 import "fmt"
 
-// A BuiltIn chooses a model of the command. docs/models.md of Squall lists the models and their operations.
+// A BuiltIn selects one of Squall's built-in models. Squall's docs/models.md lists the models and their operations.
 type BuiltIn struct {
 	// Name is the name of the model, such as "kv" or "queue".
 	Name string
-	// Translate says what an operation means to that model. If it is nil, each input must be an [Action].
+	// Translate converts an operation's input and output to an [Action]. If it is nil, each input must be an [Action].
 	Translate func(input, output any) Action
 	// Initial is the value of every register before the first operation. The default is nil.
 	Initial any
@@ -14,15 +14,15 @@ type BuiltIn struct {
 	Level string
 }
 
-// An Action is an operation in the terms of a built-in model.
+// An Action is an operation in the form that built-in models expect.
 type Action struct {
 	// Function is the name of the operation, such as "read", "write" or "cas".
 	Function string
-	// Key names the object. Objects do not affect each other.
+	// Key identifies the object. Objects with different keys are independent.
 	Key string
-	// Value is the argument. That of a cas is []any{old, new}.
+	// Value is the operation's argument. For a cas, it is []any{old, new}.
 	Value any
-	// Result is what the operation returned. That of a cas is true if it has swapped. A read of an absent key returns nil.
+	// Result is the operation's return value. A cas returns true if it swapped, and a read of an absent key returns nil.
 	Result  any
 	Outcome Outcome
 }
@@ -30,13 +30,13 @@ type Action struct {
 // An Outcome says how an operation ended.
 type Outcome int
 
-// The outcomes.
+// The possible outcomes of an operation.
 const (
 	// Completed means that the operation has returned its result.
 	Completed Outcome = iota
-	// Failed means that the operation certainly had no effect.
+	// Failed means that the operation definitely had no effect.
 	Failed
-	// Indeterminate means that it may take effect at any later time, or never, as after a timeout.
+	// Indeterminate means that the operation may take effect at any later time or never, for example after a timeout.
 	Indeterminate
 )
 
@@ -48,13 +48,13 @@ func (builtIn *BuiltIn) translate(operation Operation) (Action, error) {
 	}
 	action, isAction := operation.Input.(Action)
 	if !isAction || operation.Output != nil {
-		return action, fmt.Errorf("it has a %T and a %T; give an Action and no output, or set BuiltIn.Translate",
+		return action, fmt.Errorf("got input %T and output %T; pass an Action and no output, or set BuiltIn.Translate",
 			operation.Input, operation.Output)
 	}
 	return action, nil
 }
 
-// appendFields adds the fields of an action to the line of its operation.
+// appendFields appends the action's JSON fields to its operation's request line.
 func (action *Action) appendFields(line []byte) (_ []byte, err error) {
 	outcome, isKnown := outcomeNames[action.Outcome]
 	if !isKnown {

@@ -7,18 +7,19 @@ import (
 	"time"
 )
 
-// CheckOperations returns true if a history is linearizable. It panics if the check reaches a bound, because neither answer
-// would be true.
+// CheckOperations reports whether a history is linearizable. It panics if the check hits a resource limit, because the
+// verdict is then unknown.
 func CheckOperations(model Model, history []Operation) bool {
 	return isOk(check(&model, must(fromOperations(&model, history)), 0, false))
 }
 
-// CheckOperationsTimeout checks a history within a time. A timeout of 0 means none.
+// CheckOperationsTimeout checks a history with a time limit. A timeout of 0 means no limit.
 func CheckOperationsTimeout(model Model, history []Operation, timeout time.Duration) CheckResult {
 	return check(&model, must(fromOperations(&model, history)), timeout, false).result()
 }
 
-// CheckOperationsVerbose also returns the explanation, the longest legal orders, and what [Visualize] needs.
+// CheckOperationsVerbose is like [CheckOperationsTimeout], but also returns the explanation, the longest legal orders,
+// and the data that [Visualize] needs.
 func CheckOperationsVerbose(model Model, history []Operation, timeout time.Duration) (CheckResult, LinearizationInfo) {
 	info := check(&model, must(fromOperations(&model, history)), timeout, true)
 	return info.result(), info
@@ -55,7 +56,7 @@ func isOk(info LinearizationInfo) bool {
 	return info.result() == Ok
 }
 
-// A checkTask has the settings of a check, as the command gets them.
+// A checkTask holds the check settings that are sent to the squall process.
 type checkTask struct {
 	Model       string          `json:"model,omitempty"`
 	Level       string          `json:"level,omitempty"`
@@ -66,7 +67,7 @@ type checkTask struct {
 	MemoryBytes int64           `json:"memory_bytes,omitempty"`
 }
 
-// A checkAnswer is the command's answer to a check. Operations are positions in the entries of the history.
+// A checkAnswer is the squall process's response to a check. Operations are indexes into the history's entries.
 type checkAnswer struct {
 	Check      string
 	Verdict    string
@@ -82,10 +83,10 @@ type checkAnswer struct {
 	}
 }
 
-// severity orders the verdicts of shares. A vacuous one hides no other.
+// severity ranks verdicts for merging the workers' results. Vacuous ranks lowest, so it never masks another verdict.
 var severity = map[string]int{"vacuous": 1, "valid": 2, "unknown": 3, "invalid": 4}
 
-// add joins the answer of another share to this one.
+// add merges another worker's response into this one.
 func (answer *checkAnswer) add(other checkAnswer) {
 	if severity[other.Verdict] > severity[answer.Verdict] {
 		answer.Check, answer.Verdict, answer.Reason = other.Check, other.Verdict, other.Reason
@@ -110,7 +111,7 @@ func check(model *Model, h history, timeout time.Duration, isVerbose bool) Linea
 	return LinearizationInfo{history: h, answer: must(checkInShares(model, h, task, timeout))}
 }
 
-// grace is the time after the timeout in which the command may still send what it has decided.
+// grace is how long after the timeout the squall process may still send its results.
 const grace = time.Second
 
 func checkBuiltIn(builtIn *BuiltIn, h history, task checkTask, timeout time.Duration) (answer checkAnswer, err error) {

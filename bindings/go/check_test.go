@@ -19,7 +19,7 @@ import (
 	"squall/porcupine"
 )
 
-// A request enqueues an element, or dequeues if the element is 0. A dequeue of nothing returns 0.
+// A request enqueues an element, or dequeues if the element is 0. Dequeuing from an empty queue returns 0.
 type request struct {
 	queue   string
 	element int
@@ -69,7 +69,7 @@ func byQueue(history []porcupine.Operation) (partitions [][]porcupine.Operation)
 	return partitions
 }
 
-// sequence returns operations that follow each other. The arguments are inputs and outputs in turns.
+// sequence builds a sequential history from alternating inputs and outputs.
 func sequence(calls ...any) (history []porcupine.Operation) {
 	for index := 0; index < len(calls); index += 2 {
 		history = append(history, porcupine.Operation{Input: calls[index], Call: int64(index), Output: calls[index+1], Return: int64(index + 1)})
@@ -175,7 +175,7 @@ func TestEventsAndNondeterminism(t *testing.T) {
 	}
 	for reads, expected := range map[[2]int]bool{{0, 2}: true, {1, 1}: true, {1, 2}: false, {0, 0}: false} {
 		if porcupine.CheckEvents(register.ToModel(), events(reads[0], reads[1])) != expected {
-			t.Errorf("the reads %v are misjudged", reads)
+			t.Errorf("wrong verdict for the reads %v", reads)
 		}
 	}
 }
@@ -195,7 +195,7 @@ func TestAModelMayChangeItsState(t *testing.T) {
 	for read, expected := range []bool{false, true, true, false} {
 		history := []porcupine.Operation{{Input: 1, Return: 5}, {Input: 2, Return: 5}, {Call: 6, Output: read, Return: math.MaxInt64}}
 		if porcupine.CheckOperations(model, history) != expected {
-			t.Errorf("the read of %d is misjudged", read)
+			t.Errorf("wrong verdict for a read of %d", read)
 		}
 	}
 }
@@ -207,7 +207,7 @@ func TestBuiltInModelsKeepValuesApart(t *testing.T) {
 		for index, read := range pair {
 			history := sequence(porcupine.Action{Function: "write", Value: pair[0]}, nil, porcupine.Action{Function: "read", Result: read}, nil)
 			if porcupine.CheckOperations(model, history) != (index == 0) {
-				t.Errorf("a write of %#v and a read of %#v are misjudged", pair[0], read)
+				t.Errorf("wrong verdict for a write of %#v and a read of %#v", pair[0], read)
 			}
 		}
 	}
@@ -215,7 +215,7 @@ func TestBuiltInModelsKeepValuesApart(t *testing.T) {
 		history := sequence(porcupine.Action{Function: "write", Value: 1, Outcome: outcome}, nil,
 			porcupine.Action{Function: "read"}, nil, porcupine.Action{Function: "read", Result: 1}, nil)
 		if porcupine.CheckOperations(model, history) != expected {
-			t.Errorf("the outcome %d is misjudged", outcome)
+			t.Errorf("wrong verdict for outcome %d", outcome)
 		}
 	}
 }
@@ -253,7 +253,7 @@ func TestAMistakeIsAPanicAndNoVerdict(t *testing.T) {
 	expectPanic(t, "the model panicked", func() { porcupine.CheckOperations(queueModel, sequence("no request", nil)) })
 	expectPanic(t, "queue", func() { porcupine.CheckOperations(porcupine.Model{BuiltIn: &porcupine.BuiltIn{Name: "qeue"}}, nil) })
 	t.Setenv("SQUALL_BINARY", "false")
-	expectPanic(t, "gave no answer", func() { porcupine.CheckOperations(queueModel, nil) })
+	expectPanic(t, "did not respond", func() { porcupine.CheckOperations(queueModel, nil) })
 	t.Setenv("SQUALL_BINARY", "no-such-squall")
 	expectPanic(t, "cargo install", func() { porcupine.CheckOperations(queueModel, nil) })
 	if err := porcupine.Visualize(queueModel, porcupine.LinearizationInfo{}, io.Discard); !errors.Is(err, porcupine.ErrNoCommand) {
@@ -279,10 +279,10 @@ func TestTheReportHasAnnotationsAndMetadataAsText(t *testing.T) {
 	data, _ := io.ReadAll(reader)
 	for _, expected := range []string{markup, "process 4", "sent to n3", "step 1 of the legal order", "not-linearizable"} {
 		if !bytes.Contains(data, []byte(expected)) {
-			t.Errorf("the report lacks %q: %s", expected, data)
+			t.Errorf("the report is missing %q: %s", expected, data)
 		}
 	}
 	if strings.Contains(page.String(), "<img") {
-		t.Error("an annotation has become markup")
+		t.Error("an annotation was not HTML-escaped")
 	}
 }

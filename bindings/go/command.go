@@ -14,13 +14,13 @@ import (
 
 const protocol = 1
 
-// ErrNoCommand is part of the error, or of the panic, if the command squall is not installed.
+// ErrNoCommand is wrapped in the returned error or panic value when the squall binary is not installed.
 var ErrNoCommand = errors.New("the command squall was not found")
 
-const howToInstall = "run `cargo install --path . --locked` in a checkout of Squall, or `pip install` a wheel of it " +
-	"(see docs/install.md there); then put squall into PATH, or name its file in SQUALL_BINARY"
+const howToInstall = "run `cargo install --path . --locked` in a Squall checkout, or `pip install` a Squall wheel " +
+	"(see Squall's docs/install.md); then add squall to PATH, or set SQUALL_BINARY to its path"
 
-// A command is a running `squall binding`. It answers one request.
+// A command is a running `squall binding` process, which handles one request.
 type command struct {
 	process *exec.Cmd
 	input   io.WriteCloser
@@ -29,7 +29,7 @@ type command struct {
 	ending  sync.Once
 }
 
-// A message is a line from the command. It has one of these fields, or it asks for a step.
+// A message is one line of output from the squall process. It either sets one of these fields or requests a model step.
 type message struct {
 	Answer   json.RawMessage
 	Error    *string
@@ -54,7 +54,7 @@ func startCommand() (*command, error) {
 		return nil, err
 	}
 	defer writer.Close()
-	// Fd makes reads block. To wait in Go's poller would take longer than most steps of a model.
+	// Calling Fd switches the pipe to blocking reads. Waiting in Go's poller would take longer than most model steps.
 	reader.Fd()
 	started := &command{process: exec.Command(path, "binding"), output: reader}
 	started.process.Stdout, started.process.Stderr = writer, &started.errors
@@ -71,20 +71,21 @@ func startCommand() (*command, error) {
 // end kills the process and waits for it. An exchange in flight then fails.
 func (c *command) end() {
 	c.ending.Do(func() {
-		// Both report only that the process has ended, or how.
+		// Errors from Kill and Wait only say that, or how, the process exited.
 		_ = c.process.Process.Kill()
 		_ = c.process.Wait()
 	})
 }
 
-// exchange sends a request, and stores its answer. Other messages go to reply, which returns the line for the command, if any.
+// exchange sends a request and decodes the response into answer. Other messages are passed to reply, which returns the
+// line to send back, if any.
 func (c *command) exchange(task any, operations []byte, answer any, reply func(*message) ([]byte, error)) error {
 	defer c.output.Close()
 	header, err := json.Marshal(map[string]any{"protocol": protocol, "bytes": len(operations), "task": task})
 	if err != nil {
 		return err
 	}
-	// If a write fails, the command has ended, and its output says why.
+	// Ignore write errors: they mean that the process has exited, and its output explains why.
 	_, _ = c.input.Write(append(header, '\n'))
 	_, _ = c.input.Write(operations)
 	for lines := bufio.NewReader(c.output); ; {
@@ -96,7 +97,7 @@ func (c *command) exchange(task any, operations []byte, answer any, reply func(*
 		switch {
 		case err != nil:
 			c.end()
-			return fmt.Errorf("%s gave no answer (%v); it must be of the same release as this module:\n%s",
+			return fmt.Errorf("%s did not respond (%v); it must be from the same release as this module:\n%s",
 				c.process.Path, c.process.ProcessState, c.errors.Bytes())
 		case received.Error != nil:
 			return errors.New(*received.Error)
@@ -111,7 +112,7 @@ func (c *command) exchange(task any, operations []byte, answer any, reply func(*
 	}
 }
 
-// parseStep reads the most frequent message, {"state":3,"input":17}, several times as fast as encoding/json.
+// parseStep parses the most frequent message, {"state":3,"input":17}, several times faster than encoding/json.
 func parseStep(line []byte, step *message) bool {
 	number := func(prefix string, target *int) bool {
 		if !bytes.HasPrefix(line, []byte(prefix)) {
@@ -125,7 +126,7 @@ func parseStep(line []byte, step *message) bool {
 	return number(`{"state":`, &step.State) && number(`,"input":`, &step.Input) && string(line) == "}\n"
 }
 
-// refuse is the reply of a request without a model in Go.
+// refuse is the reply callback for requests that have no Go model, and so expect no queries.
 func refuse(*message) ([]byte, error) {
-	return nil, errors.New("the command has asked an unexpected question; it must be of the same release as this module")
+	return nil, errors.New("the squall binary sent an unexpected query; it must be from the same release as this module")
 }

@@ -2,7 +2,7 @@ package porcupine
 
 import "fmt"
 
-// describeValue returns the words for a state or for metadata. describe may be nil.
+// describeValue formats a state or metadata value for display. describe may be nil.
 func describeValue(describe func(any) string, value any) (text string) {
 	if value == "" && describe == nil {
 		return `""`
@@ -14,7 +14,7 @@ func describeValue(describe func(any) string, value any) (text string) {
 	return describe(value)
 }
 
-// describeOperation returns the words for an operation.
+// describeOperation formats an operation for display.
 func describeOperation(model *Model, operation Operation) (text string) {
 	if model.DescribeOperation == nil {
 		return fmt.Sprintf("%v -> %v", operation.Input, operation.Output)
@@ -23,7 +23,7 @@ func describeOperation(model *Model, operation Operation) (text string) {
 	return model.DescribeOperation(operation.Input, operation.Output)
 }
 
-// showPanic turns a panic into the description. A missing description must not hide the verdict.
+// showPanic recovers from a panic and uses it as the description, so that a faulty callback cannot hide the verdict.
 func showPanic(text *string) {
 	if cause := recover(); cause != nil {
 		*text = fmt.Sprintf("(the description panicked: %v)", cause)

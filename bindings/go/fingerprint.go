@@ -6,12 +6,12 @@ import (
 	"reflect"
 )
 
-// partsMax bounds the number of values in a fingerprint. All larger states have the same one.
+// partsMax is the maximum number of values hashed into a fingerprint. All larger states share one fingerprint.
 const partsMax = 100_000
 
 var textSeed = maphash.MakeSeed()
 
-// fingerprint hashes the content of a value, through its pointers and its unexported fields.
+// fingerprint computes a deep hash of a value, following pointers and including unexported fields.
 func fingerprint(value any) uint64 {
 	var walk contentWalk
 	if hash := walk.hash(reflect.ValueOf(value)); walk.parts <= partsMax {
@@ -20,7 +20,7 @@ func fingerprint(value any) uint64 {
 	return 0
 }
 
-// mix adds a number to a hash. The constants are those of SplitMix64.
+// mix folds a number into a hash, using the SplitMix64 constants.
 func mix(hash, number uint64) uint64 {
 	hash = (hash*31 + number + 0x9e3779b97f4a7c15) * 0xbf58476d1ce4e5b9
 	hash = (hash ^ hash>>27) * 0x94d049bb133111eb
@@ -29,7 +29,7 @@ func mix(hash, number uint64) uint64 {
 
 type contentWalk struct {
 	parts int
-	// The pointers that lead to the current value. One that occurs again closes a cycle.
+	// The pointers on the path to the current value, used to detect cycles.
 	path map[uintptr]bool
 }
 

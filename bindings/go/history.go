@@ -6,19 +6,19 @@ import (
 	"strconv"
 )
 
-// A history is the list of operations that the command gets.
+// A history is the list of operations sent to the squall process.
 type history struct {
 	entries    []entry
 	partitions int
 }
 
-// An entry is an operation with its place among the partitions.
+// An entry is an operation together with its partition and its index in that partition.
 type entry struct {
 	Operation
 	partition int
-	// id counts the operations of the partition from 0.
+	// id is the operation's zero-based index in its partition.
 	id int
-	// action is the operation for a built-in model.
+	// action is the operation as translated for a built-in model.
 	action *Action
 }
 
@@ -59,7 +59,8 @@ type eventName struct {
 	kind EventKind
 }
 
-// pair joins calls and returns. The time of an event is its position in the whole history, as far as that keeps their order.
+// pair matches calls with returns. An event's timestamp is its position in the full history, provided that this
+// preserves the order of the events.
 func pair(events []Event, positions map[eventName]int64) ([]Operation, error) {
 	operations, open, time := make([]Operation, 0, len(events)/2), map[int]int{}, int64(-1)
 	for _, event := range events {
@@ -69,7 +70,7 @@ func pair(events []Event, positions map[eventName]int64) ([]Operation, error) {
 		index, isOpen := open[event.Id]
 		switch {
 		case event.Kind == CallEvent && isOpen:
-			return nil, fmt.Errorf("the operation %d is called again before it returns; give each one an Id of its own", event.Id)
+			return nil, fmt.Errorf("operation %d is called again before it returns; give each operation a unique Id", event.Id)
 		case event.Kind == CallEvent:
 			open[event.Id] = len(operations)
 			operations = append(operations, Operation{ClientId: event.ClientId, Input: event.Value, Call: time, Metadata: event.Metadata})
@@ -121,7 +122,7 @@ func fromActions(builtIn *BuiltIn, operations []Operation) (history, error) {
 	return history{entries, len(sizes)}, nil
 }
 
-// origin returns the earliest time.
+// origin returns the earliest timestamp in the history.
 func (h history) origin() int64 {
 	origin := int64(math.MaxInt64)
 	for index := range h.entries {
@@ -132,7 +133,7 @@ func (h history) origin() int64 {
 	return origin
 }
 
-// stamp converts a time to one of the command, which has no negative times and takes the largest one for "never".
+// stamp converts a time to a protocol timestamp, which is unsigned and reserves its maximum value for "never".
 func stamp(time, origin int64) uint64 {
 	if since := uint64(time) - uint64(origin); since < math.MaxUint64 {
 		return since
@@ -140,7 +141,7 @@ func stamp(time, origin int64) uint64 {
 	return math.MaxUint64 - 1
 }
 
-// lines returns the operations of a request. more adds fields to the line of an entry, and may be nil.
+// lines encodes the operations as request lines. If more is not nil, it appends extra fields to each entry's line.
 func (h history) lines(origin int64, more func(line []byte, index int) []byte) (lines []byte, err error) {
 	lines = make([]byte, 0, 128*len(h.entries))
 	for index := range h.entries {

@@ -14,14 +14,14 @@ type LinearizationInfo struct {
 	annotations []Annotation
 }
 
-// A LegalOrder is a sequence of operations of one partition that the model allows and that respects real time.
+// A LegalOrder is an ordering of one partition's operations that the model allows and that respects real-time order.
 type LegalOrder struct {
-	// Partition is the index of the partition. Under a built-in model, keys count in the order of their first use.
+	// Partition is the partition index. With a built-in model, each key is a partition, numbered in order of first use.
 	Partition  int
 	Operations []Operation
 	// IsComplete is true if the order is a linearization of the partition.
 	IsComplete bool
-	// IsLongest is false if the search for the order reached its bound, so that a longer one may exist.
+	// IsLongest is false if the search hit a limit, so a longer order may exist.
 	IsLongest bool
 	ids       []int
 }
@@ -36,7 +36,7 @@ func (li LinearizationInfo) result() CheckResult {
 	return Unknown
 }
 
-// Explanation returns the verdict in words. It draws the few operations that prove a violation.
+// Explanation returns a human-readable verdict, with a diagram of the few operations that prove a violation.
 func (li *LinearizationInfo) Explanation() string {
 	parts := []string{fmt.Sprintf("%s: %d operations", li.answer.Verdict, len(li.history.entries))}
 	if li.answer.Reason != "" {
@@ -48,8 +48,8 @@ func (li *LinearizationInfo) Explanation() string {
 	return strings.Join(parts, "\n\n")
 }
 
-// LongestOrders returns the longest legal order of each partition in which some operation is legal. A check that has timed
-// out may lack some.
+// LongestOrders returns the longest legal order of each partition that has at least one legal operation. Some orders may
+// be missing if the check timed out.
 func (li *LinearizationInfo) LongestOrders() []LegalOrder {
 	byPartition := make([][]LegalOrder, li.history.partitions)
 	for _, found := range li.answer.Orders {
@@ -70,8 +70,8 @@ func (li *LinearizationInfo) LongestOrders() []LegalOrder {
 	return orders
 }
 
-// PartialLinearizations returns the orders of [LinearizationInfo.LongestOrders] for each partition. An operation is its index
-// in the partition. Porcupine also lists shorter orders.
+// PartialLinearizations returns each partition's order from [LinearizationInfo.LongestOrders], as operation indexes
+// within the partition. Unlike Porcupine, it omits shorter orders.
 func (li *LinearizationInfo) PartialLinearizations() [][][]int {
 	partitions := make([][][]int, li.history.partitions)
 	for _, order := range li.LongestOrders() {
@@ -80,7 +80,7 @@ func (li *LinearizationInfo) PartialLinearizations() [][][]int {
 	return partitions
 }
 
-// PartialLinearizationsOperations is [LinearizationInfo.PartialLinearizations] with the operations themselves.
+// PartialLinearizationsOperations is like [LinearizationInfo.PartialLinearizations], but returns operations, not indexes.
 func (li *LinearizationInfo) PartialLinearizationsOperations() [][][]Operation {
 	partitions := make([][][]Operation, li.history.partitions)
 	for _, order := range li.LongestOrders() {

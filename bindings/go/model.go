@@ -1,30 +1,30 @@
-// Package porcupine checks histories for linearizability with Squall. It has the API of
-// github.com/anishathalye/porcupine, so a test for that checker needs only this import.
+// Package porcupine checks histories for linearizability with Squall. It has the same API as
+// github.com/anishathalye/porcupine, so existing tests only need to change their import path.
 //
-// The package runs the command squall. It takes the one that the environment variable SQUALL_BINARY names, or else the one
-// in PATH. Porcupine's functions return no errors, so they panic if the command is missing or a history is malformed.
+// The package runs the squall binary, which it finds through the SQUALL_BINARY environment variable or else in PATH.
+// Porcupine's functions do not return errors, so they panic if the binary is missing or a history is malformed.
 //
-// A model in Go stays in the process of the test, and the command asks it for each step. A [BuiltIn] model runs inside the
-// command, and is faster.
+// A Go model runs in the test process, and squall queries it for each step. A [BuiltIn] model runs inside the squall
+// process, which is faster.
 package porcupine
 
 import "context"
 
-// An Operation is a call and its return. Its interval is closed: operations that touch are concurrent.
+// An Operation is a call and its return. Its interval is closed, so operations that share an endpoint are concurrent.
 type Operation struct {
-	// ClientId chooses the lane in a report.
+	// ClientId selects the timeline lane in the report.
 	ClientId int
 	Input    any
 	// Call is the time of the invocation, in any unit.
 	Call   int64
 	Output any
-	// Return is the time of the return, by the same clock.
+	// Return is the completion time, on the same clock as Call.
 	Return int64
-	// Metadata appears in the report. No check uses it.
+	// Metadata is shown in the report and does not affect the check.
 	Metadata any
 }
 
-// An EventKind tells a call from a return.
+// An EventKind distinguishes calls from returns.
 type EventKind bool
 
 // The kinds of events.
@@ -33,51 +33,51 @@ const (
 	ReturnEvent EventKind = true
 )
 
-// An Event is a call or a return. The order of the events replaces their times.
+// An Event is a call or a return. Events have no timestamps; their order in the history is used instead.
 type Event struct {
-	// ClientId chooses the lane in a report.
+	// ClientId selects the timeline lane in the report.
 	ClientId int
 	Kind     EventKind
 	// Value is the input of a call, or the output of a return.
 	Value any
 	// Id is the same for a call and its return.
 	Id int
-	// Metadata appears in the report. That of a return replaces that of its call.
+	// Metadata is shown in the report. A return's metadata overrides its call's.
 	Metadata any
 }
 
-// A Model says which sequences of operations are legal. It needs Init and one of Step and StepContext, or else BuiltIn.
+// A Model defines which operation sequences are legal. Set either BuiltIn, or Init and one of Step and StepContext.
 //
-// The functions may be called from several goroutines at once. The same arguments must always give the same result.
+// The functions must be deterministic, and may be called concurrently from several goroutines.
 type Model struct {
-	// Partition splits operations into histories that do not affect each other, such as those of each key.
+	// Partition splits a history into independent subhistories, for example by key.
 	Partition func(history []Operation) [][]Operation
-	// PartitionEvent does the same for events.
+	// PartitionEvent is like Partition, but for event histories.
 	PartitionEvent func(history []Event) [][]Event
 	// Init returns the state of a partition before its first operation.
 	Init func() any
-	// Step returns true and the next state if the input may have this output in this state.
+	// Step reports whether input can produce output in state and, if so, returns the next state.
 	Step func(state, input, output any) (bool, any)
-	// StepContext replaces Step. Its context is canceled when the check needs no more answers.
+	// StepContext is an alternative to Step. Its context is canceled when the checker stops needing the result.
 	StepContext func(ctx context.Context, state, input, output any) (bool, any)
 	// Equal compares two states. The default is ==.
 	Equal func(state1, state2 any) bool
-	// Hash returns the same number for equal states. Without it, only states with the same content are compared.
+	// Hash must return the same value for equal states. If it is nil, only states with identical contents are compared.
 	Hash func(state any) uint64
-	// DescribeOperation returns the words for an operation in explanations and reports.
+	// DescribeOperation formats an operation for explanations and reports.
 	DescribeOperation func(input, output any) string
-	// DescribeState returns the words for a state.
+	// DescribeState formats a state for display.
 	DescribeState func(state any) string
-	// DescribeOperationMetadata returns the words for the metadata of an operation.
+	// DescribeOperationMetadata formats an operation's metadata for display.
 	DescribeOperationMetadata func(info any) string
 
-	// Porcupine does not have the fields below.
+	// The fields below are Squall extensions that Porcupine does not have.
 
 	// ReadOnly returns true for an operation that never changes the state. It makes explanations shorter.
 	ReadOnly func(input, output any) bool
-	// BuiltIn names a model of the command. It replaces the partitions, the states and the steps above.
+	// BuiltIn selects one of Squall's built-in models, replacing the partition, state and step functions above.
 	BuiltIn *BuiltIn
-	// MemoryBytes bounds the search in each process of the command. The default is 1 GiB.
+	// MemoryBytes is the search's memory limit in each squall process. The default is 1 GiB.
 	MemoryBytes int64
 }
 
@@ -86,10 +86,10 @@ type CheckResult string
 
 // The verdicts.
 const (
-	// Unknown means that the check reached its timeout or another bound.
+	// Unknown means that the check hit its timeout or another limit.
 	Unknown CheckResult = "Unknown"
 	// Ok means that the history is linearizable.
 	Ok CheckResult = "Ok"
-	// Illegal means that it is not.
+	// Illegal means that the history is not linearizable.
 	Illegal CheckResult = "Illegal"
 )

@@ -9,11 +9,11 @@ import (
 type NondeterministicModel struct {
 	Partition      func(history []Operation) [][]Operation
 	PartitionEvent func(history []Event) [][]Event
-	// Init returns the states that are possible before the first operation.
+	// Init returns the possible initial states.
 	Init func() []any
-	// Step returns the states that may follow. It returns none if the operation is illegal.
+	// Step returns the possible next states, or none if the operation is illegal.
 	Step func(state, input, output any) []any
-	// StepContext replaces Step.
+	// StepContext is an alternative to Step that also receives a context.
 	StepContext               func(ctx context.Context, state, input, output any) []any
 	Equal                     func(state1, state2 any) bool
 	Hash                      func(state any) uint64
@@ -22,7 +22,7 @@ type NondeterministicModel struct {
 	DescribeOperationMetadata func(info any) string
 }
 
-// ToModel returns a model whose state is the set of all states that are possible, as a []any.
+// ToModel returns a deterministic model whose state is the set of all possible states, as a []any.
 func (nm *NondeterministicModel) ToModel() Model {
 	single := *nm
 	model := Model{
@@ -62,7 +62,7 @@ func (nm *NondeterministicModel) stepAll(ctx context.Context, states, input, out
 	return len(next) > 0, next
 }
 
-// union adds the states that a set lacks.
+// union adds each of states to set, unless it is already present.
 func (nm *NondeterministicModel) union(set, states []any) []any {
 	for _, state := range states {
 		if !nm.contains(set, state) {
@@ -93,7 +93,7 @@ func (nm *NondeterministicModel) areEqualSets(one, other any) bool {
 	return true
 }
 
-// hashAll adds the hashes, so that the order of a set does not count.
+// hashAll hashes a set of states by summing their hashes, so that their order does not matter.
 func (nm *NondeterministicModel) hashAll(states any) uint64 {
 	var sum uint64
 	for _, state := range states.([]any) {

@@ -10,17 +10,18 @@ import (
 	"time"
 )
 
-// sharesMax bounds the number of processes that check the partitions of one history.
+// sharesMax is the maximum number of squall processes that check one history's partitions in parallel.
 const sharesMax = 8
 
-// A shareEvent is the end of a share, or the news that it has found a violation.
+// A shareEvent reports that a worker has finished or has found a violation.
 type shareEvent struct {
 	answer      checkAnswer
 	err         error
 	isViolation bool
 }
 
-// checkInShares checks a history by a model in Go. One process asks one question at a time, so several share the partitions.
+// checkInShares checks a history against a Go model. A squall process sends one query at a time, so the partitions are
+// divided among several processes.
 func checkInShares(model *Model, h history, task checkTask, timeout time.Duration) (answer checkAnswer, err error) {
 	if model.Init == nil || (model.Step == nil && model.StepContext == nil) {
 		return answer, errors.New("the model needs Init and Step, or BuiltIn")
@@ -69,7 +70,8 @@ func checkInShares(model *Model, h history, task checkTask, timeout time.Duratio
 	return answer, nil
 }
 
-// countShares uses two processes even on one CPU, so that a slow partition does not hide a violation in another one.
+// countShares returns the number of workers. It allows two even on a single CPU, so that a slow partition cannot hide a
+// violation in another.
 func countShares(partitions int) int {
 	shares := 1
 	for shares < partitions && shares < sharesMax && (shares < 2 || shares < runtime.GOMAXPROCS(0)) {
@@ -78,12 +80,12 @@ func countShares(partitions int) int {
 	return shares
 }
 
-// numberCalls gives operations with the same input and output one number, so that they share their questions.
+// numberCalls assigns the same id to operations with the same input and output, so that they share model queries.
 func numberCalls(model *Model, h history) (calls []Operation, lines []byte, err error) {
 	numbers := map[[2]any]int{}
 	number := func(operation Operation) (number int) {
 		number = len(calls)
-		// Slices and maps cannot be keys of a map. Each such operation gets a number of its own.
+		// Slices and maps cannot be map keys, so each operation that contains one gets its own id.
 		defer func() { _ = recover() }()
 		call := [2]any{operation.Input, operation.Output}
 		if known, isKnown := numbers[call]; isKnown {
@@ -108,7 +110,7 @@ func numberCalls(model *Model, h history) (calls []Operation, lines []byte, err 
 	return calls, lines, err
 }
 
-// A share answers the questions of one process.
+// A share is a worker that responds to the model queries from one squall process.
 type share struct {
 	ctx    context.Context
 	model  *Model
@@ -118,7 +120,7 @@ type share struct {
 }
 
 func (s *share) run(started *command, task checkTask, lines []byte) {
-	end := shareEvent{err: errors.New("the model has ended its goroutine, as t.Fatal does")}
+	end := shareEvent{err: errors.New("the model exited its goroutine, for example by calling t.Fatal")}
 	defer func() {
 		if cause := recover(); cause != nil {
 			end.err = fmt.Errorf("the model panicked: %v\n\n%s", cause, debug.Stack())
@@ -145,7 +147,7 @@ func (s *share) reply(question *message) ([]byte, error) {
 		return textReply(describeValue(s.model.DescribeState, state)), err
 	}
 	next, isLegal, err := s.states.step(question.State, question.Input)
-	// A canceled step may call a legal operation illegal.
+	// A canceled step may report a legal operation as illegal.
 	if s.ctx.Err() != nil {
 		return nil, s.ctx.Err()
 	}

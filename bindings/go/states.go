@@ -6,34 +6,34 @@ import (
 	"reflect"
 )
 
-// comparedMax bounds the comparisons for one state, so that a weak hash does not make a check quadratic.
+// comparedMax limits the equality checks per state, so that a weak hash does not make the check quadratic.
 const comparedMax = 64
 
-// A stateTable numbers the states of a model, so that the command can name them.
+// A stateTable assigns ids to model states, so that the squall process can refer to them.
 //
-// Many models change a state that they have returned before, without meaning to:
+// Many models accidentally mutate a state that they returned earlier:
 //
 //	a := append(queue, 1)
 //	b := append(queue, 2) // If queue has spare capacity, a ends with 2 now.
 //
-// The command returns to old states, so the table notices such a change by the fingerprint, and computes the state again.
+// The search backtracks to old states, so the table detects such mutations by fingerprint and recomputes the state.
 type stateTable struct {
 	ctx    context.Context
 	model  *Model
 	calls  []Operation
 	states []numberedState
-	// The numbers of the states with the same fingerprint, and with the same hash of the model.
+	// State ids, indexed by fingerprint and by the model's own hash.
 	byContent, byHash map[uint64][]int
 }
 
 type numberedState struct {
 	value       any
 	fingerprint uint64
-	// The state and the call that have led to this state. The initial state has the number 0, and no parent.
+	// The parent state and the call that produced this state. The initial state has id 0 and no parent.
 	parent, call int
 }
 
-var errUnrepeatable = errors.New("the model has allowed a step, and refuses it now; its result must depend only on its arguments")
+var errUnrepeatable = errors.New("the model rejected a step that it allowed earlier; its result must depend only on its arguments")
 
 func newStateTable(ctx context.Context, model *Model, calls []Operation) *stateTable {
 	table := &stateTable{ctx: ctx, model: model, calls: calls, byContent: map[uint64][]int{}, byHash: map[uint64][]int{}}
@@ -41,7 +41,7 @@ func newStateTable(ctx context.Context, model *Model, calls []Operation) *stateT
 	return table
 }
 
-// step returns the number of the state after a call, and false if the call is illegal.
+// step returns the id of the state after a call, or false if the call is illegal.
 func (table *stateTable) step(state, call int) (int, bool, error) {
 	value, err := table.value(state)
 	if err != nil {
@@ -62,7 +62,7 @@ func (table *stateTable) apply(state any, call int) (bool, any) {
 	return table.model.Step(state, operation.Input, operation.Output)
 }
 
-// number returns the number of a state. A new one gets the next number.
+// number returns a state's id, assigning the next id if the state is new.
 func (table *stateTable) number(value any, parent, call int) int {
 	content := fingerprint(value)
 	known, isKnown := table.find(value, table.byContent[content])
@@ -83,7 +83,7 @@ func (table *stateTable) number(value any, parent, call int) int {
 	return number
 }
 
-// find looks for a state among the latest candidates. To miss it costs only time: it then has two numbers.
+// find looks for a state among the most recent candidates. A miss only costs time, because the state gets a second id.
 func (table *stateTable) find(value any, candidates []int) (int, bool) {
 	if len(candidates) > comparedMax {
 		candidates = candidates[len(candidates)-comparedMax:]
@@ -103,7 +103,7 @@ func (table *stateTable) isIntact(number int) bool {
 	return isText || fingerprint(state.value) == state.fingerprint
 }
 
-// value returns a state. If it has changed, the steps from its last intact ancestor are repeated.
+// value returns the state with the given id. If it was mutated, it is recomputed from its nearest intact ancestor.
 func (table *stateTable) value(number int) (any, error) {
 	var changed []int
 	for ; !table.isIntact(number); number = table.states[number].parent {
@@ -133,7 +133,7 @@ func areEqual(equal func(any, any) bool, one, other any) (result bool) {
 	if equal != nil {
 		return equal(one, other)
 	}
-	// The operator panics on slices and maps.
+	// The == operator panics on slices and maps.
 	defer func() {
 		if recover() != nil {
 			result = reflect.DeepEqual(one, other)

@@ -10,14 +10,14 @@ import (
 	"unicode/utf8"
 )
 
-// nestingMax bounds the depth of a value, and so ends a cycle.
+// nestingMax is the maximum nesting depth of a value. It also stops the recursion on cyclic values.
 const nestingMax = 32
 
-// invalidBytes is the first of 256 private characters. They stand for the bytes of a text that are not UTF-8.
+// invalidBytes is the first of 256 private-use code points that represent invalid UTF-8 bytes in a string.
 const invalidBytes = 0x10fe00
 
 // appendValue writes a value as JSON. Unlike encoding/json, it keeps unexported fields and invalid UTF-8, so that different
-// values stay different. A []byte is a text, and a pointer is what it points to.
+// values stay different. A []byte is encoded as a string, and pointers are dereferenced.
 func appendValue(line []byte, value any) ([]byte, error) {
 	return appendReflected(line, reflect.ValueOf(value), 0)
 }
@@ -25,7 +25,7 @@ func appendValue(line []byte, value any) ([]byte, error) {
 func appendReflected(line []byte, value reflect.Value, depth int) ([]byte, error) {
 	switch kind := value.Kind(); {
 	case depth > nestingMax:
-		return nil, fmt.Errorf("a value is nested more than %d deep; give a simpler one", nestingMax)
+		return nil, fmt.Errorf("a value is nested more than %d levels deep; use a simpler one", nestingMax)
 	case kind == reflect.Invalid:
 		return append(line, "null"...), nil
 	case kind == reflect.Bool:
@@ -52,7 +52,7 @@ func appendReflected(line []byte, value reflect.Value, depth int) ([]byte, error
 	case kind == reflect.Map:
 		return appendMap(line, value, depth)
 	}
-	return nil, fmt.Errorf("a built-in model cannot compare the %s %v; give a text, a number or a collection", value.Type(), value)
+	return nil, fmt.Errorf("a built-in model cannot compare the %s %v; use a string, a number or a collection", value.Type(), value)
 }
 
 func appendItems(line []byte, count int, item func(int) reflect.Value, depth int) (_ []byte, err error) {
@@ -82,7 +82,7 @@ func appendStruct(line []byte, value reflect.Value, depth int) (_ []byte, err er
 	return append(line, '}'), nil
 }
 
-// appendMap writes a map as the command keeps it: as a sorted list of pairs.
+// appendMap encodes a map as a sorted list of pairs, which is how Squall represents maps.
 func appendMap(line []byte, value reflect.Value, depth int) ([]byte, error) {
 	pairs := make([]string, 0, value.Len())
 	for entry := value.MapRange(); entry.Next(); {

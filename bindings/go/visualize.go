@@ -9,28 +9,28 @@ import (
 	"strings"
 )
 
-// An Annotation is a remark on the timeline of a report, such as a fault or an election.
+// An Annotation is a note on the report's timeline, such as a fault or an election.
 type Annotation struct {
-	// ClientId names the lane if Tag is empty.
+	// ClientId selects the timeline lane if Tag is empty.
 	ClientId int
-	// Tag names the lane.
+	// Tag is the name of the timeline lane.
 	Tag string
-	// Start is a time of the operations, or the position of an event.
+	// Start is a timestamp on the operations' clock, or an event index for event histories.
 	Start int64
 	// End is optional. Without it, the annotation is a point in time.
 	End int64
 	// Description is the text on the timeline.
 	Description string
-	// Details appear when the reader points at the annotation.
+	// Details is shown when the user hovers over the annotation.
 	Details string
-	// TextColor and BackgroundColor are optional colors of CSS, such as "#ff9191".
+	// TextColor and BackgroundColor are optional CSS colors, such as "#ff9191".
 	TextColor       string
 	BackgroundColor string
 }
 
-// AddAnnotations adds annotations to the report of [Visualize].
+// AddAnnotations adds annotations to the report that [Visualize] writes.
 func (li *LinearizationInfo) AddAnnotations(annotations []Annotation) {
-	// Copies of an info must not share the added ones.
+	// Force a reallocation, so that copies of this LinearizationInfo do not share the new annotations.
 	li.annotations = append(li.annotations[:len(li.annotations):len(li.annotations)], annotations...)
 }
 
@@ -75,7 +75,7 @@ func VisualizePath(model Model, info LinearizationInfo, path string) error {
 	return os.WriteFile(path, page.Bytes(), 0o666)
 }
 
-// places returns the place of each entry in its legal order, from 1. It is 0 for the others.
+// places returns each entry's 1-based position in its partition's legal order, or 0 if it is not in that order.
 func (li *LinearizationInfo) places() []int {
 	places := make([]int, len(li.history.entries))
 	for _, order := range li.answer.Orders {

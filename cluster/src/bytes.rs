@@ -49,7 +49,7 @@ mod tests {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Written(#[serde(with = "super")] Arc<[u8]>);
 
-    /// Disks and wires keep their format.
+    /// The byte string encoding must not change the disk or wire format.
     #[test]
     fn a_byte_string_is_encoded_like_a_sequence_of_numbers() {
         for length in [0_u8, 1, 200] {

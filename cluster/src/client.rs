@@ -1,10 +1,10 @@
-//! The client: sends one request at a time and retries it until a server answers or the time is up.
+//! The cluster client, which sends one request at a time and retries until it gets a reply or times out.
 //!
-//! A retry keeps the sequence number, so the operation runs at most once. Rejections only redirect the client. When
-//! the time is up, the outcome is indeterminate: the operation may still run. The client then takes no further
-//! operations, and its user continues with a new client under a new [`ClientId`]. In the modes with a view service or
-//! a controller, the client asks it once for the responsible servers, and again only when they do not answer or
-//! refuse.
+//! A retry reuses the sequence number, so the operation runs at most once. Rejections only redirect the client. After a
+//! timeout the outcome is indeterminate, because the operation may still run. The client then accepts no more
+//! operations, and the caller must create a new client with a new [`ClientId`]. In modes with a view service or a
+//! controller, the client caches the routing information and refreshes it only when the servers reject a request or do
+//! not respond.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,19 +22,19 @@ use crate::node::{Context, Effects, Input, Micros, Never, Node, NodeId, Stored};
 use crate::session::{Outcome, Request};
 use crate::view::View;
 
-/// The way in which a client finds the server for a request.
+/// How a client finds the server for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Routing {
-    /// Every server answers or names the leader.
+    /// Any server either handles the request or redirects the client to the leader.
     AnyServer,
-    /// A view service names the primary.
+    /// The client looks up the primary in a view service.
     Views {
         /// The address of the view service.
         service: NodeId,
     },
-    /// A controller names the group of each shard. Requests about configurations go to the controller itself.
+    /// The client asks a controller which group owns each shard. Configuration requests go to the controller itself.
     Shards {
-        /// The replicas of the controller.
+        /// The addresses of the controller replicas.
         controllers: Vec<NodeId>,
     },
 }
@@ -50,20 +50,20 @@ pub struct ClientConfig {
     pub servers: Vec<NodeId>,
     /// The server to which the client sends each new request first.
     pub home: NodeId,
-    /// The way in which the client finds the server for a request.
+    /// How the client finds the server for a request.
     pub routing: Routing,
     /// The time after which the client tries the next server.
     pub resend: RangeInclusive<Micros>,
     /// The time after which the client gives up.
     pub give_up: Micros,
-    /// The bugs that are switched on.
+    /// The enabled planted bugs.
     pub bugs: Bugs,
 }
 
 impl ClientConfig {
-    /// Creates a client's configuration with default timeouts, for a cluster in which every server can answer.
+    /// Creates a client configuration with default timeouts, for a cluster in which any server can be contacted.
     pub fn new(id: NodeId, client: ClientId, servers: Vec<NodeId>, home: NodeId) -> Self {
-        assert!(id.is_client() && servers.contains(&home), "a client is bound to one of its servers");
+        assert!(id.is_client() && servers.contains(&home), "a client needs a client address and a home server from its server list");
         let resend = Micros::from_millis(60)..=Micros::from_millis(120);
         let give_up = Micros::from_millis(1_000);
         let routing = Routing::AnyServer;
@@ -71,32 +71,32 @@ impl ClientConfig {
     }
 }
 
-/// The random delay before a retry of an operation on locked keys, so that two clients do not collide again and again.
+/// The random backoff before retrying an operation on locked keys, so that two clients do not keep colliding.
 const BACK_OFF: RangeInclusive<Micros> = Micros::from_millis(5)..=Micros::from_millis(50);
 
-/// Returns the id for a client's `connection`-th session, counted from 0. No other session uses it.
+/// Returns a unique id for session number `connection` (zero-based) of a client.
 pub fn client_identity(bugs: Bugs, client_slot: u32, connection: u32) -> ClientId {
     let life = if bugs.has(Bug::SequenceReused) { 0 } else { connection };
     ClientId((u64::from(client_slot) << 32) | u64::from(life))
 }
 
-/// The result of an operation for the user of a client.
+/// The result of an operation, as the client reports it to its caller.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ClientAnswer {
     /// The operation ran exactly once, with this reply.
     Reply(Reply),
     /// The client gave up. The operation may have run, may run later, or may never run.
     Indeterminate,
-    /// The operation certainly did not run. Only a client with a planted bug returns it.
+    /// The operation definitely did not run. Only a client with a planted bug returns this.
     Failed,
 }
 
-/// The timers of a client.
+/// The timers that a client can set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ClientTimer {
-    /// The server has not answered in time.
+    /// Fires when the server has not responded in time.
     Resend,
-    /// The time for the operation is up.
+    /// Fires when the whole operation times out.
     GiveUp,
 }
 
@@ -106,15 +106,15 @@ struct Outstanding {
     request: Request,
     /// The index of the server that was tried last, modulo the number of candidates.
     target: usize,
-    /// True if that server answered, but could not execute the operation now.
+    /// True if the last server tried responded that it cannot execute the operation right now.
     is_refused: bool,
-    /// The number of redirects that the client still follows before it waits for its resend timer.
+    /// How many more redirects the client follows before it waits for its resend timer.
     redirects_left: usize,
 }
 
 impl Outstanding {
-    /// Chooses the next candidate. Among equal servers the index starts again, so that equal situations have equal
-    /// states.
+    /// Advances to the next candidate server. With `Routing::AnyServer` the index wraps around, so that equivalent
+    /// client states compare equal.
     fn choose_next(&mut self, config: &ClientConfig) {
         self.target += 1;
         if config.routing == Routing::AnyServer {
@@ -132,7 +132,7 @@ pub struct ClientNode {
     /// The latest configuration that the controller has sent.
     configuration: Option<Arc<Configuration>>,
     outstanding: Option<Outstanding>,
-    /// True if the client gave up on an operation. It then takes no further operations.
+    /// True if an operation timed out, after which the client accepts no more operations.
     has_given_up: bool,
 }
 
@@ -152,7 +152,7 @@ impl Node for ClientNode {
         _effects: &mut Effects<Self>,
     ) -> Self {
         assert!(disk.is_empty(), "a client keeps nothing on disk");
-        assert!(config.servers.contains(&config.home), "a client is bound to one of its servers");
+        assert!(config.servers.contains(&config.home), "a client's home server must be in its server list");
         Self { seq: 0, view: None, configuration: None, outstanding: None, has_given_up: false }
     }
 
@@ -203,7 +203,7 @@ impl ClientNode {
         context.effects.arm(ClientTimer::Resend, context.config.resend.clone());
     }
 
-    /// Returns the servers that may answer the outstanding request. The list is empty while the routing is unknown.
+    /// Returns the servers that can handle the outstanding request, or none while the routing is unknown.
     fn candidates<'a>(&'a self, config: &'a ClientConfig) -> &'a [NodeId] {
         match &config.routing {
             Routing::AnyServer => &config.servers,
@@ -240,7 +240,7 @@ impl ClientNode {
         candidates.get(outstanding.target % candidates.len().max(1)).copied()
     }
 
-    /// Returns the outstanding request in a message for the responsible group.
+    /// Wraps the outstanding request in a message addressed to the group that must execute it.
     fn routed_request(&self, config: &ClientConfig) -> Message {
         let outstanding = self.outstanding.as_ref().expect("only an outstanding request is sent");
         let request = outstanding.request.clone();
@@ -251,7 +251,7 @@ impl ClientNode {
         }
     }
 
-    /// Asks the view service or the controller for the responsible servers.
+    /// Requests routing information from the view service or the controller.
     fn request_routing(&self, context: &mut Context<'_, Self>) {
         match &context.config.routing {
             Routing::AnyServer => {}
@@ -407,7 +407,7 @@ mod tests {
             effects
         }
 
-        /// The servers to which the client sends requests, with the sequence numbers.
+        /// Steps the client, and returns the destination and sequence number of each request it sends.
         fn asks(&mut self, input: Input<ClientNode>) -> Vec<(u32, u64)> {
             let request = |output| match output {
                 Output::Send { to, message: Message::Request(request) } => Some((to.0, request.seq)),

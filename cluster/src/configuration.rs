@@ -1,8 +1,8 @@
-//! Configurations of a sharded cluster: which group owns which shard, and what the controller is asked to change.
+//! Shard configurations, which assign shards to groups, and the controller requests that read or change them.
 //!
-//! A configuration never changes; the next one replaces it. After groups join or leave, the numbers of shards per
-//! group differ by at most one, and no more shards move than necessary. The next configuration is a pure function of
-//! the previous one, so every replica of the controller computes the same. This file does not know how shards move.
+//! Configurations are immutable: each change produces a new one. After groups join or leave, shard counts differ by at
+//! most one between groups, and no more shards move than necessary. The next configuration is a pure function of the
+//! previous one, so all controller replicas compute the same result. Shard migration is implemented elsewhere.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -28,7 +28,7 @@ pub struct Configuration {
     pub groups: Groups,
 }
 
-/// The reason why the controller refused a request. A refused change has no effect.
+/// Why the controller rejected a request. A rejected change has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refusal {
@@ -36,7 +36,7 @@ pub enum Refusal {
     CannotJoin,
     /// A leaving group is not in the configuration, or the list is empty.
     CannotLeave,
-    /// The change would leave no group.
+    /// The change would remove the last group.
     LastGroup,
     /// The shard or the group does not exist, or the group owns the shard already.
     CannotMove,
@@ -49,7 +49,7 @@ pub enum Refusal {
 /// A request to the controller.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Administration {
-    /// Changes the latest configuration, which gives the next one.
+    /// Applies a change to the latest configuration, creating a new one.
     Change(Change),
     /// Reads the latest configuration, or an earlier one by its number.
     Query {
@@ -59,7 +59,7 @@ pub enum Administration {
 }
 
 impl Administration {
-    /// Returns a digest of the request to the controller that is the same in every process.
+    /// Returns a digest of the request that is stable across processes.
     pub fn digest(&self) -> u64 {
         match self {
             Self::Change(change) => Digest::new(25).word(change.digest()),
@@ -68,7 +68,7 @@ impl Administration {
         .finish()
     }
 
-    /// Returns the approximate size of the request to the controller in bytes when it is encoded.
+    /// Returns the approximate encoded size of the request, in bytes.
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::Change(Change::Join(groups)) => groups.values().map(|members| 16 + 8 * members.len()).sum(),
@@ -112,7 +112,7 @@ impl Configuration {
     ///
     /// # Errors
     ///
-    /// The reason, if the controller must refuse the change.
+    /// Returns a [`Refusal`] if the change is invalid.
     pub fn changed(&self, change: &Change, bugs: Bugs, replica: NodeId) -> Result<Self, Refusal> {
         let mut next = Self { num: self.num + 1, ..self.clone() };
         match change {
@@ -147,8 +147,8 @@ impl Configuration {
         Ok(next)
     }
 
-    /// Spreads the shards evenly with as few moves as possible. If the division leaves a remainder, the groups that
-    /// hold most shards keep one more.
+    /// Distributes the shards evenly with as few moves as possible. If they do not divide evenly, the groups that
+    /// currently own the most shards each get one extra.
     fn rebalance(&mut self, bugs: Bugs, replica: NodeId) {
         assert!(!self.groups.is_empty(), "the last group cannot leave");
         let mut held: VecMap<GroupId, Vec<ShardId>> =
@@ -190,13 +190,13 @@ impl Configuration {
         assert!(free.next().is_none(), "every shard has an owner");
     }
 
-    /// Returns the approximate size of the configuration in bytes when it is encoded.
+    /// Returns the approximate encoded size of the configuration, in bytes.
     pub fn size_bytes(&self) -> usize {
         let members: usize = self.groups.values().map(|members| 16 + 8 * members.len()).sum();
         16 + 8 * self.shards.len() + members
     }
 
-    /// Returns a digest of the configuration that is the same in every process.
+    /// Returns a digest of the configuration that is stable across processes.
     pub fn digest(&self) -> u64 {
         let shards = self
             .shards
@@ -206,8 +206,8 @@ impl Configuration {
     }
 }
 
-/// Returns the smallest number of shards that must move if `groups` share the shards of these owners afterwards: those
-/// whose owner has left, and those that a group holds above its largest fair share.
+/// Returns the minimum number of shard moves needed to rebalance from `owners` to `groups`. A shard must move if its
+/// owner has left or holds more than its largest fair share.
 pub(crate) fn moves_needed(owners: &[GroupId], groups: &[GroupId]) -> usize {
     let count = groups.len().max(1);
     let (fair, larger) = (owners.len() / count, owners.len() % count);
@@ -275,7 +275,7 @@ mod tests {
         assert_eq!(counts(&first).values().copied().collect::<Vec<_>>(), [3, 3, 2]);
     }
 
-    /// A random sequence of changes. Refused ones are skipped.
+    /// Generates a random sequence of changes. Tests skip the changes that are rejected.
     fn changes() -> impl Strategy<Value = Vec<Change>> {
         let ids = || prop::collection::btree_set(1_u32..9, 1..4);
         prop::collection::vec(

@@ -1,4 +1,4 @@
-//! A macro for enums of messages and events: one line per variant holds the name of its kind, and nothing repeats it.
+//! A macro that declares the kind name of each message or event variant in a single place.
 
 /// Joins lists of names into one array of length `N`.
 pub(crate) const fn join<const N: usize>(lists: &[&[&'static str]]) -> [&'static str; N] {
@@ -18,8 +18,8 @@ pub(crate) const fn join<const N: usize>(lists: &[&[&'static str]]) -> [&'static
 
 /// Defines `KINDS` and `kind` for an enum of messages or events.
 ///
-/// The longer form is for an enum with a type parameter, or one whose variants contain other such enums: the second list
-/// has their `KINDS`, and the patterns after the table return their kinds.
+/// The long form supports generic enums and enums that nest other such enums. Its second list contains the `KINDS` of
+/// the nested enums, and the match arms after the table return their kinds.
 macro_rules! kinds {
     ($type:ident { $($variant:ident $name:literal,)* }) => {
         kinds! { [] $type, [] { $($variant $name,)* } }

@@ -1,8 +1,8 @@
 //! The system under test: a replicated key-value store, written as pure, deterministic state machines.
 //!
-//! The crate is `no_std`, so a node cannot name a clock, a hash map, a thread, a file or a socket. Time and randomness
-//! are inputs, and the compiler enforces it. The store must be correct, and it must be easy to break on purpose: each
-//! [`bugs::Bug`] switches on one mistake at the line where a programmer would make it.
+//! The crate is `no_std`, so the compiler guarantees that a node cannot use clocks, hash maps, threads, files or
+//! sockets. Time and randomness are passed in as inputs. The store must be correct by default but easy to break on
+//! purpose: each [`bugs::Bug`] enables one mistake at the line where a programmer would make it.
 #![no_std]
 #![forbid(unsafe_code)]
 

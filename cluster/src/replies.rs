@@ -1,15 +1,15 @@
-//! Answers to clients, which look the same from the servers of every mode.
+//! Helpers for replying to clients, shared by the servers in all modes.
 
 use crate::event::Event;
 use crate::message::Message;
 use crate::node::{Effects, Node, NodeId};
 use crate::session::{Execution, Outcome, Request};
 
-/// A request whose client waits for an answer.
+/// A client request that is awaiting a reply.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PendingRequest {
     pub(crate) request: Request,
-    /// The address of the client. A retry may come from another one.
+    /// The client's address. A retry may come from a different address.
     pub(crate) from: NodeId,
 }
 
@@ -20,12 +20,12 @@ impl PendingRequest {
     }
 }
 
-/// The effects by which a server answers its clients.
+/// Extension methods on a server's effects for replying to clients.
 pub(crate) trait Replies {
-    /// Sends the answer to an executed request and reports it to monitors.
+    /// Sends the reply to an executed request and reports it to the monitors.
     fn reply(&mut self, to: NodeId, request: &Request, outcome: Outcome);
 
-    /// Sends an answer that monitors need not see, such as a rejection.
+    /// Sends a response, such as a rejection, without reporting it to the monitors.
     fn respond(&mut self, to: NodeId, request: &Request, outcome: Outcome);
 
     /// Reports an execution to monitors if it was a mutation.

@@ -1,4 +1,4 @@
-//! Exactly-once execution by client sessions.
+//! Client sessions, which provide exactly-once execution.
 //!
 //! A client numbers its requests from 1, has one request outstanding, and keeps the number when it retries. Each shard
 //! stores the last mutation of every client and its reply:
@@ -9,7 +9,7 @@
 //! request 7, last executed 8: stale, ignore
 //! ```
 //!
-//! Reads are not stored. This file does not know how requests are replicated or ordered.
+//! Read results are not cached. This module is independent of how requests are replicated or ordered.
 
 use alloc::sync::Arc;
 
@@ -25,48 +25,48 @@ use crate::vec_map::VecMap;
 #[doc(hidden)]
 pub use crate::ids::ClientId;
 
-/// A numbered request of a client.
+/// A client request with its sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Request {
     /// The id of the client that sends the request.
     pub client: ClientId,
-    /// The sequence number, from 1. A retry keeps it.
+    /// The sequence number, starting at 1. Retries reuse it.
     pub seq: u64,
     /// The operation to execute.
     pub operation: Operation,
 }
 
 impl Request {
-    /// Returns the id that all attempts to execute the request as a transaction share.
+    /// Returns the request's transaction id, which is the same for all attempts.
     pub fn id(&self) -> TransactionId {
         TransactionId { client: self.client, seq: self.seq }
     }
 
-    /// Returns a digest of the request that is the same in every process.
+    /// Returns a digest of the request that is stable across processes.
     pub fn digest(&self) -> u64 {
         Digest::new(4).word(self.client.0).word(self.seq).word(self.operation.digest()).finish()
     }
 }
 
-/// The answer of a server to a request.
+/// A server's response to a request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Outcome {
     /// The operation was executed. Only this outcome is final.
     Reply(Reply),
-    /// A rejection: the server is not the leader. Rejections are never stored, so the client can retry with the same
-    /// number.
+    /// Rejected because the server is not the leader. Rejections are never cached, so the client can retry with the
+    /// same sequence number.
     NotLeader {
         /// The leader, if the server knows it.
         hint: Option<NodeId>,
     },
-    /// A rejection: this group does not own the shard of a key in its current configuration.
+    /// Rejected because one of the keys is in a shard that this group does not currently own.
     WrongGroup,
-    /// A rejection: a transaction locks one of the keys, or the attempt at this transaction was aborted.
+    /// Rejected because a transaction has locked one of the keys, or because this transaction attempt was aborted.
     Locked,
 }
 
 impl Outcome {
-    /// Returns a digest of the answer that is the same in every process.
+    /// Returns a digest of the response that is stable across processes.
     pub fn digest(&self) -> u64 {
         match self {
             Self::Reply(reply) => reply.digest(),
@@ -76,7 +76,7 @@ impl Outcome {
         }
     }
 
-    /// Returns the approximate size of the answer in bytes when it is encoded.
+    /// Returns the approximate encoded size of the response, in bytes.
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::Reply(reply) => 8 + reply.size_bytes(),
@@ -85,12 +85,12 @@ impl Outcome {
     }
 }
 
-/// The last executed mutation of one client.
+/// A client's most recently executed mutation, used to deduplicate retries.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Session {
     /// The sequence number of the mutation.
     pub seq: u64,
-    /// The stored answer. It is a rejection only under a planted bug.
+    /// The cached response. Only a planted bug caches rejections.
     pub outcome: Outcome,
 }
 
@@ -103,14 +103,14 @@ impl Session {
 /// The result of executing a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Execution {
-    /// The answer to the client, or `None` for a stale request, which gets no answer.
+    /// The response to send, or `None` if the request is stale and should be ignored.
     pub outcome: Option<Outcome>,
     /// The version of the shard after a mutation, or `None` if nothing changed.
     pub version: Option<u64>,
 }
 
-/// The data and the client sessions of one shard. They move together and are in the same snapshot. Clones are cheap.
-/// Digests are not encoded but computed again when a shard is read back.
+/// A shard's data and client sessions, which are migrated and snapshotted together. Cloning is cheap. Digests are not
+/// serialized; they are recomputed on deserialization.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "EncodedShard")]
 pub struct Shard {
@@ -121,7 +121,7 @@ pub struct Shard {
     version: u64,
 }
 
-/// A shard as it is encoded: without the digest of its sessions.
+/// The serialized form of a shard, which omits the session digest.
 #[derive(Deserialize)]
 struct EncodedShard {
     data: Store,
@@ -160,10 +160,9 @@ impl Shard {
         Execution { outcome: Some(Outcome::Reply(reply)), version: Some(self.version) }
     }
 
-    /// Applies this shard's part of an operation that spans several shards and was resolved elsewhere. The writes
-    /// always take effect; the outcome is stored only if the client has not moved on to a later request (`marks` is
-    /// false only under a planted bug). Returns the new version if anything was written, or if this is the home shard
-    /// of a mutation.
+    /// Applies this shard's part of a multi-shard operation that was resolved elsewhere. The writes always take effect,
+    /// but the outcome is cached only if the client has not moved on to a later request (`marks` is false only under a
+    /// planted bug). Returns the new version if anything was written, or if this is a mutation's home shard.
     pub fn commit(
         &mut self,
         request: &Request,
@@ -187,7 +186,7 @@ impl Shard {
         Some(self.version)
     }
 
-    /// Returns the approximate size of the shard in bytes when it is encoded.
+    /// Returns the approximate encoded size of the shard, in bytes.
     pub fn size_bytes(&self) -> usize {
         let entry = |(key, value): (&Key, &Value)| 8 + key.len() + value.len() * 10;
         let sessions: usize = self.sessions.values().map(|session| 24 + session.outcome.size_bytes()).sum();
@@ -220,7 +219,7 @@ impl Shard {
         &self.data
     }
 
-    /// Returns the last executed mutation of a client, with its stored answer.
+    /// Returns a client's most recently executed mutation and its cached response.
     pub fn session(&self, client: ClientId) -> Option<&Session> {
         self.sessions.get(&client)
     }
@@ -230,7 +229,7 @@ impl Shard {
         self.version
     }
 
-    /// Returns a copy of the shard without its sessions. Only planted bugs need it.
+    /// Returns a copy of the shard without its sessions. Used only by planted bugs.
     #[must_use]
     pub fn without_sessions(&self) -> Self {
         Self { sessions: Arc::default(), sessions_digest: 0, ..self.clone() }
@@ -275,7 +274,7 @@ mod tests {
         assert_eq!(shard.data().get(&"k".into()).map(|value| value.to_vec()), Some(alloc::vec![7]));
     }
 
-    /// The shard keeps one reply per client and one value per key, and forgets how large they once were.
+    /// A shard keeps one reply per client and one value per key, so its size does not depend on earlier contents.
     #[test]
     fn memory_depends_only_on_the_current_content() {
         let encoded =

@@ -1,7 +1,7 @@
-//! The mode single: one durable server, without replication.
+//! Single-server mode: one durable server without replication.
 //!
-//! Each executed mutation is on the disk before its reply leaves, and a restart executes the records again. A server
-//! whose disk was wiped or damaged has lost acknowledged writes, so it refuses all requests from then on.
+//! Each mutation is persisted before its reply is sent, and a restart replays the records. A server whose disk was
+//! wiped or corrupted has lost acknowledged writes, so it permanently rejects all requests.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -23,14 +23,14 @@ use crate::session::{Outcome, Request, Shard};
 pub struct SingleConfig {
     /// The address of the server.
     pub id: NodeId,
-    /// The bugs that are switched on.
+    /// The enabled planted bugs.
     pub bugs: Bugs,
 }
 
-/// A durable record of the server.
+/// A record that the server persists to disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SingleRecord {
-    /// The owner of the disk. It is written once, before the first start.
+    /// Identifies the node that owns the disk. Written once, before the first boot.
     Identity {
         /// The address of the node that owns the disk.
         node: NodeId,
@@ -39,7 +39,7 @@ pub enum SingleRecord {
     Executed(Request),
 }
 
-/// Returns the records that a new disk holds before the first start.
+/// Returns the records to write to a new disk before the first boot.
 pub fn identity_records(config: &SingleConfig) -> Vec<SingleRecord> {
     assert!(!config.id.is_client(), "the address of a server is below those of clients");
     vec![SingleRecord::Identity { node: config.id }]
@@ -178,7 +178,7 @@ mod tests {
 
     const CLIENT: NodeId = NodeId(NodeId::FIRST_CLIENT);
 
-    /// A server with its disk. All records are durable at once.
+    /// Test fixture: a server and its disk. Records are durable immediately.
     struct Script {
         config: SingleConfig,
         disk: Vec<Stored<SingleRecord>>,

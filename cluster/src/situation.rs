@@ -1,4 +1,5 @@
-//! A whole cluster at one moment of a run. A simulation produces it, and a search of all schedules begins with it.
+//! A checkpoint of a whole running cluster. A simulation captures it, and the model checker uses it as its initial
+//! state.
 
 use alloc::vec::Vec;
 
@@ -14,39 +15,39 @@ use crate::single::Single;
 
 pub use squall_model::running::{Envelope, RunningNode};
 
-/// The servers of a cluster, by its mode.
+/// The servers of a running cluster, with one variant per mode.
 #[derive(Clone, Debug)]
 pub enum RunningServers {
-    /// The server of mode single.
+    /// The only server in `single` mode.
     Single(Vec<RunningNode<Single>>),
-    /// The replicas of mode paxos.
+    /// The replicas in `paxos` mode.
     Paxos(Vec<RunningNode<Replica>>),
-    /// The view service and the servers of mode primary-backup.
+    /// The view service and the servers in `primary-backup` mode.
     PrimaryBackup(Vec<RunningNode<PrimaryBackupHost>>),
-    /// The hosts of mode sharded.
+    /// The hosts in `sharded` mode.
     Sharded(Vec<RunningNode<Host>>),
 }
 
-/// The beginning or the end of a client's request.
+/// The invocation or completion of a client request.
 #[derive(Clone, Debug)]
 pub enum ClientEvent {
-    /// The client begins a request.
+    /// The client invoked an operation.
     Invoked(Operation),
-    /// The client gets an answer, or gives up.
+    /// The client received a reply or timed out.
     Answered(ClientAnswer),
 }
 
-/// A cluster at a moment in which all servers run and none waits for its disk.
+/// A checkpoint of a cluster, taken while all servers are up and none is waiting for a disk write.
 #[derive(Clone, Debug)]
 pub struct Situation {
-    /// The servers, in the order of their addresses.
+    /// The servers, sorted by address.
     pub servers: RunningServers,
-    /// The clients, in the order of their addresses. The administrator of a sharded cluster is the last one.
+    /// The clients, sorted by address. In a sharded cluster, the last one is the admin client.
     pub clients: Vec<RunningNode<ClientNode>>,
-    /// The messages under way, in the order of their sending.
+    /// The in-flight messages, in the order they were sent.
     pub messages: Vec<Envelope<Message>>,
     /// The monitors, which have seen all events so far.
     pub monitors: Monitors,
-    /// The requests and answers so far, each with its client.
+    /// The invocations and completions so far, each with its client's address.
     pub history: Vec<(NodeId, ClientEvent)>,
 }

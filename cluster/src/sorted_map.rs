@@ -1,13 +1,13 @@
 //! A map for keys that mostly arrive in ascending order, such as the slots of a log.
 //!
-//! It is a sorted deque. Appending the largest key and removing the smallest are constant-time, and lookup is a binary
-//! search. Inserting an old key moves the entries on the shorter side of it.
+//! The map is a sorted deque. Appending the largest key and removing the smallest take constant time, and lookup is a
+//! binary search. Inserting in the middle shifts the entries on the shorter side.
 
 use alloc::collections::VecDeque;
 use core::cmp::Ordering;
 use core::ops::{Bound, RangeBounds};
 
-/// The number of last entries that a lookup compares before it starts a binary search.
+/// How many trailing entries a lookup scans before it falls back to binary search.
 const RECENT_ENTRIES: usize = 6;
 
 /// A map from keys to values, stored as a sorted deque.
@@ -22,7 +22,7 @@ impl<K, V> Default for SortedMap<K, V> {
 
 impl<K: Ord + Copy, V> SortedMap<K, V> {
     /// Returns the index of a key, or the index at which to insert it. Most lookups are for recent keys, so the last
-    /// few entries are compared first; that avoids touching the memory of the others.
+    /// few entries are scanned first, which avoids cache misses on the rest.
     fn place(&self, key: &K) -> Result<usize, usize> {
         let mut end = self.0.len();
         for _ in 0..RECENT_ENTRIES.min(end) {
@@ -144,7 +144,7 @@ mod tests {
             state % below
         };
         for step in 0..20_000_u64 {
-            // Keys near a moving front, like the slots of a log.
+            // Keys fall in a sliding window, like log slots.
             let key = step / 40 + draw(30);
             match draw(9) {
                 0 | 1 => assert_eq!(map.insert(key, step), model.insert(key, step)),

@@ -1,4 +1,4 @@
-//! The view of the mode primary-backup: which server is primary and which is its backup.
+//! Primary-backup views, which record which server is the primary and which is its backup.
 
 use core::fmt;
 
@@ -14,7 +14,7 @@ pub use crate::released::in_view::*;
 pub struct Member {
     /// The address of the server.
     pub server: NodeId,
-    /// The boot number: 1 for the first start, one more for each restart.
+    /// The boot number: 1 on first boot, incremented on each restart.
     pub boot: u64,
 }
 
@@ -24,12 +24,12 @@ impl fmt::Display for Member {
     }
 }
 
-/// A numbered assignment of the roles primary and backup to servers.
+/// A numbered assignment of the primary and backup roles to servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct View {
-    /// The view number, from 1.
+    /// The view number, starting at 1.
     pub num: u64,
-    /// The server that answers clients.
+    /// The server that handles client requests.
     pub primary: Member,
     /// The server that executes every operation before the primary does.
     pub backup: Option<Member>,

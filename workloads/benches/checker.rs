@@ -1,5 +1,5 @@
-//! Benchmarks of the checker: reading and judging small histories of every shape that `squall bench-check` measures at
-//! full size, valid ones and ones with a planted violation.
+//! Checker benchmarks. They parse and check small versions of every history shape that `squall bench-check` measures,
+//! both valid and with a planted violation.
 //!
 //! Run them with `cargo bench -p squall-workloads --features benchmarks`. They are in this crate because it simulates
 //! the histories.

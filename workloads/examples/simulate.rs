@@ -14,13 +14,13 @@ fn main() {
         "cas" => OperationMix::Cas,
         "log" => OperationMix::Log,
         "kv" => OperationMix::KeyValue,
-        other => panic!("no mix is called {other}"),
+        other => panic!("unknown operation mix: {other}"),
     };
     let planted = arguments.get(5).map(|name| match name.as_str() {
         "stale" => PlantedViolation::Stale,
         "lost" => PlantedViolation::Lost,
         "duplicated" => PlantedViolation::Duplicated,
-        other => panic!("nothing called {other} can be planted"),
+        other => panic!("unknown violation to plant: {other}"),
     });
     let shape = SimulatedHistory {
         mix,

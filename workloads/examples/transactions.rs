@@ -1,10 +1,10 @@
-//! Judges large histories of transactions, and prints the verdict, the CPU time and (on Linux) the peak memory.
+//! Checks large transaction histories, and prints the verdict, the CPU time and (on Linux) the peak memory.
 //!
 //! ```text
-//! transactions check COUNT [ANOMALY|registers [LEVEL]]   judges simulated transactions
-//! transactions check FILE lists|registers [LEVEL]        judges those of a file, and does not count the time to read it
+//! transactions check COUNT [ANOMALY|registers [LEVEL]]   checks simulated transactions
+//! transactions check FILE lists|registers [LEVEL]        checks a file, excluding the time to read it
 //! transactions write COUNT [ANOMALY|registers]           writes simulated transactions as JSON Lines
-//! transactions judge FILE                                judges such a file
+//! transactions judge FILE                                checks such a file
 //! ```
 
 use std::fs;
@@ -43,7 +43,7 @@ fn main() {
     std::io::stdout().write_all(out.as_bytes()).expect("stdout takes it");
 }
 
-/// Returns simulated transactions, or those of a file.
+/// Generates a transaction history, or reads one from a file.
 fn history(arguments: &[String]) -> TransactionHistory {
     if arguments[1].parse::<u64>().is_ok() {
         return shape(arguments).history();
@@ -64,7 +64,7 @@ fn shape(arguments: &[String]) -> SimulatedTransactions {
     };
     let planted = arguments.get(2).map(|name| match PlantedAnomaly::parse(name) {
         Some(planted) => planted,
-        None => panic!("nothing called {name} can be planted"),
+        None => panic!("unknown anomaly to plant: {name}"),
     });
     SimulatedTransactions { planted, ..SimulatedTransactions::like_elle(datatype, count, 1) }
 }
@@ -87,7 +87,7 @@ fn status(name: &str) -> Option<u64> {
     status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse().ok())
 }
 
-/// Returns the CPU time of this process, in steps of 10 ms.
+/// Returns the CPU time of this process, with a resolution of 10 ms.
 fn processor_time() -> Duration {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();

@@ -6,8 +6,8 @@
 //!              [--ambiguous-per-mille 20] [--values 5] [--seconds 10] [--memory-gb 2] [--techniques all]
 //! ```
 //!
-//! `--histories` is the total over all rows. `--techniques` takes `all`, `none`, or names of [`Techniques`] separated
-//! by commas; a `-` before each name removes it from all.
+//! `--histories` is the total over all rows. `--techniques` takes `all`, `none`, or a comma-separated list of
+//! [`Techniques`] names. Prefix each name with `-` to use all techniques except those.
 
 use std::fs;
 
@@ -58,7 +58,7 @@ impl Options {
                 "--seconds" => options.seconds = number(),
                 "--memory-gb" => options.memory_bytes = usize::try_from(number()).expect("that fits") << 30,
                 "--techniques" => options.techniques = techniques(value),
-                _ => panic!("no option is called {name}"),
+                _ => panic!("unknown option: {name}"),
             }
         }
         options
@@ -81,7 +81,7 @@ fn techniques(names: &str) -> Techniques {
                 chosen.cuts = if without { None } else { Techniques::ALL.cuts };
                 continue;
             }
-            other => panic!("no technique is called {other}"),
+            other => panic!("unknown technique: {other}"),
         };
         *technique = !without;
     }
@@ -90,7 +90,7 @@ fn techniques(names: &str) -> Techniques {
 
 /// Returns the CPU time of this thread in nanoseconds.
 fn cpu_nanos() -> u64 {
-    // The kernel updates the counter when it schedules.
+    // The kernel updates the counter only when the scheduler runs.
     std::thread::yield_now();
     let text =
         fs::read_to_string("/proc/thread-self/schedstat").expect("Linux tells the CPU time of a thread");
@@ -128,7 +128,7 @@ fn operations(options: &Options, clients: u64, seed: u64, falsified: bool) -> Ve
     operations
 }
 
-/// The results for the histories of one row.
+/// The aggregated results for one row of the output table.
 #[derive(Default)]
 struct Row {
     legal: u64,

@@ -1,8 +1,8 @@
-//! The workload `bank`: transfers between a few accounts, and reads of all balances at once.
+//! The `bank` workload: transfers between a few accounts, and atomic reads of all balances.
 //!
-//! Every read must show the same total and no negative balance, and the history must be linearizable; a bank that
-//! serves old snapshots also keeps its total. A transfer of more than the balance is refused. The checks do not judge
-//! refusals.
+//! Every read must show the same total and no negative balance. The history must also be linearizable, because a bank
+//! that serves stale snapshots still preserves the total. A transfer that exceeds the balance is rejected, and
+//! rejections are not checked.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -13,17 +13,17 @@ use crate::decide::Decide;
 use crate::script::{Keys, drawn_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-/// The largest amount of a transfer.
+/// The maximum transfer amount.
 const AMOUNT_MAX: u32 = 40;
 
-/// The workload `bank`: clients transfer money between accounts and read all balances, whose total must not change.
+/// The `bank` workload: clients transfer money between accounts and read all balances, whose total must not change.
 #[derive(Clone, Debug)]
 pub struct BankWorkload {
     accounts: Keys,
     opening_balance: i64,
 }
 
-/// Creates the workload `bank` over `accounts` accounts that each hold `opening_balance` at first.
+/// Creates the `bank` workload with `accounts` accounts, each starting at `opening_balance`.
 ///
 /// # Panics
 ///
@@ -32,7 +32,7 @@ pub fn bank(accounts: u32, opening_balance: i64) -> BankWorkload {
     BankWorkload { accounts: Keys::new(accounts), opening_balance }
 }
 
-/// A step of the workload `bank`.
+/// A script step in the `bank` workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "lowercase", deny_unknown_fields)]
 pub enum BankStep {
@@ -103,7 +103,7 @@ impl Workload for BankWorkload {
         BankAction::Read
     }
 
-    /// Returns a transfer from each account to the next. A refusal shows that the system answers, too.
+    /// Returns a transfer from each account to the next. Even a rejected transfer shows that the system is responsive.
     fn recovery(&self, _now_ms: u64, _next_id: &mut dyn FnMut() -> u32) -> Vec<BankAction> {
         let accounts = self.accounts.count();
         (0..accounts).map(|slot| Self::transfer(slot, (slot + 1) % accounts, 1)).collect()

@@ -1,4 +1,4 @@
-//! A workload as a plan chooses it: its name, and its settings as fields.
+//! The workload selection stored in a plan: a name and structured settings.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -8,7 +8,7 @@ use squall_checker::isolation::ConsistencyLevel;
 /// The name of a workload, with its settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorkloadChoice {
-    /// The name, such as `register`.
+    /// The workload name, such as `register`.
     pub name: String,
     pub settings: WorkloadSettings,
 }
@@ -17,16 +17,16 @@ pub struct WorkloadChoice {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WorkloadSettings {
-    /// The level that transactions must have; `None` for strict serializability.
+    /// The consistency level to check transactions against, or `None` for strict serializability.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub level: Option<ConsistencyLevel>,
-    /// The revision of the requests to Maelstrom nodes; `None` for the first.
+    /// The revision of the request format sent to Maelstrom nodes, or `None` for revision 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u32>,
-    /// The options of Maelstrom's command line with their values, such as `rate` and `100`, in the order in which they apply.
+    /// Maelstrom command-line options as name-value pairs, such as `rate` and `100`, in the order they are applied.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<(String, String)>,
-    /// The first slot whose keys are each written once. `None` if all keys are overwritten.
+    /// The first key slot whose keys are write-once, or `None` if all keys can be overwritten.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub write_once_from: Option<u32>,
 }
@@ -43,13 +43,13 @@ impl WorkloadChoice {
         Self { name: name.into(), settings: WorkloadSettings::default() }
     }
 
-    /// Returns the word in the place of the level, if [`parse`](Self::parse) has found no level of that name.
+    /// Returns the `LEVEL` part of `transactions:LEVEL` if [`parse`](Self::parse) did not recognize it.
     pub fn unknown_level(&self) -> Option<&str> {
         self.name.strip_prefix("transactions:")
     }
 
-    /// Reads the value of `--workload`: `register`, `transactions:serializable` or `broadcast:revision=2,rate=100`. A text of
-    /// another form is a name as a whole, which no workload has.
+    /// Parses a `--workload` value such as `register`, `transactions:serializable` or `broadcast:revision=2,rate=100`.
+    /// A malformed string is kept whole as the name, which then matches no workload.
     pub fn parse(text: &str) -> Self {
         let with_settings = |(name, settings): (&str, &str)| {
             Some(Self { name: name.into(), settings: parse_settings(name, settings)? })

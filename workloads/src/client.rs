@@ -1,4 +1,4 @@
-//! The connection of a client to the system under test, and the ways in which an operation can fail.
+//! The client interface to the system under test, and its error type.
 
 use std::error::Error;
 use std::future::Future;
@@ -11,25 +11,25 @@ pub trait Client<S: Spec> {
     ///
     /// # Errors
     ///
-    /// [`OpError::Definite`], [`OpError::NotLeader`] or [`OpError::Refused`] only if the operation certainly has no effect, now or later.
-    /// In all other cases [`OpError::Indeterminate`].
+    /// Return [`OpError::Definite`], [`OpError::NotLeader`] or [`OpError::Refused`] only if the operation definitely
+    /// has not taken effect and never will. Otherwise return [`OpError::Indeterminate`].
     fn invoke(&mut self, op: S::Op) -> impl Future<Output = Result<S::Ret, OpError>>;
 }
 
-/// The reason why an operation has no result.
+/// An error from a client operation, classified by whether the operation may have taken effect.
 ///
-/// Any other error converts to [`OpError::Indeterminate`], so `?` is always safe. This type cannot implement
-/// [`std::error::Error`] for that reason. An operation that is wrongly recorded as failed hides bugs or invents
-/// them.
+/// Any other error converts to [`OpError::Indeterminate`], so `?` is always safe. That blanket conversion is why this
+/// type cannot implement [`std::error::Error`]. Wrongly recording an operation as failed can hide bugs or cause false
+/// positives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OpError {
-    /// The operation certainly did not run. The history records it as `fail`.
+    /// The operation definitely did not run. The history records it as `fail`.
     Definite(String),
-    /// The operation certainly did not run, because only the leader runs operations. The history records it as `fail`. The
-    /// client continues on the server with this name; without a name, on the next server.
+    /// The operation definitely did not run, because the server is not the leader. The history records it as `fail`.
+    /// The client switches to the named server, or to the next server if no name is given.
     NotLeader(Option<String>),
-    /// The system answered, and the operation had no effect by its own rules: the lock was held, or the balance too
-    /// small. The history records it as `fail`, but the system counts as available.
+    /// The system rejected the operation for an application-level reason, such as a held lock or insufficient funds.
+    /// The history records it as `fail`, but the system counts as available.
     Refused(String),
     /// The operation may have run or may still run. The history records it as `info`, and the client continues as a
     /// new process.
@@ -37,12 +37,12 @@ pub enum OpError {
 }
 
 impl OpError {
-    /// Returns [`Definite`](Self::Definite) with the text of an error, such as that of a connection which was refused.
+    /// Creates a [`Definite`](Self::Definite) error from another error's message, such as "connection refused".
     pub fn definite(error: impl std::fmt::Display) -> Self {
         Self::Definite(error.to_string())
     }
 
-    /// Returns the reason why the operation has no result, in words.
+    /// Returns the error message.
     pub fn message(&self) -> &str {
         match self {
             Self::NotLeader(_) => "not the leader",

@@ -1,9 +1,10 @@
-//! The workload `config`: clients read and change the configuration of a sharded cluster.
+//! The `config` workload: clients read and change the configuration of a sharded cluster.
 //!
-//! Each change makes the next configuration, and configurations never change. Faults and the operator make
-//! configurations too, so numbers can grow faster than the changes in the history. A read must not return a lower
-//! number than an earlier read returned or an earlier change made; two reads of one number return the same
-//! configuration; and every shard has an owner in the configuration.
+//! Each change creates a new, immutable configuration. Faults and the operator also create configurations, so the
+//! numbers can grow faster than the changes in the history. The rules are:
+//! - A read must not return a lower number than an earlier read returned or an earlier change created.
+//! - Two reads of the same number must return the same configuration.
+//! - Every shard must be owned by a group in the configuration.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -17,24 +18,24 @@ use crate::decide::{Decide, Draw};
 use crate::script::{drawn_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-/// The workload `config`: clients read and change the configuration of a sharded cluster.
+/// The `config` workload: clients read and change the configuration of a sharded cluster.
 #[derive(Clone, Debug)]
 pub struct ConfigWorkload {
     groups: u32,
     shards: u32,
 }
 
-/// Creates the workload `config` for `groups` groups, numbered from 1, and `shards` shards, numbered from 0.
+/// Creates the `config` workload for `groups` groups, numbered from 1, and `shards` shards, numbered from 0.
 ///
 /// # Panics
 ///
 /// If there are no groups or no shards.
 pub fn config(groups: u32, shards: u32) -> ConfigWorkload {
-    assert!(groups > 0 && shards > 0, "a configuration is of groups and shards");
+    assert!(groups > 0 && shards > 0, "a configuration needs at least one group and one shard");
     ConfigWorkload { groups, shards }
 }
 
-/// A step of the workload `config`.
+/// A script step in the `config` workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "lowercase", deny_unknown_fields)]
 pub enum ConfigStep {
@@ -42,7 +43,7 @@ pub enum ConfigStep {
     Query,
     /// Reads an earlier configuration.
     Past {
-        /// The distance from the last configuration that the client has read.
+        /// How many configurations to go back from the latest one that the client has read.
         back: u64,
     },
     /// Adds a group to the configuration.
@@ -95,7 +96,7 @@ pub enum ConfigOp {
 /// A configuration as returned by a read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SeenConfiguration {
-    /// The number of the configuration. Each change adds one.
+    /// The configuration number, which each change increments.
     pub num: u64,
     /// The owner of each shard.
     pub shards: Vec<u32>,
@@ -120,16 +121,16 @@ pub enum ConfigRet {
     Seen(Arc<SeenConfiguration>),
 }
 
-/// The state of the specification: the configurations as far as the history shows them.
+/// The model state: what the history has revealed about the configurations so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KnownConfigurations {
-    /// The lowest possible number of the latest configuration.
+    /// A lower bound on the latest configuration number.
     least: u64,
     /// The configurations that were read, by number.
     seen: BTreeMap<u64, Arc<SeenConfiguration>>,
 }
 
-/// The specification of the controller. It allows changes that are not in the history.
+/// The controller's sequential specification. It allows for external changes that are not in the history.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Configurations;
 
@@ -206,7 +207,7 @@ impl Workload for ConfigWorkload {
         Configurations
     }
 
-    /// Draws few changes, because all groups must follow each of them in turn.
+    /// Generates scripts with few changes, because every group must apply each change in sequence.
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<ConfigStep>> {
         type MakeStep = fn(u32, u32, &mut Draw) -> ConfigStep;
         let mix: [(u64, MakeStep); 5] = [
@@ -228,7 +229,7 @@ impl Workload for ConfigWorkload {
         let group = match step {
             ConfigStep::Query | ConfigStep::Past { .. } => return Ok(()),
             ConfigStep::Move { shard, .. } if *shard >= self.shards => {
-                return Err(format!("shard {shard} does not exist; there are {}, from 0", self.shards));
+                return Err(format!("shard {shard} does not exist; there are {}, numbered from 0", self.shards));
             }
             ConfigStep::Join { group } | ConfigStep::Leave { group } | ConfigStep::Move { group, .. } => {
                 group
@@ -237,7 +238,7 @@ impl Workload for ConfigWorkload {
         if (1..=self.groups).contains(group) {
             Ok(())
         } else {
-            Err(format!("group {group} does not exist; there are {}, from 1", self.groups))
+            Err(format!("group {group} does not exist; there are {}, numbered from 1", self.groups))
         }
     }
 
@@ -295,7 +296,7 @@ mod tests {
         ConfigRet::Seen(Arc::new(SeenConfiguration { num, shards: shards.to_vec(), groups: vec![1, 2] }))
     }
 
-    /// Judges a history in which the operations run one after another.
+    /// Checks a sequential history and returns the verdict.
     fn verdict(script: &[(ConfigOp, ConfigRet)]) -> Verdict {
         let operation = |(at, (op, ret)): (u64, &(ConfigOp, ConfigRet))| Operation {
             process: ProcessId(0),

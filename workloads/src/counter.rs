@@ -1,6 +1,6 @@
-//! The workload `counter`: additions to counters, and reads of their sums.
+//! The `counter` workload: additions to counters, and reads of their sums.
 //!
-//! Every amount is unique in the run, so a sum tells a lot about the additions that it contains.
+//! Every amount is unique within a run, so a sum reveals a lot about which additions it includes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedS
 #[doc(hidden)]
 pub use crate::released::in_counter::*;
 
-/// The workload `counter`: clients add amounts to counters and read the sums.
+/// The `counter` workload: clients add amounts to counters and read the sums.
 #[derive(Clone, Debug)]
 pub struct CounterWorkload {
     keys: Keys,
 }
 
-/// Creates the workload `counter` over `keys` counters at a time.
+/// Creates the `counter` workload with `keys` counters active at a time.
 ///
 /// # Panics
 ///

@@ -1,4 +1,4 @@
-//! A workload of one's own operations, made of their specification and a function that draws one.
+//! User-defined workloads, built from a specification and an operation generator.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::workload::{ClientScript, IssueContext, RunRules, ScriptSize, Scripted
 /// The number of operations that must succeed after all faults have ended.
 const RECOVERY_OPERATIONS: usize = 3;
 
-/// Draws the operation with an id.
+/// A function that generates a random operation for a given step id.
 type DrawOperation<S> = Arc<dyn Fn(u32, &mut Draw) -> <S as Spec>::Op + Send + Sync>;
 
-/// A workload of one's own operations, which [`custom`] creates.
+/// A workload of user-defined operations. Created by [`custom`].
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct CustomWorkload<S: Spec> {
@@ -31,10 +31,10 @@ impl<S: Spec> fmt::Debug for CustomWorkload<S> {
     }
 }
 
-/// Creates a workload whose histories must be linearizable by `spec`.
+/// Creates a workload whose histories must be linearizable with respect to `spec`.
 ///
-/// `draw` returns one operation. It gets a number that no other operation of the run has, and random numbers. Unique arguments
-/// make violations easy to find and to explain.
+/// `draw` generates one operation, given an id that is unique within the run and a random number generator. Unique
+/// arguments make violations easier to detect and explain.
 ///
 /// ```
 /// use squall_checker::kv::{KvOp, KvSpec};
@@ -48,7 +48,7 @@ impl<S: Spec> fmt::Debug for CustomWorkload<S> {
 ///
 /// # Panics
 ///
-/// If the name is not made of letters, digits, `-` and `_`. It names the directory of the results.
+/// Panics unless `name` consists of letters, digits, `-` and `_`, because it is used as the results directory name.
 pub fn custom<S: Spec>(
     name: &str,
     spec: S,
@@ -57,14 +57,14 @@ pub fn custom<S: Spec>(
     let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
     assert!(
         is_plain && !name.is_empty(),
-        "the name of a workload has letters, digits, - and _, unlike {name:?}"
+        "a workload name may contain only letters, digits, - and _, but got {name:?}"
     );
     CustomWorkload { name: name.into(), spec, draw: Arc::new(draw), reads: Vec::new() }
 }
 
 impl<S: Spec> CustomWorkload<S> {
-    /// Names operations that change nothing. A run begins when the system has answered the first, and ends with all of them on
-    /// every server, so that a loss at the end shows. Without them, a run begins 200 ms after its servers.
+    /// Registers read-only operations. A run starts once the system responds to the first of them, and ends by issuing
+    /// all of them on every server to reveal lost writes. Without any, a run starts 200 ms after the servers do.
     #[must_use]
     pub fn reads(mut self, reads: impl IntoIterator<Item = S::Op>) -> Self {
         self.reads.extend(reads);
@@ -102,7 +102,7 @@ impl<S: Spec<Op: PartialEq> + Clone + 'static> Workload for CustomWorkload<S> {
         self.reads.first().expect("a workload without reads has no ping").clone()
     }
 
-    /// Returns the same choices in every run, so that shrinking changes only their ids.
+    /// Generates the recovery operations from fixed seeds, so that shrinking changes only their ids.
     fn recovery(&self, _now_ms: u64, next_id: &mut dyn FnMut() -> u32) -> Vec<S::Op> {
         let drawn = |nth| (self.draw)(next_id(), &mut Decide::new(nth).at("recovery", &[]));
         (0..).take(RECOVERY_OPERATIONS).map(drawn).collect()

@@ -1,10 +1,10 @@
-//! Keyed randomness: every random decision is a hash of the point at which it is made, not a draw from a shared
+//! Keyed randomness: every random decision is derived from a hash of its decision point instead of from a shared random
 //! stream.
 //!
-//! With a shared stream, removing one operation or fault changes every later decision, so a shrunk plan is a different
-//! run. Here a decision depends only on the key, on its site in the code, and on numbers that identify the point
-//! (link, kind, millisecond, count). The rest of a plan therefore decides as before. All arithmetic is on integers,
-//! and test vectors fix the results.
+//! With a shared stream, removing one operation or fault would change every later decision, turning a shrunk plan into
+//! an unrelated run. Here a decision depends only on the key, the call site, and numbers that identify the decision
+//! point (link, kind, millisecond, count), so the rest of the plan is unaffected. Only integer arithmetic is used, and
+//! test vectors pin the results.
 
 use std::ops::RangeInclusive;
 
@@ -14,7 +14,7 @@ use siphasher::sip::SipHasher13;
 pub const SIP_KEY_FIRST: u64 = 0x7371_7561_6c6c_2f64;
 /// The second half of the SipHash key: the bytes of `ecide-01`, big-endian.
 pub const SIP_KEY_SECOND: u64 = 0x6563_6964_652d_3031;
-/// The largest size of a point's identification in bytes.
+/// The maximum size of an encoded decision point, in bytes.
 const POINT_BYTES_MAX: usize = 128;
 /// A probability of 1 in parts per million.
 pub const PPM_ALWAYS: u32 = 1_000_000;
@@ -22,10 +22,10 @@ pub const PPM_ALWAYS: u32 = 1_000_000;
 /// The increment of SplitMix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014).
 const SPLITMIX_INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// The source of all random decisions under one key. It has no mutable state, and copies are equivalent.
+/// A keyed source of deterministic random decisions. It has no mutable state, so copies are interchangeable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Decide {
-    /// The key of all random decisions. It is stored in the plan of a run.
+    /// The key from which all random decisions are derived. It is stored in the run's plan.
     pub key: u64,
 }
 
@@ -35,15 +35,16 @@ impl Decide {
         Self { key }
     }
 
-    /// Returns the random numbers for one point of a run. `site` is a constant name in the code, such as
-    /// `"network.loss"`, and `words` distinguish the point from all others of that site (link, kind, millisecond,
+    /// Returns the random number generator for one decision point. `site` is a constant that names the call site, such
+    /// as `"network.loss"`, and `words` distinguish this decision from others at that site (link, kind, millisecond,
     /// count).
     ///
-    /// Two points with equal site and words get equal numbers, so identify the point completely.
+    /// The same `site` and `words` always produce the same numbers, so they must identify the decision uniquely.
     ///
     /// # Panics
     ///
-    /// If the identification is longer than 128 bytes. The key and the lengths take 16 bytes, and each word takes 8.
+    /// Panics if the encoded decision point exceeds 128 bytes. The key and the lengths take 16 bytes, and each word
+    /// takes 8.
     ///
     /// ```
     /// let decide = squall_workloads::decide::Decide::new(7);
@@ -56,7 +57,7 @@ impl Decide {
         assert!(!site.is_empty(), "a random decision needs a site");
         let mut point = Point { bytes: [0; POINT_BYTES_MAX], length: 0 };
         point.add(&self.key.to_le_bytes());
-        // The length separates ("ab", …) from ("a", …), whatever follows.
+        // The length prefix distinguishes ("ab", …) from ("a", …), whatever follows.
         point.add(&(site.len() as u64).to_le_bytes());
         point.add(site.as_bytes());
         for word in words {
@@ -65,21 +66,21 @@ impl Decide {
         Draw { state: hash(&point.bytes[..point.length]) }
     }
 
-    /// Returns a source for one part of a run, whose decisions are independent of all other parts.
+    /// Derives an independent source of random decisions for one part of a run.
     pub fn derive(&self, site: &'static str, words: &[u64]) -> Decide {
         Decide { key: self.at(site, words).u64() }
     }
 }
 
-/// Hashes the identification of a point. It stays a function of its own, so that [`Decide::at`] is small enough to be
-/// compiled into its callers, where the lengths of all pieces are known.
+/// Hashes an encoded decision point. This is a separate function so that [`Decide::at`] is small enough to be inlined
+/// into its callers, where all lengths are known at compile time.
 #[inline(never)]
 fn hash(point: &[u8]) -> u64 {
     SipHasher13::new_with_keys(SIP_KEY_FIRST, SIP_KEY_SECOND).hash(point)
 }
 
-/// The identification of a point as bytes. Hashing them in one piece takes half the time of hashing them one by one,
-/// and every message of a run needs such a hash.
+/// An encoded decision point. Hashing one buffer is twice as fast as hashing the fields separately, which matters
+/// because every message needs a hash.
 struct Point {
     bytes: [u8; POINT_BYTES_MAX],
     length: usize,
@@ -94,13 +95,13 @@ impl Point {
     }
 }
 
-/// An endless sequence of random numbers for one point: SplitMix64, seeded with the hash of the point.
+/// The random number generator for one decision point: SplitMix64, seeded with the point's hash.
 #[derive(Clone, Debug)]
 pub struct Draw {
     state: u64,
 }
 
-/// A workload can draw with all distributions of `rand`.
+/// Lets workloads sample from any `rand` distribution.
 impl rand_core::RngCore for Draw {
     fn next_u32(&mut self) -> u32 {
         (self.u64() >> 32) as u32
@@ -129,7 +130,7 @@ impl Draw {
     /// Returns a uniform number in `0..bound` (Lemire: Fast Random Integer Generation in an Interval, 2019).
     #[inline]
     pub fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "nothing is below zero");
+        assert!(bound > 0, "the bound must be positive");
         let mut product = u128::from(self.u64()) * u128::from(bound);
         if low_half(product) < bound {
             let threshold = bound.wrapping_neg() % bound;
@@ -154,8 +155,8 @@ impl Draw {
         }
     }
 
-    /// Returns true with a probability of `ppm` parts per million. It uses one number even if the result is certain,
-    /// so a different probability does not change the later decisions of this point.
+    /// Returns true with a probability of `ppm` parts per million. Consumes a random number even if the result is
+    /// certain, so changing the probability does not affect this generator's later output.
     #[inline]
     pub fn chance(&mut self, ppm: u32) -> bool {
         assert!(ppm <= PPM_ALWAYS, "a probability is at most {PPM_ALWAYS} parts per million, not {ppm}");
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "nothing is below zero")]
+    #[should_panic(expected = "the bound must be positive")]
     fn an_empty_choice_is_our_bug() {
         Decide::new(0).at("empty", &[]).below(0);
     }

@@ -1,4 +1,4 @@
-//! The key-value workloads `register`, `get-put`, `append` and `kv`.
+//! The key-value workloads: `register`, `get-put`, `append` and `kv`.
 //!
 //! Written values are unique in the run, so a read identifies the write that it observed. A compare-and-set expects
 //! the value that its client observed last.
@@ -26,62 +26,62 @@ pub enum Flavour {
     Kv,
 }
 
-/// The workload `register`, `append` or `kv`.
+/// The `register`, `append` or `kv` workload.
 #[derive(Clone, Debug)]
 pub struct KeyValue {
     flavour: Flavour,
     keys: Keys,
     /// False if registers are only read and written.
     has_cas: bool,
-    /// The number of keys that are written after the faults, to show that the system serves again.
+    /// The number of keys written after the faults end, to verify that the system has recovered.
     recovered_keys: u32,
-    /// Creates the check that replaces the usual ones.
+    /// A factory for a custom check that replaces the default checks.
     own_check: Option<Arc<dyn CheckFactory>>,
 }
 
-/// Creates the check of each run, in the place of the usual ones.
+/// Creates a custom check for each run, replacing the workload's default checks.
 #[doc(hidden)]
 pub trait CheckFactory: std::fmt::Debug + Send + Sync + std::panic::RefUnwindSafe {
-    /// Returns the check of one run.
+    /// Creates the check for one run.
     fn create(&self) -> Box<dyn Check<KvSpec>>;
 }
 
-/// Creates the workload `register` over `keys` registers at a time.
+/// Creates the `register` workload with `keys` registers active at a time.
 pub fn register(keys: u32) -> KeyValue {
     KeyValue::new(Flavour::Register, keys)
 }
 
-/// Creates the workload `get-put` over `keys` registers at a time. It is `register` without compare-and-set.
+/// Creates the `get-put` workload, which is `register` without compare-and-set, with `keys` registers active at a time.
 pub fn get_put(keys: u32) -> KeyValue {
     KeyValue { has_cas: false, ..register(keys) }
 }
 
-/// Creates the workload `append` over `keys` lists at a time.
+/// Creates the `append` workload with `keys` lists active at a time.
 pub fn append(keys: u32) -> KeyValue {
     KeyValue::new(Flavour::Append, keys)
 }
 
-/// Creates the workload `kv` over `keys` keys at a time.
+/// Creates the `kv` workload with `keys` keys active at a time.
 pub fn kv(keys: u32) -> KeyValue {
     KeyValue::new(Flavour::Kv, keys)
 }
 
 impl KeyValue {
-    /// Replaces the checks of the workload by the one that a factory creates.
+    /// Replaces the workload's default checks with the one that `check` creates.
     #[doc(hidden)]
     #[must_use]
     pub fn judged_by(self, check: Arc<dyn CheckFactory>) -> Self {
         Self { own_check: Some(check), ..self }
     }
 
-    /// Writes only the first `keys` keys after the faults. A write to another one could hide that it has lost its value.
+    /// Limits the post-fault recovery writes to the first `keys` keys. Overwriting the other keys could mask data loss.
     #[doc(hidden)]
     #[must_use]
     pub fn recovering(self, keys: u32) -> Self {
         Self { recovered_keys: keys, ..self }
     }
 
-    /// Creates the workload of this flavour over `keys` keys at a time.
+    /// Creates a workload of the given flavour with `keys` keys active at a time.
     ///
     /// # Panics
     ///
@@ -90,7 +90,7 @@ impl KeyValue {
         Self { flavour, keys: Keys::new(keys), has_cas: true, recovered_keys: keys, own_check: None }
     }
 
-    /// Returns the flavour of the workload, which decides the operations that it issues.
+    /// Returns the workload's flavour, which determines the operations it issues.
     pub fn flavour(&self) -> Flavour {
         self.flavour
     }
@@ -111,7 +111,8 @@ impl KeyValue {
         weighted(draw, mix)
     }
 
-    /// Draws a slot. For `kv` it is the lower of two, so that low slots are used more often.
+    /// Picks a random key slot. The `kv` flavour takes the lower of two samples, which skews the load towards low
+    /// slots.
     fn slot(&self, draw: &mut Draw) -> u32 {
         let first = self.keys.slot(draw);
         match self.flavour {
@@ -120,7 +121,7 @@ impl KeyValue {
         }
     }
 
-    /// Returns the value that a write of this element stores.
+    /// Converts `element` to the value that a write stores: an integer or a single-element list.
     fn value(&self, element: i64) -> Value {
         match self.flavour {
             Flavour::Register => Value::Int(element),
@@ -129,7 +130,7 @@ impl KeyValue {
     }
 }
 
-/// An operation without its key and values.
+/// The type of a key-value operation, without its key or values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Function {
@@ -137,7 +138,7 @@ pub enum Function {
     Read,
     /// Replaces the value of the key.
     Write,
-    /// Appends a unique element to the list of the key.
+    /// Appends a unique element to the key's list.
     Append,
     /// Replaces the value if it is the one that the client observed last.
     Cas,
@@ -149,9 +150,9 @@ pub enum Function {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeyValueStep {
-    /// The function to call on the key.
+    /// The type of operation to perform.
     pub f: Function,
-    /// The slot of the key.
+    /// The key's index in the table of active keys.
     pub slot: u32,
 }
 

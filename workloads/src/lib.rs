@@ -1,9 +1,9 @@
-//! The workloads: the operations that clients issue, and the specification that judges them.
+//! Workloads, which define the operations that clients issue and the specification that their results are checked
+//! against.
 //!
-//! A [`Workload`] draws a *script* for each client before the run, so that a run can be stored, replayed and shrunk.
-//! Where an operation depends on the run, such as the expected value of a compare-and-set, the script has a
-//! placeholder that is filled in when the step is issued. This crate does not know about nodes, faults or simulated
-//! networks.
+//! A [`Workload`] generates a *script* for each client before the run starts, so that the run can be stored, replayed
+//! and shrunk. Values known only at run time, such as the expected value of a compare-and-set, are placeholders that
+//! are filled in when the step is issued. This crate knows nothing about nodes, faults or simulated networks.
 
 pub mod bank;
 #[doc(hidden)]

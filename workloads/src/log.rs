@@ -1,7 +1,7 @@
-//! The workload `log`: clients send records to logs, and poll them from where they left off, as with Kafka.
+//! The `log` workload: clients send records to logs, and poll them from where they left off, as with Kafka.
 //!
-//! Each record must keep its offset, and no consumer may miss one or see it twice. From time to time a log is assigned to a
-//! consumer anew, which then begins with the first record.
+//! Each record must keep its offset, and no consumer may skip a record or see it twice. Occasionally a log is
+//! reassigned to a consumer, which then restarts from the first record.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,13 +17,13 @@ use crate::lost_writes;
 use crate::script::{Keys, drawn_scripts, element, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-/// The workload `log`: clients send records to logs and poll them.
+/// The `log` workload: clients send records to logs and poll them.
 #[derive(Clone, Debug)]
 pub struct LogWorkload {
     keys: Keys,
 }
 
-/// Creates the workload `log` over `keys` logs at a time.
+/// Creates the `log` workload with `keys` logs active at a time.
 ///
 /// # Panics
 ///
@@ -32,23 +32,23 @@ pub fn log(keys: u32) -> LogWorkload {
     LogWorkload { keys: Keys::new(keys) }
 }
 
-/// A step of the workload `log`.
+/// A script step in the `log` workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "lowercase", deny_unknown_fields)]
 pub enum LogScriptStep {
     /// Sends a unique record.
     Send {
-        /// The slot of the log.
+        /// The log's index in the table of active keys.
         slot: u32,
     },
-    /// Polls the records behind those that the client has polled.
+    /// Polls the records after the client's current offset.
     Poll {
-        /// The slot of the log.
+        /// The log's index in the table of active keys.
         slot: u32,
     },
-    /// Assigns the log to the client anew.
+    /// Reassigns the log to the client, which restarts from the first record.
     Assign {
-        /// The slot of the log.
+        /// The log's index in the table of active keys.
         slot: u32,
     },
 }
@@ -61,11 +61,11 @@ impl LogScriptStep {
     }
 }
 
-/// For each log, the offset behind the last record that a client polled.
+/// The next offset that a client will poll from each log.
 #[derive(Clone, Debug, Default)]
 pub struct Positions(BTreeMap<Arc<str>, u64>);
 
-/// The check that the final polls return every acknowledged record. The model `log` allows a consumer to be behind.
+/// Checks that the final polls return every acknowledged record. The `log` model alone allows consumers to lag.
 #[derive(Clone, Copy, Debug)]
 struct DurableRecords;
 
@@ -153,12 +153,13 @@ impl Workload for LogWorkload {
         LogOp::new("ping", LogAction::Poll { from: 0 })
     }
 
-    /// Returns an assignment of each log. A record that is sent again looks like a doubled one.
+    /// Returns an assign operation for each log. Sends are avoided because a retried send would look like a duplicate
+    /// record.
     fn recovery(&self, now_ms: u64, _next_id: &mut dyn FnMut() -> u32) -> Vec<LogOp> {
         self.keys.names(now_ms).map(|key| LogOp::new(key, LogAction::Assign)).collect()
     }
 
-    /// Returns polls of all records.
+    /// Returns operations that poll every written log from the beginning.
     fn final_reads(&self, issued: &[LogOp]) -> Vec<LogOp> {
         let sends = issued.iter().filter(|op| matches!(op.action, LogAction::Send { .. }));
         let keys: BTreeSet<_> = sends.map(|op| Arc::clone(&op.key)).collect();

@@ -1,11 +1,11 @@
-//! The check `durable`: the final reads of a run show every acknowledged write.
+//! The `durable` check: a run's final reads must include every acknowledged write.
 //!
 //! ```text
 //! append x 7 -> ok      (all faults end)      read x -> [] on every server       illegal: 7 is lost
 //! ```
 //!
-//! A model that allows old reads cannot tell this from a server that is behind. A run can, because it ends with reads of every key
-//! on every server. One of them is enough to show a write.
+//! A model that allows stale reads cannot distinguish a lost write from a lagging server. This check can, because a run
+//! ends by reading every key on every server. A write counts as durable if any of those reads returns it.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,9 @@ use squall_checker::{CheckOutcome, History, OpId, Value, Verdict, Violation};
 
 pub(crate) const NAME: &str = "durable";
 
-/// Checks the acknowledged `writes`, each with its key and element, against those `reads` of whole keys that began after the
-/// invocation of the operation `last`. If a key has no such read, the run has not got to its final reads, and nothing is checked.
+/// Checks that the acknowledged `writes` (each with its key and element) appear in the whole-key `reads` that began
+/// after operation `last` was invoked. If some key has no such read, the run did not reach its final reads, and nothing
+/// is checked.
 pub(crate) fn check<'h, O, R>(
     history: &History<O, R>,
     last: Option<OpId>,
@@ -32,7 +33,7 @@ pub(crate) fn check<'h, O, R>(
         let is_shown = finals[key].iter().any(|(_, elements)| elements.contains(element));
         (!is_shown).then(|| {
             let message =
-                format!("{element} was added to {key} and acknowledged, but no final read of {key} has it");
+                format!("{element} was added to {key} and acknowledged, but no final read of {key} contains it");
             Violation {
                 key: Some((*key).into()),
                 operations: vec![*write, *read],

@@ -1,9 +1,10 @@
-//! The workloads of Maelstrom, whose operations are JSON: `echo`, `broadcast`, `lin-kv` and the others.
+//! Maelstrom workloads such as `echo`, `broadcast` and `lin-kv`, whose operations are JSON values.
 //!
-//! The operations are recorded as Jepsen records them, and judged like a recorded history, by the model of that name. Two kinds
-//! promise only that all updates arrive in the end: for them the final reads count.
+//! Operations are recorded in Jepsen's format and checked like an imported history, using the corresponding checker
+//! model. Sets and counters guarantee only eventual consistency, so their final reads decide the verdict.
 //!
-//! A [`MaelstromWorkload`] alone issues the requests of revision 1, which stored plans need. [`MaelstromTest`] issues Maelstrom's.
+//! A bare [`MaelstromWorkload`] issues revision 1 requests, which stored plans depend on. [`MaelstromTest`] issues the
+//! same requests as Maelstrom.
 
 mod checks;
 mod kafka;
@@ -32,25 +33,25 @@ pub use test::MaelstromTest;
 #[doc(hidden)]
 pub use test::READY;
 
-/// The largest number of steps in a drawn transaction.
+/// The maximum number of micro-operations in a generated transaction.
 const TRANSACTION_STEPS_MAX: u64 = 4;
-/// The number of values that are reserved for the parts of one transaction.
+/// The number of unique values reserved for one transaction's micro-operations.
 const PARTS: i64 = 8;
-/// The time that updates have to reach all nodes before the final reads, in simulated milliseconds.
+/// How long to wait for updates to reach all nodes before the final reads, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 5_000;
-/// The result of a compare-and-set that found another value.
+/// The result of a compare-and-set whose expected value did not match.
 pub const MISMATCH: &str = "precondition-failed";
 
 /// One of Maelstrom's workloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MaelstromWorkload {
-    /// Clients send texts, which come back.
+    /// Clients send strings, which the node must echo back.
     Echo,
     /// Clients ask for unique ids.
     UniqueIds,
     /// Clients broadcast numbers to all nodes, and read those that have arrived.
     Broadcast,
-    /// Clients add elements to a set that only grows.
+    /// Clients add elements to a grow-only set.
     GSet,
     /// Clients add positive numbers to a counter.
     GCounter,
@@ -66,11 +67,11 @@ pub enum MaelstromWorkload {
     LinKv,
 }
 
-/// The name of a workload, what clients do, and what must hold.
+/// A workload's name, a summary of its operations, and the property it checks.
 type Description = (&'static str, &'static str, &'static str);
 
 impl MaelstromWorkload {
-    /// All workloads, in the order of the exercises.
+    /// All workloads, in the order of the Maelstrom exercises.
     pub const ALL: [Self; 10] = [
         Self::Echo,
         Self::UniqueIds,
@@ -86,21 +87,21 @@ impl MaelstromWorkload {
 
     fn description(self) -> Description {
         match self {
-            Self::Echo => ("echo", "send texts", "each text comes back"),
+            Self::Echo => ("echo", "send strings", "each string is echoed back"),
             Self::UniqueIds => ("unique-ids", "ask for ids", "no id is given out twice"),
             Self::Broadcast => {
-                ("broadcast", "broadcast numbers and read them", "every node shows all numbers in the end")
+                ("broadcast", "broadcast numbers and read them", "every node eventually has all numbers")
             }
             Self::GSet => {
-                ("g-set", "add elements and read the set", "every node shows all elements in the end")
+                ("g-set", "add elements and read the set", "every node eventually has all elements")
             }
             Self::GCounter => {
-                ("g-counter", "add to a counter and read it", "every node shows the sum in the end")
+                ("g-counter", "add to a counter and read it", "every node eventually returns the sum")
             }
             Self::PnCounter => (
                 "pn-counter",
                 "add to a counter, subtract and read it",
-                "every node shows the sum in the end",
+                "every node eventually returns the sum",
             ),
             Self::Kafka => (
                 "kafka",
@@ -122,7 +123,7 @@ impl MaelstromWorkload {
         self.description().0
     }
 
-    /// Describes what clients do, and what must hold.
+    /// Returns short descriptions of the workload's operations and of the property it checks.
     pub fn summary(self) -> (&'static str, &'static str) {
         let (_, operations, promise) = self.description();
         (operations, promise)
@@ -133,12 +134,13 @@ impl MaelstromWorkload {
         Self::ALL.into_iter().find(|workload| workload.name() == name)
     }
 
-    /// Returns the number of keys that operations use at a time.
+    /// Returns the table of active keys.
     fn key_table(self) -> Keys {
         Keys::new(3)
     }
 
-    /// Returns the model that judges the history, and the level that transactions must have. `None` if only the final reads count.
+    /// Returns the checker model and the required transaction isolation level, or `None` if only convergence is
+    /// checked.
     fn model(self) -> Option<(Model, IsolationLevel)> {
         let (name, level) = match self {
             Self::Echo | Self::UniqueIds => ("unique-ids", IsolationLevel::StrictSerializable),
@@ -188,7 +190,8 @@ impl MaelstromWorkload {
         }
     }
 
-    /// Returns the operation of a step. `key` gives the key in a slot, and a transaction has at most `parts` parts.
+    /// Builds the operation for a step. `key` maps a slot to its key, and `parts` is the maximum number of
+    /// micro-operations per transaction.
     fn operation_on(
         self,
         step: &ScriptedStep<MaelstromStep>,
@@ -200,7 +203,7 @@ impl MaelstromWorkload {
         let op = |function, slot, value| MaelstromOp::new(function, Some(key(slot)), value);
         match &step.step {
             MaelstromStep::Generate => MaelstromOp::new("generate", None, json!(null)),
-            // A counter gets every amount once, so a sum shows which of them it contains.
+            // Each amount is added only once, so a sum shows which additions it includes.
             MaelstromStep::Add if self == Self::PnCounter && step.id % 2 == 1 => {
                 MaelstromOp::new("add", None, json!(-value))
             }
@@ -230,82 +233,82 @@ impl MaelstromWorkload {
         }
     }
 
-    /// Returns a transaction that changes these keys.
+    /// Returns a transaction that writes to each of `keys`.
     fn changes(self, keys: impl Iterator<Item = u64>, id: u32) -> MaelstromOp {
         let change = |(at, key)| json!([self.change(), key, part_value(id, at)]);
         MaelstromOp::new("txn", None, (0..).zip(keys).map(change).collect())
     }
 
-    /// Returns the name of a change in a transaction.
+    /// Returns the name of the write micro-operation: `append` or `w`.
     fn change(self) -> &'static str {
         if self == Self::TxnListAppend { "append" } else { "w" }
     }
 }
 
-/// Returns the value that a part of a transaction writes. It is unique in the run.
+/// Returns the value written by micro-operation `part` of transaction `id`. It is unique within the run.
 fn part_value(id: u32, part: i64) -> i64 {
     element(id) * PARTS + part
 }
 
-/// A step of one of Maelstrom's workloads.
+/// A script step in a Maelstrom workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum MaelstromStep {
-    /// Asks for an id, or sends a text.
+    /// Requests a unique id, or sends a string to echo.
     Generate,
     /// Adds a unique element or amount.
     Add,
-    /// Reads all elements, or the sum.
+    /// Reads the whole set or the counter value.
     ReadAll,
     /// Reads a register.
     Read {
-        /// The slot of the register.
+        /// The register's index in the table of active keys.
         slot: u32,
     },
     /// Writes a unique value to a register.
     Write {
-        /// The slot of the register.
+        /// The register's index in the table of active keys.
         slot: u32,
     },
-    /// Replaces the value that the client saw last.
+    /// Performs a compare-and-set that expects the value the client last saw.
     Cas {
-        /// The slot of the register.
+        /// The register's index in the table of active keys.
         slot: u32,
     },
     /// Sends a unique record to a log.
     Send {
-        /// The slot of the log.
+        /// The log's index in the table of active keys.
         slot: u32,
     },
-    /// Polls the records behind those that the client has polled.
+    /// Polls the records after the client's current offset.
     Poll {
-        /// The slot of the log.
+        /// The log's index in the table of active keys.
         slot: u32,
     },
-    /// Commits the position of the client in a log.
+    /// Commits the client's offset in a log.
     Commit {
-        /// The slot of the log.
+        /// The log's index in the table of active keys.
         slot: u32,
     },
-    /// Continues in a log at the committed position.
+    /// Resumes consuming a log from its committed offset.
     Assign {
-        /// The slot of the log.
+        /// The log's index in the table of active keys.
         slot: u32,
     },
-    /// Reads and changes several objects at once.
+    /// Reads and writes several keys in one transaction.
     Transaction {
-        /// The parts of the transaction, in order.
+        /// The transaction's micro-operations, in order.
         steps: Vec<TransactionPart>,
     },
 }
 
-/// A part of a transaction: reads or changes one object.
+/// A micro-operation: one read or write within a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TransactionPart {
-    /// True for a change, false for a read.
+    /// True for a write, false for a read.
     pub writes: bool,
-    /// The slot of the object.
+    /// The object's index in the table of active keys.
     pub slot: u32,
 }
 
@@ -330,9 +333,9 @@ impl MaelstromStep {
 pub struct MaelstromOp {
     /// The function, such as `read` or `txn`.
     pub function: Cow<'static, str>,
-    /// The key of the object, if the function names one.
+    /// The key, if the operation has one.
     pub key: Option<u64>,
-    /// The argument.
+    /// The operation's argument.
     pub value: Json,
 }
 
@@ -341,7 +344,7 @@ impl MaelstromOp {
         Self { function: function.into(), key, value }
     }
 
-    /// Returns true if the operation changes nothing.
+    /// Returns true if the operation is read-only.
     pub fn is_read(&self) -> bool {
         matches!(&*self.function, "read" | "poll" | "assign")
     }
@@ -355,7 +358,7 @@ impl fmt::Display for MaelstromOp {
     }
 }
 
-/// The specification of the operations, which permits everything. A model of the checker judges the history.
+/// A placeholder specification that accepts every operation. The history is checked by a checker model instead.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MaelstromSpec;
 
@@ -379,7 +382,7 @@ impl Spec for MaelstromSpec {
     }
 }
 
-/// The observations of a client: the last value of each register, and its position in each log.
+/// Per-client state: the last value seen in each register, and the client's offset in each log.
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
     values: BTreeMap<u64, Json>,
@@ -457,7 +460,7 @@ impl Workload for MaelstromWorkload {
             Self::Broadcast | Self::GSet | Self::GCounter | Self::PnCounter => {
                 vec![MaelstromOp::new("add", None, json!(element(next_id())))]
             }
-            // A record that is sent again looks like a doubled one.
+            // Avoid sends, because a retried send would look like a duplicate record.
             Self::Kafka => keys.map(|key| MaelstromOp::new("assign", Some(key), json!(null))).collect(),
             Self::TxnRwRegister | Self::TxnListAppend => {
                 keys.map(|key| self.changes([key].into_iter(), next_id())).collect()
@@ -473,7 +476,7 @@ impl Workload for MaelstromWorkload {
     }
 
     fn needs_messages(&self) -> bool {
-        false // Nodes may use the services instead of each other, which no fault reaches.
+        false // Nodes may communicate only through Maelstrom services, which faults do not affect.
     }
 
     fn final_reads(&self, issued: &[MaelstromOp]) -> Vec<MaelstromOp> {
@@ -508,14 +511,14 @@ impl Workload for MaelstromWorkload {
 
     fn encode(&self, op: &MaelstromOp, ret: Option<&Json>) -> Encoded {
         let is_answered = op.is_read() || matches!(&*op.function, "txn" | "generate" | "send");
-        // The argument of a poll is its position, which no model asks for.
+        // A poll's argument is its offset, which no model needs.
         let argument = if op.is_read() { &Json::Null } else { &op.value };
         let value = match ret {
             Some(offset) if op.function == "send" => json!([offset, op.value]),
             Some(ret) if is_answered && op.function != "assign" => ret.clone(),
             _ => argument.clone(),
         };
-        // Models ignore this function, as they should ignore a commit.
+        // Commits must not be checked, so record them under a function name that the models ignore.
         let function =
             if op.function == "commit" { "debug-topic-partitions".into() } else { op.function.clone() };
         Encoded { function, key: op.key.map(|key| key.to_string()), value }

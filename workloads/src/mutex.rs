@@ -1,8 +1,8 @@
-//! The workload `mutex`: clients acquire locks and release them.
+//! The `mutex` workload: clients acquire locks and release them.
 //!
-//! A lock must not be granted to two clients at a time. A client holds at most one lock: each step acquires a lock or,
-//! if the client holds one, releases it. After an indeterminate operation the client assumes that it holds nothing,
-//! and the lock may stay held until a new one takes its slot. The checks do not judge refusals.
+//! A lock must never be granted to two clients at once. A client holds at most one lock: each step acquires a lock, or
+//! releases the one it holds. After an indeterminate operation the client assumes that it holds nothing, so the lock
+//! may stay held until key rotation replaces it. Rejections are not checked.
 
 use std::sync::Arc;
 
@@ -15,13 +15,13 @@ use crate::decide::Decide;
 use crate::script::{Keys, drawn_scripts};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-/// The workload `mutex`: clients acquire and release locks.
+/// The `mutex` workload: clients acquire and release locks.
 #[derive(Clone, Debug)]
 pub struct MutexWorkload {
     keys: Keys,
 }
 
-/// Creates the workload `mutex` over `keys` locks at a time.
+/// Creates the `mutex` workload with `keys` locks active at a time.
 ///
 /// # Panics
 ///
@@ -30,11 +30,11 @@ pub fn mutex(keys: u32) -> MutexWorkload {
     MutexWorkload { keys: Keys::new(keys) }
 }
 
-/// A step of the workload `mutex`: acquires a lock, or releases the one that the client holds.
+/// A script step in the `mutex` workload: acquires a lock, or releases the one that the client holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MutexStep {
-    /// The slot of the lock to acquire.
+    /// The index of the lock to acquire, in the table of active keys.
     pub slot: u32,
 }
 
@@ -79,12 +79,13 @@ impl Workload for MutexWorkload {
         memory.0 = acquired.then(|| Arc::clone(&op.key));
     }
 
-    /// Returns the release of a lock that is never held. The refusal is an answer, and changes nothing.
+    /// Returns a release of a lock that is never held. Its rejection has no effect but shows that the system responds.
     fn ping(&self) -> MutexOp {
         MutexOp::new("ping", MutexAction::Release)
     }
 
-    /// Returns an acquisition of each lock. The lock may be held for good, and then the refusal is the answer.
+    /// Returns an acquire for each lock. A lock may be stuck in the held state, so a rejection also counts as a
+    /// response.
     fn recovery(&self, now_ms: u64, _next_id: &mut dyn FnMut() -> u32) -> Vec<MutexOp> {
         self.keys.names(now_ms).map(|key| MutexOp::new(key, MutexAction::Acquire)).collect()
     }

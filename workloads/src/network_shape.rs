@@ -1,4 +1,4 @@
-//! The network of a Maelstrom test: the latency between nodes, and the neighbours that `topology` suggests to them.
+//! Network settings for a Maelstrom test: message latency, and the neighbours suggested in the `topology` message.
 
 use std::str::FromStr;
 
@@ -16,7 +16,7 @@ pub struct Latency {
 pub(super) enum Distribution {
     #[default]
     Constant,
-    /// From zero to twice the mean.
+    /// Uniformly distributed between zero and twice the mean.
     Uniform,
     Exponential,
 }
@@ -40,7 +40,7 @@ impl Latency {
         self.mean_ms
     }
 
-    /// Draws the latency of a message, in milliseconds. It is at least 1, the step of the simulation.
+    /// Samples a message latency in milliseconds. The minimum is 1, the simulation's time step.
     #[expect(clippy::cast_possible_truncation, reason = "at most 14 times the mean")]
     pub fn draw_ms(self, draw: &mut Draw) -> u64 {
         const STEPS: u64 = 1 << 20;
@@ -56,14 +56,14 @@ impl Latency {
     }
 }
 
-/// The arrangement of the nodes in the message `topology`.
+/// The node layout sent in Maelstrom's `topology` message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Topology {
-    /// A square, in which each node has up to four neighbours.
+    /// A square grid, in which each node has up to four neighbours.
     #[default]
     Grid,
-    /// One node behind the other.
+    /// A chain, in which each node is connected to the previous and the next node.
     Line,
     /// A tree in which each node has up to this number of children.
     Tree(usize),
@@ -88,7 +88,8 @@ impl FromStr for Topology {
 }
 
 impl Topology {
-    /// Returns the neighbours of the node at a place among `nodes`, by their places from 0 and in Maelstrom's order.
+    /// Returns the zero-based indexes of the neighbours of node `place` in a cluster of size `nodes`, in Maelstrom's
+    /// order.
     pub fn neighbours(self, place: usize, nodes: usize) -> Vec<usize> {
         let candidates: Vec<Option<usize>> = match self {
             Self::Grid => {

@@ -1,4 +1,4 @@
-//! The workload `none`: a run has no clients, and only the invariants of its system judge it.
+//! The `none` workload: there are no clients, and only the system's own invariants are checked.
 
 use squall_checker::{Check, Spec};
 
@@ -6,14 +6,15 @@ use crate::client::{Client, OpError};
 use crate::decide::Decide;
 use crate::workload::{ClientScript, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
-/// The workload `none`, which is also its own specification: there are no operations.
+/// The `none` workload, which is also its own specification: there are no operations.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct NoWorkload;
 
-/// Creates the workload `none`, for a system that works by itself, such as one that elects a leader or grants leases.
+/// Creates the `none` workload, for systems that run without client requests, such as leader election or lease
+/// services.
 ///
-/// The system has `type Client = ();`, and checks itself in `probe` or `settled`.
+/// The system should declare `type Client = ();` and check its invariants in `probe` or `settled`.
 pub fn none() -> NoWorkload {
     NoWorkload
 }

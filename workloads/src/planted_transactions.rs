@@ -1,7 +1,7 @@
-//! Anomalies of list-append transactions, each shown by a few transactions.
+//! Small examples of list-append transaction anomalies, for planting in simulated histories.
 //!
-//! The transactions of an anomaly use keys and clients of their own. Unless the anomaly is about real time, they all
-//! run concurrently, so that only their reads can be wrong.
+//! Each anomaly uses dedicated keys and clients. Unless the anomaly concerns real-time order, its transactions all run
+//! concurrently, so only their reads can cause the violation.
 
 use squall_checker::transactions::{Datatype, MicroOperation, Transaction};
 use squall_checker::{Completion, ProcessId, Value};
@@ -102,6 +102,6 @@ fn step(text: &str) -> MicroOperation {
     match words[0] {
         "a" => MicroOperation::append(key, numbers.sum::<i64>()),
         "r" => MicroOperation::read(key, Value::list(numbers)),
-        other => panic!("no step is called {other}"),
+        other => panic!("unknown step: {other}"),
     }
 }

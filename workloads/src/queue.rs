@@ -1,7 +1,7 @@
-//! The workload `queue`: clients add unique elements to one queue, and remove them.
+//! The `queue` workload: clients add unique elements to one queue, and remove them.
 //!
-//! Removals are more frequent, so the queue stays short. At the end, clients remove elements until it is empty, so that every
-//! lost one shows.
+//! Dequeues are more frequent than enqueues, so the queue stays short. At the end, clients drain the queue to reveal
+//! lost elements.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -14,28 +14,28 @@ use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize,
 
 type QueueOp = KeyedAction<QueueAction>;
 
-/// The workload `queue`: clients add elements to one queue, and remove them.
+/// The `queue` workload: clients add elements to one queue, and remove them.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct QueueWorkload {
     spec: Queue,
 }
 
-/// Creates the workload `queue`: first in, first out, and no element is lost or doubled. Its operations are
+/// Creates the `queue` workload, which checks FIFO order and that no element is lost or duplicated. Its operations are
 /// [`QueueAction::Insert`] with an integer, and [`QueueAction::Remove`].
 pub fn queue() -> QueueWorkload {
     QueueWorkload { spec: Queue::fifo() }
 }
 
 impl QueueWorkload {
-    /// Lets a removal return any element.
+    /// Drops the FIFO requirement, so that a dequeue may return any queued element.
     #[must_use]
     pub fn unordered(self) -> Self {
         Self { spec: Queue::unordered() }
     }
 }
 
-/// A step of the workload `queue`.
+/// A script step in the `queue` workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -72,12 +72,12 @@ impl Workload for QueueWorkload {
         }
     }
 
-    /// Returns a removal. No run issues it, because it could take an element outside the history.
+    /// Returns a placeholder dequeue. It is never issued, because it could remove an element without being recorded.
     fn ping(&self) -> QueueOp {
         QueueAction::Remove.into()
     }
 
-    /// Returns a removal, because a repeated insertion would not be unique.
+    /// Returns a dequeue, because a retried enqueue could insert a duplicate element.
     fn recovery(&self, _now_ms: u64, _next_id: &mut dyn FnMut() -> u32) -> Vec<QueueOp> {
         vec![QueueAction::Remove.into()]
     }

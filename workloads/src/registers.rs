@@ -1,7 +1,7 @@
-//! The workloads `multi` and `swap`: registers that are written, exchanged and read in groups.
+//! The `multi` and `swap` workloads: groups of registers that are written, swapped and read atomically.
 //!
-//! A write gives every register of a group a new value, and a read returns them all. A partial write, a partial read
-//! or half an exchange is therefore visible at once. Each group is linearizable as one object.
+//! A write sets every register in a group, and a read returns them all, so a non-atomic write, read or swap is
+//! immediately visible. Each group must be linearizable as a single object.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ use crate::decide::Decide;
 use crate::script::{Keys, drawn_scripts, element, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-/// The workload `multi` or `swap`: clients write, exchange and read registers in groups.
+/// The `multi` or `swap` workload: clients write, swap and read groups of registers.
 #[derive(Clone, Debug)]
 pub struct Registers {
     groups: Keys,
@@ -25,7 +25,7 @@ pub struct Registers {
     swaps: bool,
 }
 
-/// Creates the workload `multi`, over `pairs` pairs of registers at a time.
+/// Creates the `multi` workload with `pairs` register pairs active at a time.
 ///
 /// # Panics
 ///
@@ -34,7 +34,8 @@ pub fn multi(pairs: u32) -> Registers {
     Registers { groups: Keys::new(pairs), width: 2, swaps: false }
 }
 
-/// Creates the workload `swap`, over `groups` groups of three registers at a time, of which two exchange their values.
+/// Creates the `swap` workload with `groups` groups active at a time. Each group has three registers, and a swap
+/// exchanges two of them.
 ///
 /// # Panics
 ///
@@ -43,25 +44,25 @@ pub fn swap(groups: u32) -> Registers {
     Registers { groups: Keys::new(groups), width: 3, swaps: true }
 }
 
-/// A step of the workloads `multi` and `swap`.
+/// A script step in the `multi` or `swap` workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "lowercase", deny_unknown_fields)]
 pub enum RegistersStep {
     /// Writes a unique value to every register of a group.
     Write {
-        /// The slot of the group.
+        /// The group's index in the table of active keys.
         slot: u32,
     },
     /// Reads every register of a group.
     Read {
-        /// The slot of the group.
+        /// The group's index in the table of active keys.
         slot: u32,
     },
     /// Exchanges the values of two registers of a group.
     Swap {
-        /// The slot of the group.
+        /// The group's index in the table of active keys.
         slot: u32,
-        /// The number of the register that stays unchanged.
+        /// The index of the register that is not swapped.
         without: u32,
     },
 }
@@ -141,7 +142,7 @@ impl Workload for Registers {
     fn check_step(&self, step: &RegistersStep) -> Result<(), String> {
         match step {
             RegistersStep::Swap { .. } if !self.swaps => {
-                Err("the workload multi has no operation that swaps two registers; use the workload swap"
+                Err("the multi workload has no operation that swaps two registers; use the swap workload"
                     .into())
             }
             RegistersStep::Swap { without, .. } if *without >= self.width => Err(format!(
@@ -196,7 +197,8 @@ impl Workload for Registers {
     }
 }
 
-/// The check of linearizability for each group. Registers that occur in one operation belong to one group.
+/// Checks linearizability separately for each register group. Registers used in the same operation belong to the same
+/// group.
 #[derive(Clone, Copy, Debug)]
 struct Grouped;
 

@@ -1,7 +1,7 @@
-//! The names of released items that have another name or place today. Nothing in Squall uses them.
+//! Backward-compatible aliases for public items that were renamed or moved. Squall itself does not use them.
 //!
-//! A module `in_NAME` holds those of the module `NAME`, which exports them, hidden. The compiler warns of a deprecated type
-//! alias, but cannot warn of a re-export.
+//! Each `in_NAME` module holds the aliases that module `NAME` re-exports with `#[doc(hidden)]`. The compiler warns
+//! about deprecated type aliases, but cannot warn about re-exports.
 
 #![expect(missing_docs, reason = "each item is documented under today's name")]
 

@@ -1,7 +1,7 @@
-//! Drawing scripts, and choosing the keys of their steps.
+//! Script generation and key selection.
 //!
-//! A step names a *slot* of a small table of keys. Its key depends on the time at which the step is issued, and its
-//! written value on the id of the step. Removing other steps changes neither.
+//! A step refers to a *slot* in a small table of active keys. The actual key depends on when the step is issued, and
+//! the written value depends on the step id. Removing other steps changes neither.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::decide::{Decide, Draw};
 use crate::workload::{ClientScript, ScriptSize, ScriptedStep};
 
-/// Draws a script for each client. `step` draws one step from the numbers of its point.
+/// Generates a script for each client. `step` generates one step, given that step's own random number generator.
 pub(crate) fn drawn_scripts<T>(
     shape: &ScriptSize,
     decide: &Decide,
@@ -33,7 +33,7 @@ pub(crate) fn drawn_scripts<T>(
     (0..shape.clients).map(&mut steps_of).collect()
 }
 
-/// Draws one of the items, with probabilities proportional to their weights.
+/// Picks a random item, with probability proportional to its weight.
 pub(crate) fn weighted<T: Copy>(draw: &mut Draw, mix: &[(u64, T)]) -> T {
     let mut left = draw.below(mix.iter().map(|(weight, _)| weight).sum());
     for (weight, item) in mix {
@@ -50,31 +50,31 @@ pub(crate) fn element(id: u32) -> i64 {
     i64::from(id) + 1
 }
 
-/// A step that adds something unique to an object or reads the object.
+/// A step that either adds a unique value to a set or counter, or reads it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "lowercase", deny_unknown_fields)]
 pub enum AddOrRead {
     /// Adds a unique element or amount.
     Add {
-        /// The slot of the object.
+        /// The object's index in the table of active keys.
         slot: u32,
     },
     /// Reads the whole object.
     Read {
-        /// The slot of the object.
+        /// The object's index in the table of active keys.
         slot: u32,
     },
 }
 
 impl AddOrRead {
-    /// Draws an addition with this probability, else a read.
+    /// Generates an add with a probability of `adds_percent` percent, and a read otherwise.
     pub(crate) fn draw(draw: &mut Draw, keys: Keys, adds_percent: u64) -> Self {
         let adds = weighted(draw, &[(adds_percent, true), (100 - adds_percent, false)]);
         let slot = keys.slot(draw);
         if adds { Self::Add { slot } } else { Self::Read { slot } }
     }
 
-    /// Returns the slot of the object that the step adds to or reads.
+    /// Returns the key slot that the step adds to or reads.
     pub(crate) fn slot(self) -> u32 {
         match self {
             Self::Add { slot } | Self::Read { slot } => slot,
@@ -82,16 +82,16 @@ impl AddOrRead {
     }
 }
 
-/// The time for which a key stays in use, in simulated milliseconds.
+/// How long a key stays active before it is replaced, in simulated milliseconds.
 pub(crate) const KEY_LIFE_MS: u64 = 1_000;
 
-/// The keys in use. A new key replaces each of them about once per simulated second. So indeterminate operations never
-/// pile up on one key, and checking stays cheap.
+/// The table of active keys. Each key is replaced about once per simulated second, so that indeterminate operations do
+/// not pile up on one key and checking stays cheap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Keys(u32);
 
 impl Keys {
-    /// Creates a table of keys with this number of slots.
+    /// Creates a key table with `keys` slots.
     pub(crate) fn new(keys: u32) -> Self {
         assert!(keys > 0, "a workload needs at least one key");
         Self(keys)
@@ -101,7 +101,7 @@ impl Keys {
         self.0
     }
 
-    /// Draws one slot of the table, all with equal probability.
+    /// Picks a slot uniformly at random.
     pub(crate) fn slot(self, draw: &mut Draw) -> u32 {
         u32::try_from(draw.below(u64::from(self.0))).expect("below the number of keys")
     }
@@ -111,7 +111,7 @@ impl Keys {
         format!("k{}", self.number(slot, now_ms)).into()
     }
 
-    /// Returns the number of the key in a slot at `now_ms`. The slots change their keys at different times.
+    /// Returns the number of the key in `slot` at `now_ms`. Key rotation is staggered across slots.
     pub(crate) fn number(self, slot: u32, now_ms: u64) -> u64 {
         let stagger = u64::from(slot) * KEY_LIFE_MS / u64::from(self.0);
         let generation = (now_ms + stagger) / KEY_LIFE_MS;
@@ -129,16 +129,16 @@ impl Keys {
         (0..self.0).map(move |slot| self.number(slot, now_ms))
     }
 
-    /// Checks that the table of keys has these slots.
+    /// Checks that all of `slots` exist in the key table.
     ///
     /// # Errors
     ///
-    /// A message about the first slot that does not exist.
+    /// Returns a message about the first slot that does not exist.
     pub(crate) fn check(self, slots: impl IntoIterator<Item = u32>) -> Result<(), String> {
         match slots.into_iter().find(|slot| *slot >= self.0) {
             None => Ok(()),
             Some(slot) => Err(format!(
-                "the plan names the key in slot {slot}, but the run has {} keys, numbered from 0",
+                "the plan uses the key in slot {slot}, but the run has {} keys, numbered from 0",
                 self.0
             )),
         }

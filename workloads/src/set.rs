@@ -1,4 +1,4 @@
-//! The workload `set`: additions of unique elements to sets, and reads of whole sets.
+//! The `set` workload: additions of unique elements to sets, and reads of whole sets.
 //!
 //! An added element must be in every later read, and no element may occur twice.
 
@@ -16,13 +16,13 @@ use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedS
 #[doc(hidden)]
 pub use crate::released::in_set::*;
 
-/// The workload `set`: clients add unique elements to sets and read whole sets.
+/// The `set` workload: clients add unique elements to sets and read whole sets.
 #[derive(Clone, Debug)]
 pub struct SetWorkload {
     keys: Keys,
 }
 
-/// Creates the workload `set` over `keys` sets at a time.
+/// Creates the `set` workload with `keys` sets active at a time.
 ///
 /// # Panics
 ///

@@ -1,8 +1,8 @@
-//! Simulated histories of a key-value store, for benchmarks and tests of checkers.
+//! Synthetic key-value histories for benchmarking and testing checkers.
 //!
-//! Each operation takes effect at one point within its interval, so the history is linearizable. On request it
-//! contains one violation at a place where every checker must find it. Histories of any length depend only on the
-//! seed.
+//! Each operation takes effect at one point within its interval, so the history is linearizable. Optionally, one
+//! violation is planted where any correct checker must find it. Histories can have any length and are deterministic for
+//! a given seed.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -13,12 +13,12 @@ use squall_checker::{Completion, History, Operation, ProcessId, Spec, Value};
 
 use crate::decide::{Decide, Draw};
 
-/// The longest duration of an operation, and the longest pause of a client after it, in units of time.
+/// The maximum operation duration, and the maximum pause between a client's operations, in abstract time units.
 pub(crate) const DURATION_MAX: u64 = 200;
 pub(crate) const PAUSE_MAX: u64 = 46;
 /// The number of earlier states of a key that are kept for stale reads.
 const STATES_KEPT: usize = 64;
-/// The number of places that are tried for a violation.
+/// The maximum number of positions at which to try planting a violation.
 const PLACES_MAX: u64 = 200;
 
 type KvOperation = Operation<KvOp, KvRet>;
@@ -28,12 +28,11 @@ type KvOperation = Operation<KvOp, KvRet>;
 pub enum OperationMix {
     /// Half reads, half writes.
     Register,
-    /// Half reads, a tenth writes, and the rest compare-and-set. The latter expect the current value, unless values
-    /// repeat.
+    /// 50% reads, 10% writes and 40% compare-and-set. With unique values, a compare-and-set expects the current value.
     Cas,
     /// Half reads, half appends.
     Log,
-    /// Half reads, mostly appends otherwise, and one put in twenty operations.
+    /// 50% reads, 45% appends and 5% puts.
     KeyValue,
 }
 
@@ -55,7 +54,7 @@ pub struct SimulatedHistory {
     pub mix: OperationMix,
     /// The number of operations.
     pub operations: u64,
-    /// The number of clients. Each has one operation at a time.
+    /// The number of clients. Each runs one operation at a time.
     pub clients: u64,
     /// The number of keys.
     pub keys: u64,
@@ -63,29 +62,29 @@ pub struct SimulatedHistory {
     pub ambiguous_per_mille: u64,
     /// The number of different register values, or `None` if every write has a unique value.
     pub values: Option<u64>,
-    /// True if lists are concatenated texts, false if they are lists of numbers.
+    /// True to represent lists as concatenated strings, false for lists of numbers.
     pub texts: bool,
     /// The violation to plant, if any.
     pub planted: Option<PlantedViolation>,
-    /// The seed of all random decisions.
+    /// The random seed.
     pub seed: u64,
 }
 
-/// A key of the simulated store.
+/// The current and recent states of one key in the simulated store.
 #[derive(Default)]
 struct SimulatedKey {
     state: Value,
-    /// The invocation and the completion of the operation that created the state, or `u64::MAX` if it is
-    /// indeterminate.
+    /// The invocation and completion times of the operation that produced `state`. An indeterminate operation completes
+    /// at `u64::MAX`.
     made: (u64, u64),
-    /// Earlier states with the same times, in order.
+    /// Earlier states in order, each with the invocation and completion times of the operation that produced it.
     states: VecDeque<(Value, (u64, u64))>,
 }
 
 impl SimulatedKey {
-    /// Returns the latest state that a read beginning now must not return. An operation that changed this state began
-    /// and completed after the state was certainly created. If the two operations were concurrent, they could have
-    /// taken effect in the other order.
+    /// Returns the newest state that is provably stale for a read starting at `now`. The state must have been
+    /// overwritten by a completed operation that began after the state's own write had completed. Concurrent writes do
+    /// not qualify, because they could have taken effect in either order.
     fn stale(&self, now: u64) -> Option<&Value> {
         // The latest invocation among the completed operations that created a later state.
         let mut begun = 0;
@@ -101,7 +100,7 @@ impl SimulatedKey {
 }
 
 impl SimulatedHistory {
-    /// Returns the simulated history of a key-value store.
+    /// Generates the history.
     ///
     /// # Panics
     ///
@@ -111,7 +110,7 @@ impl SimulatedHistory {
         let Some(planted) = self.planted else {
             return Simulation::new(self, u64::MAX).history().0;
         };
-        // Tries places from the middle of the history on, until the violation is certain to be found.
+        // Try positions from the middle of the history onwards, until the violation is guaranteed to be detectable.
         for place in 0..PLACES_MAX {
             let at = self.operations / 2 + place * self.operations / 2 / PLACES_MAX;
             let (history, planted_at) = Simulation::new(self, at).history();
@@ -135,7 +134,7 @@ struct PlantedOperation {
     returned: u64,
 }
 
-/// Returns true if a completed read proves the violation in every order of the operations.
+/// Returns true if a completed read proves the violation under every possible ordering of the operations.
 fn is_certain(
     planted: PlantedViolation,
     history: &History<KvOp, KvRet>,
@@ -180,7 +179,7 @@ fn occurrences(shown: &Value, element: &Value) -> usize {
     }
 }
 
-/// An event of the simulation.
+/// A scheduled event in the history generator.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SimulationEvent {
     /// The operation or transaction with this index takes effect.
@@ -189,7 +188,7 @@ pub(crate) enum SimulationEvent {
     Call(u64),
 }
 
-/// A simulation in progress.
+/// The state of the key-value history generator.
 struct Simulation<'s> {
     shape: &'s SimulatedHistory,
     decide: Decide,
@@ -197,7 +196,7 @@ struct Simulation<'s> {
     keys: Vec<Arc<str>>,
     agenda: BinaryHeap<Reverse<(u64, SimulationEvent)>>,
     operations: Vec<KvOperation>,
-    /// For each operation, the index of its key, and true if it takes effect.
+    /// For each operation, its key index and whether it takes effect.
     fates: Vec<(usize, bool)>,
     /// The number of the first operation at which the violation may be planted.
     planted_from: u64,

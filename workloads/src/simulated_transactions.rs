@@ -1,8 +1,8 @@
-//! Simulated histories of transactions, for benchmarks and tests of checkers.
+//! Synthetic transaction histories for benchmarking and testing checkers.
 //!
-//! Each transaction takes effect at one point within its interval, so the history is strictly serializable. On request
-//! it contains one anomaly in the middle: a few transactions with keys and clients of their own. Histories of any
-//! length depend only on the seed.
+//! Each transaction takes effect at one point within its interval, so the history is strictly serializable. Optionally,
+//! one anomaly is planted in the middle, as a few transactions with dedicated keys and clients. Histories can have any
+//! length and are deterministic for a given seed.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -16,20 +16,20 @@ use crate::decide::{Decide, Draw};
 use crate::planted_transactions::PlantedAnomaly;
 use crate::simulated_history::{DURATION_MAX, PAUSE_MAX, SimulationEvent};
 
-/// The parameters of a simulated history of transactions.
+/// The parameters for generating a transaction history.
 #[derive(Clone, Copy, Debug)]
 pub struct SimulatedTransactions {
-    /// The type of the values.
+    /// The data type stored under each key.
     pub datatype: Datatype,
     /// The number of transactions.
     pub transactions: u64,
-    /// The number of clients. Each has one transaction at a time.
+    /// The number of clients. Each runs one transaction at a time.
     pub clients: u64,
     /// The number of keys in use at a time.
     pub keys: u64,
     /// The number of writes after which a new key replaces an old one. It limits the length of lists.
     pub writes_per_key: u64,
-    /// The largest number of steps in a transaction. Half of the steps are reads.
+    /// The maximum number of micro-operations per transaction. Half of them are reads.
     pub steps_max: u64,
     /// The number of indeterminate transactions per thousand. Half of them take effect.
     pub ambiguous_per_mille: u64,
@@ -37,7 +37,7 @@ pub struct SimulatedTransactions {
     pub aborted_per_mille: u64,
     /// The anomaly to plant, if any.
     pub planted: Option<PlantedAnomaly>,
-    /// The seed of all random decisions.
+    /// The random seed.
     pub seed: u64,
 }
 
@@ -58,7 +58,7 @@ impl SimulatedTransactions {
         }
     }
 
-    /// Simulates the transactions and returns them in the order of their invocations.
+    /// Generates the transactions and returns them in invocation order.
     ///
     /// # Panics
     ///
@@ -76,7 +76,7 @@ impl SimulatedTransactions {
         transactions
     }
 
-    /// Returns the simulated history of transactions.
+    /// Generates the transaction history.
     ///
     /// # Panics
     ///
@@ -90,7 +90,7 @@ impl SimulatedTransactions {
     }
 }
 
-/// A key in use.
+/// An active key, with its current list and remaining write budget.
 #[derive(Clone)]
 struct ListKey {
     key: Arc<str>,
@@ -98,7 +98,7 @@ struct ListKey {
     writes_left: u64,
 }
 
-/// A simulation in progress.
+/// The state of the transaction history generator.
 struct TransactionSimulation<'s> {
     shape: &'s SimulatedTransactions,
     decide: Decide,
@@ -184,8 +184,7 @@ impl<'s> TransactionSimulation<'s> {
         let steps = (0..count).map(|_| self.step(&mut draw, committed)).collect();
         self.transactions[index].micro_operations = steps;
         if let Some(before) = before {
-            // The transaction had no effect. Keys that it has replaced stay in use a little longer, which does no
-            // harm.
+            // Roll back the transaction. Keys that it rotated out stay active a little longer, which is harmless.
             self.cells = before;
         }
     }
@@ -219,7 +218,7 @@ impl<'s> TransactionSimulation<'s> {
     }
 }
 
-/// Writes transactions as JSON Lines in the format of Jepsen, one event per line in the order of their times.
+/// Formats transactions as Jepsen-style JSON Lines, one event per line in time order.
 pub fn json_lines(transactions: &[Transaction]) -> String {
     let mut events: Vec<(u64, bool, usize)> = Vec::new();
     for (index, transaction) in transactions.iter().enumerate() {

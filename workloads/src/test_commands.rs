@@ -1,8 +1,9 @@
-//! The workload `commands`: clients run the test commands of a project, which judge the system themselves.
+//! The `commands` workload: clients run a project's own test commands, which check the system themselves.
 //!
-//! The names of the commands say when they may run, by the convention of Antithesis: `first_` before all others, the drivers and
-//! `anytime_` while faults occur, `eventually_` and `finally_` when they have ended. A command fails if it exits with another code
-//! than zero. A name may begin with a test template, as in `main/first_schema`; a run has the commands of one template.
+//! Following the Antithesis convention, a command's name prefix determines when it runs: `first_` before all others,
+//! drivers and `anytime_` during fault injection, and `eventually_` and `finally_` after the faults end. A command
+//! fails if it exits with a nonzero code. A name may start with a test template, as in `main/first_schema`; each run
+//! uses the commands of a single template.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -17,35 +18,36 @@ use crate::decide::Decide;
 use crate::script::{drawn_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
-/// The time that servers have after the last fault and before the last command, in simulated milliseconds.
+/// How long servers get to recover between the last fault and the final command, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 5_000;
 
-/// The name of the workload without commands, and of its one operation, which succeeds when all machines are healthy.
+/// The name of both the workload that has no commands and its only operation, which succeeds when all machines are
+/// healthy.
 #[doc(hidden)]
 pub const HEALTH: &str = "health";
 
-/// The times at which a test command may run.
+/// The kind of a test command, which determines when it may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CommandKind {
-    /// Once, before all others and before the first fault.
+    /// Runs once, before any other command or fault.
     First,
-    /// Beside other drivers.
+    /// May run concurrently with other drivers.
     ParallelDriver,
-    /// Without another driver beside it.
+    /// Runs only while no other driver is running.
     SerialDriver,
-    /// As the only driver of its run.
+    /// Runs as the only driver in the whole run.
     SingletonDriver,
-    /// Beside every other command.
+    /// May run concurrently with any other command.
     Anytime,
-    /// When all faults have ended. Drivers that still run are ended.
+    /// Runs after all faults have ended. Any drivers still running are killed.
     Eventually,
-    /// When all drivers and all faults have ended.
+    /// Runs after all drivers have finished and all faults have ended.
     Finally,
 }
 
 impl CommandKind {
-    /// All kinds, with the beginnings of their names.
+    /// All command kinds, with their file name prefixes.
     pub const ALL: [(Self, &str); 7] = [
         (Self::First, "first_"),
         (Self::ParallelDriver, "parallel_driver_"),
@@ -56,18 +58,18 @@ impl CommandKind {
         (Self::Finally, "finally_"),
     ];
 
-    /// Returns the kind of the command with this name; `None` if it has none.
+    /// Returns the kind of the command called `name`, or `None` if the name has no known prefix.
     pub fn of(name: &str) -> Option<Self> {
         let name = split(name).1;
         Self::ALL.into_iter().find(|(_, prefix)| name.starts_with(prefix)).map(|(kind, _)| kind)
     }
 
-    /// Returns true for a command that works on the system, and for which others may have to wait.
+    /// Returns true for a driver: a command that generates load on the system and may block other commands.
     pub fn is_driver(self) -> bool {
         matches!(self, Self::ParallelDriver | Self::SerialDriver | Self::SingletonDriver)
     }
 
-    /// Returns the weight with which a client chooses a command of this kind.
+    /// Returns the sampling weight for commands of this kind.
     fn weight(self) -> u64 {
         match self {
             Self::ParallelDriver => 8,
@@ -78,20 +80,20 @@ impl CommandKind {
     }
 }
 
-/// Splits the name of a command into its template, which may be empty, and the name of its file.
+/// Splits a command name into its template (possibly empty) and its file name.
 fn split(name: &str) -> (&str, &str) {
     name.rsplit_once('/').unwrap_or(("", name))
 }
 
-/// The workload `commands`: clients run the test commands of a project.
+/// The `commands` workload: clients run the test commands of a project.
 #[derive(Clone, Debug)]
 pub struct TestCommands {
-    /// The names of the commands with their kinds, in order.
+    /// The kind and name of each command, sorted.
     commands: Arc<[(CommandKind, Arc<str>)]>,
     name: &'static str,
 }
 
-/// Creates the workload `commands` from the names of the commands. Names of no [kind](CommandKind) are ignored.
+/// Creates the `commands` workload from command names. Names without a known [kind](CommandKind) prefix are ignored.
 pub fn test_commands<'a>(names: impl IntoIterator<Item = &'a str>) -> TestCommands {
     let mut commands: Vec<_> =
         names.into_iter().filter_map(|name| Some((CommandKind::of(name)?, name.into()))).collect();
@@ -99,13 +101,13 @@ pub fn test_commands<'a>(names: impl IntoIterator<Item = &'a str>) -> TestComman
     TestCommands { commands: commands.into(), name: "commands" }
 }
 
-/// Creates the workload `health`, which has no commands.
+/// Creates the `health` workload, which has no commands.
 #[doc(hidden)]
 pub fn health() -> TestCommands {
     TestCommands { name: HEALTH, ..test_commands([]) }
 }
 
-/// A step of the workload `commands`: runs a command.
+/// A script step in the `commands` workload: runs a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommandStep {
@@ -113,16 +115,16 @@ pub struct CommandStep {
     pub command: Arc<str>,
 }
 
-/// A command to run, or `None` for a look at the system that needs none.
+/// The command to run, or `None` for a probe of the system that runs no command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunCommand(pub Option<Arc<str>>);
 
-/// The end of a command.
+/// The result of running a test command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommandEnd {
-    /// The code with which the command exited.
+    /// The command's exit code.
     pub code: i32,
-    /// What it wrote last, if it failed.
+    /// The tail of the command's output, if it failed.
     pub errors: String,
 }
 
@@ -132,7 +134,7 @@ impl fmt::Display for RunCommand {
     }
 }
 
-/// The specification of test commands, which permits everything: the commands judge the system.
+/// A placeholder specification that accepts everything, because the test commands do their own checking.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CommandSpec;
 
@@ -164,18 +166,18 @@ impl TestCommands {
         weighted.filter(|(weight, _)| *weight > 0).collect()
     }
 
-    /// Returns true if there is something to test with: a driver, or a command for any time.
+    /// Returns true if there is at least one driver or `anytime_` command to run.
     pub fn has_drivers(&self) -> bool {
         !self.mix().is_empty() || self.of_kind(CommandKind::SingletonDriver).next().is_some()
     }
 
-    /// Returns the commands of the template that has this command.
+    /// Returns the commands in the same template as `command`.
     fn template_of(&self, command: &str) -> Self {
         let commands = self.commands.iter().filter(|(_, name)| split(name).0 == split(command).0);
         Self { commands: commands.cloned().collect(), name: self.name }
     }
 
-    /// Chooses one of the templates that have something to test with.
+    /// Picks a random template from those that have a driver or an `anytime_` command.
     fn draw_template(&self, decide: &Decide) -> Self {
         let testing =
             self.commands.iter().filter(|(kind, _)| kind.is_driver() || *kind == CommandKind::Anytime);
@@ -184,7 +186,8 @@ impl TestCommands {
         templates.into_values().nth(chosen).map_or_else(|| self.clone(), |command| self.template_of(command))
     }
 
-    /// Returns the commands around the scripts of a run: one of the `first_` commands of their template, and all that may end it.
+    /// Returns the commands that run before and after `scripts`: one of their template's `first_` commands, and all
+    /// commands that may end the run.
     #[doc(hidden)]
     pub fn frame(
         &self,
@@ -201,7 +204,7 @@ impl TestCommands {
         (first.cloned(), endings.cloned().collect())
     }
 
-    /// Chooses a driver that shall be the only one of its run; `None` for a run with others.
+    /// Randomly picks a singleton driver for the run, or returns `None` if the run should use the other drivers.
     fn draw_singleton(&self, decide: &Decide) -> Option<&Arc<str>> {
         let singletons: Vec<_> = self.of_kind(CommandKind::SingletonDriver).collect();
         let others = self.commands.iter().filter(|(kind, _)| kind.weight() > 0 && kind.is_driver()).count();
@@ -246,7 +249,7 @@ impl Workload for TestCommands {
         if self.commands.iter().any(|(_, name)| *name == step.command) {
             return Ok(());
         }
-        Err(format!("the directory `tests` of the cluster file has no test command {}", step.command))
+        Err(format!("the cluster file's `tests` directory has no test command {}", step.command))
     }
 
     fn operation(&self, step: &ScriptedStep<CommandStep>, _: &IssueContext<'_, ()>) -> RunCommand {
@@ -288,7 +291,7 @@ impl Workload for TestCommands {
     }
 }
 
-/// Returns the violation for a command that has exited with another code than zero.
+/// Returns the violation for a command that exited with a nonzero code.
 #[doc(hidden)]
 pub fn failed_command(name: &str, end: &CommandEnd) -> Violation {
     let errors =
@@ -296,7 +299,7 @@ pub fn failed_command(name: &str, end: &CommandEnd) -> Violation {
     Violation::new("commands", "exit", format!("the command {name} exited with code {}{errors}", end.code))
 }
 
-/// The check that every command exits with code zero.
+/// Checks that every command exits with code zero.
 #[derive(Clone, Copy, Debug)]
 struct ExitCodes;
 

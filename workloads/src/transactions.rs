@@ -1,5 +1,5 @@
-//! The workload `transactions`: each transaction reads some lists and appends unique elements to others, atomically.
-//! The check is strict serializability, unless another level is chosen.
+//! The `transactions` workload: each transaction atomically reads some lists and appends unique elements to others.
+//! Histories are checked for strict serializability by default.
 //!
 //! A list shows the order of its writes, so the dependencies between transactions follow from the reads, and the check
 //! is fast and exact (Kingsbury and Alvaro, "Elle", VLDB 2020). A transaction reads its own appends.
@@ -21,12 +21,12 @@ use crate::lost_writes;
 use crate::script::{Keys, drawn_scripts, element, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-/// The largest number of steps in a transaction.
+/// The maximum number of micro-operations per transaction.
 const STEPS_MAX: u32 = 8;
-/// The largest number of steps in a drawn transaction.
+/// The maximum number of micro-operations in a generated transaction.
 const DRAWN_MAX: u64 = 4;
 
-/// The workload `transactions`: clients read and append to several lists atomically.
+/// The `transactions` workload: clients read and append to several lists atomically.
 #[derive(Clone, Debug)]
 pub struct Transactions {
     keys: Keys,
@@ -36,7 +36,7 @@ pub struct Transactions {
     name: Cow<'static, str>,
 }
 
-/// Creates the workload `transactions` over `keys` lists at a time.
+/// Creates the `transactions` workload with `keys` lists active at a time.
 ///
 /// # Panics
 ///
@@ -51,7 +51,7 @@ pub fn transactions(keys: u32) -> Transactions {
 }
 
 impl Transactions {
-    /// Checks this level in the place of strict serializability. The workload's name becomes `transactions:LEVEL`.
+    /// Checks `level` instead of strict serializability. The workload's name becomes `transactions:LEVEL`.
     #[must_use]
     pub fn at_level(self, level: impl Into<ConsistencyLevel>) -> Self {
         let level = level.into();
@@ -59,7 +59,7 @@ impl Transactions {
     }
 }
 
-/// A step of the workload `transactions`: one transaction.
+/// A script step in the `transactions` workload: one transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TransactionStep {
@@ -67,18 +67,18 @@ pub struct TransactionStep {
     pub steps: Vec<MicroStep>,
 }
 
-/// A read or append within a transaction, with a slot in place of the key.
+/// A scripted read or append within a transaction. Its key slot is resolved to a key when the step is issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "lowercase", deny_unknown_fields)]
 pub enum MicroStep {
     /// Reads a list.
     Read {
-        /// The slot of the list.
+        /// The list's index in the table of active keys.
         slot: u32,
     },
     /// Appends a unique element to a list.
     Append {
-        /// The slot of the list.
+        /// The list's index in the table of active keys.
         slot: u32,
     },
 }
@@ -91,7 +91,7 @@ impl MicroStep {
     }
 }
 
-/// A read or append within a transaction, as issued.
+/// A read or append within a transaction, with its concrete key and element.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MicroOp {
@@ -123,7 +123,7 @@ pub type TransactionOp = Arc<[MicroOp]>;
 /// The lists that a transaction's reads returned, in order.
 pub type TransactionRet = Arc<[Value]>;
 
-/// The specification of lists under serial transactions.
+/// The sequential specification for list-append transactions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ListTransactions;
 
@@ -177,7 +177,7 @@ impl Pruning<Self> for ListTransactions {
     }
 }
 
-/// Converts a transaction to the types of the checker.
+/// Converts a transaction to the checker's micro-operations.
 fn micro_operations(op: &TransactionOp, ret: Option<&TransactionRet>) -> Vec<MicroOperation> {
     let mut seen = ret.map(|ret| ret.iter());
     let micro = |micro: &MicroOp| match micro {
@@ -190,7 +190,7 @@ fn micro_operations(op: &TransactionOp, ret: Option<&TransactionRet>) -> Vec<Mic
     op.iter().map(micro).collect()
 }
 
-/// The check of an isolation level.
+/// Checks a history against an isolation level.
 #[derive(Clone, Copy, Debug)]
 struct Isolation(ConsistencyLevel);
 
@@ -226,7 +226,8 @@ impl Check<ListTransactions> for Isolation {
     }
 }
 
-/// The check that the final reads have every committed append. A level without real time may order a lost one after all reads.
+/// Checks that the final reads include every committed append. Levels without real-time ordering would miss a lost
+/// append, because they can order it after all reads.
 #[derive(Clone, Copy, Debug)]
 struct DurableAppends;
 
@@ -334,7 +335,8 @@ impl Workload for Transactions {
         all
     }
 
-    /// Returns the transaction with new elements. Lists with an element that was appended twice do not show the order of writes.
+    /// Returns the transaction with fresh elements for a retry. Appending the same element twice would make the write
+    /// order ambiguous.
     fn next_attempt(&self, op: TransactionOp, next_id: &mut dyn FnMut() -> u32) -> TransactionOp {
         let renewed = |micro: &MicroOp| match micro {
             MicroOp::Append { key, .. } => {

@@ -1,4 +1,4 @@
-//! The trait [`Workload`]: it draws a script for each client and turns the steps into operations.
+//! The [`Workload`] trait, which generates a script for each client and turns script steps into operations.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
@@ -13,12 +13,12 @@ use crate::decide::Decide;
 #[doc(hidden)]
 pub use crate::released::in_workload::*;
 
-/// A step in the script of a client.
+/// A step in a client's script.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScriptedStep<T> {
-    /// The id of the step, unique in the plan. Every random decision about the step depends on it, and it stays the
-    /// same when other steps are removed.
+    /// The step id, unique within the plan. It keys every random decision about the step, and does not change when
+    /// other steps are removed.
     pub id: u32,
     /// The pause before the step, in simulated milliseconds.
     pub pause_ms: u32,
@@ -26,15 +26,15 @@ pub struct ScriptedStep<T> {
     pub step: T,
 }
 
-/// The script of one client.
+/// The sequence of steps that one client executes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClientScript<T> {
-    /// The steps of the client, in the order in which it issues them.
+    /// The steps, in the order the client issues them.
     pub steps: Vec<ScriptedStep<T>>,
 }
 
-/// The number and the length of the scripts to draw.
+/// How many client scripts to generate, and how long they are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScriptSize {
     /// The number of concurrent clients.
@@ -48,19 +48,19 @@ pub struct ScriptSize {
 /// The state of a client when it issues a step.
 #[derive(Clone, Debug)]
 pub struct IssueContext<'a, R> {
-    /// The number of the client, from 0.
+    /// The zero-based client index.
     pub client: u32,
-    /// The simulated milliseconds since the clients began.
+    /// The time since the clients started, in simulated milliseconds.
     pub now_ms: u64,
     /// The client's observations so far.
     pub seen: &'a R,
 }
 
-/// A workload: the operations of the clients, and the checks of the history.
+/// Defines the operations that clients issue and the checks applied to the resulting history.
 pub trait Workload: Sync + 'static {
     /// The sequential specification of the system under test.
     type Spec: Spec;
-    /// A step of a script: an operation with placeholders for values that only the run provides.
+    /// A script step: an operation with placeholders for values that are known only at run time.
     type Step: Clone + Debug + PartialEq + Serialize + DeserializeOwned + Sync + 'static;
     /// A client's observations, used to fill in the placeholders.
     type Memory: Default + Debug + 'static;
@@ -68,7 +68,7 @@ pub trait Workload: Sync + 'static {
     /// Returns the name of the workload on the command line, such as `register`.
     fn name(&self) -> &str;
 
-    /// Returns the name and the settings by which a plan chooses this workload.
+    /// Returns the name and settings that identify this workload in a plan.
     #[doc(hidden)]
     fn choice(&self) -> WorkloadChoice {
         WorkloadChoice::parse(self.name())
@@ -82,25 +82,25 @@ pub trait Workload: Sync + 'static {
     /// Returns the sequential specification of the system under test.
     fn spec(&self) -> Self::Spec;
 
-    /// Returns the object that an operation touches. If operations on the same object hardly overlap, the run proves
-    /// little.
+    /// Returns the object that an operation touches. Used to measure contention, since a run proves little if
+    /// operations on the same object rarely overlap.
     fn object<'a>(&self, op: &'a <Self::Spec as Spec>::Op) -> Option<Cow<'a, str>> {
         self.spec().partition(op)
     }
 
-    /// Draws the scripts of all clients.
+    /// Generates a script for each client.
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<Self::Step>>;
 
     /// Checks a step from a script that may have been edited by hand.
     ///
     /// # Errors
     ///
-    /// A message that says what is wrong and what would be right.
+    /// Returns a message that describes the problem and the valid values.
     fn check_step(&self, _step: &Self::Step) -> Result<(), String> {
         Ok(())
     }
 
-    /// Returns the operation for a step that is issued now.
+    /// Builds the concrete operation for a step at the time it is issued.
     fn operation(
         &self,
         step: &ScriptedStep<Self::Step>,
@@ -116,19 +116,20 @@ pub trait Workload: Sync + 'static {
     ) {
     }
 
-    /// Returns an operation without effect, to find out if the system answers.
+    /// Returns a side-effect-free operation that tests whether the system is responding.
     fn ping(&self) -> <Self::Spec as Spec>::Op;
 
     /// Returns one operation for every key in use at `now_ms`. They must succeed within a limited time after all
     /// faults have ended. `next_id` returns unused step ids.
     fn recovery(&self, now_ms: u64, next_id: &mut dyn FnMut() -> u32) -> Vec<<Self::Spec as Spec>::Op>;
 
-    /// Returns the time that the system needs to spread updates before the final reads, in simulated milliseconds.
+    /// Returns how long to wait for updates to propagate before the final reads, in simulated milliseconds.
     fn convergence_ms(&self) -> u64 {
         0
     }
 
-    /// Returns false if each server can answer alone. Faults of the network may then change nothing.
+    /// Returns false if servers can respond without talking to each other, in which case network faults may have no
+    /// effect.
     fn needs_messages(&self) -> bool {
         true
     }
@@ -136,7 +137,7 @@ pub trait Workload: Sync + 'static {
     /// Returns reads of everything that the `issued` operations may have changed. They run on every server at the end.
     fn final_reads(&self, issued: &[<Self::Spec as Spec>::Op]) -> Vec<<Self::Spec as Spec>::Op>;
 
-    /// Returns the checks that judge the history of a run.
+    /// Returns the checks to apply to a run's history.
     fn checks(&self) -> Vec<Box<dyn Check<Self::Spec>>>;
 
     /// Returns the representation of an operation and its result in history files.
@@ -145,19 +146,19 @@ pub trait Workload: Sync + 'static {
         Encoded { function: "operation".into(), key: None, value: value.unwrap_or_default() }
     }
 
-    /// Returns true if the operation ran and its condition was false, such as a compare-and-set that found another
-    /// value. Histories show it as a failure, but the checks judge it.
+    /// Returns true if the operation ran but its precondition failed, as in a compare-and-set mismatch. History files
+    /// show it as a failure, but its result is still checked.
     fn is_mismatch(&self, _ret: &<Self::Spec as Spec>::Ret) -> bool {
         false
     }
 
-    /// Returns the ways in which a run of this workload differs from others.
+    /// Returns this workload's overrides of the default run behaviour.
     #[doc(hidden)]
     fn run_rules(&self) -> RunRules {
         RunRules::default()
     }
 
-    /// Returns the final read that continues one with this result, such as the poll of further records.
+    /// Returns the follow-up to a final read, if its result calls for one, such as a poll for more records.
     #[doc(hidden)]
     fn next_final_read(
         &self,
@@ -167,8 +168,8 @@ pub trait Workload: Sync + 'static {
         None
     }
 
-    /// Returns the operation that a client issues after this one of the recovery has had no answer. `next_id` returns unused step
-    /// ids.
+    /// Returns the operation to retry with after the recovery operation `op` got no response. `next_id` returns unused
+    /// step ids.
     #[doc(hidden)]
     fn next_attempt(
         &self,
@@ -178,32 +179,32 @@ pub trait Workload: Sync + 'static {
         op
     }
 
-    /// Returns true while the system is known to work on the operation of this process, or of any. No time limit of the run ends
-    /// meanwhile, so the workload must have one of its own.
+    /// Returns true while the system is known to be working on this process's operation, or on any operation if the
+    /// process is `None`. The run's timeouts do not fire in the meantime, so the workload must enforce its own.
     #[doc(hidden)]
     fn is_in_progress(&self, _process: Option<ProcessId>) -> bool {
         false
     }
 }
 
-/// The ways in which the runs of a workload differ from others. Times are in simulated milliseconds.
+/// Workload-specific overrides of the default run behaviour. Times are in simulated milliseconds.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct RunRules {
-    /// True if a client stays with its server after an error.
+    /// True if a client keeps using the same server after an error.
     pub keeps_server: bool,
-    /// True if one successful operation makes a run count, because the user has chosen how much happens.
+    /// True if a single successful operation keeps a run from being vacuous, because the user controls the load.
     pub is_one_operation_enough: bool,
-    /// True if the last server suffers no faults, and all clients connect to it.
+    /// True if the last server is exempt from faults, and all clients connect to it.
     pub spares_last_server: bool,
-    /// True if the workload has no operation without effect. The system then has a fixed time to start.
+    /// True if the workload has no side-effect-free operation to probe with. The system then gets a fixed startup time.
     pub has_no_ping: bool,
-    /// True if no client runs.
+    /// True if the workload runs no clients.
     pub has_no_clients: bool,
-    /// The time that the system has for its first answer, beyond the usual.
+    /// Extra time allowed for the system's first response, on top of the default.
     pub start_extra_ms: u64,
-    /// The time that the final reads have, beyond the usual.
+    /// Extra time allowed for the final reads, on top of the default.
     pub final_reads_extra_ms: u64,
 }
 

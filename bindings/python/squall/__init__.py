@@ -1,4 +1,4 @@
-"""Records the concurrent operations of a test, and checks that their history is linearizable.
+"""Records a test's concurrent operations and checks the history for linearizability.
 
     history = squall.History()
     with history.operation("write", "x", 1):
@@ -7,7 +7,7 @@
         read.result = store.get("x")
     squall.check(history, "register")
 
-docs/python.md is the guide.
+See docs/python.md for the guide.
 """
 
 from ._check import check, judge

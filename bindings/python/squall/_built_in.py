@@ -17,13 +17,13 @@ NESTING_MAX = 32
 
 
 class BuiltInModel:
-    """The operations of one history in the terms of the command."""
+    """Encodes one history's keys and values for the squall binary."""
 
     def __init__(self) -> None:
-        #: The key that each name stands for. The command calls a missing key "".
+        #: Maps each encoded key name to the original key. The binary uses "" for operations without a key.
         self.keys: dict[str, Hashable] = {"": None}
         self._key_names: dict[Hashable, str] = {}
-        # JSON has no bytes, so they become texts. These are the types that each text stands for.
+        # JSON has no bytes type, so bytes are sent as strings. This records each string's original type.
         self._text_types: dict[str, type] = {}
 
     def fields(self, operation: Operation) -> dict[str, Any]:
@@ -39,7 +39,7 @@ class BuiltInModel:
         return fields
 
     def key(self, key: Hashable) -> str:
-        """Returns a name that no other key has."""
+        """Returns a unique string name for `key`."""
         if key not in self._key_names:
             name = key if isinstance(key, str) and key else repr(key)
             while name in self.keys:
@@ -48,9 +48,9 @@ class BuiltInModel:
         return self._key_names[key]
 
     def value(self, value: Any, depth: int = 0) -> Any:
-        """Returns a value as JSON can hold it."""
+        """Converts a value to a JSON-compatible form."""
         if depth > NESTING_MAX:
-            raise SquallError(f"the value is nested more than {NESTING_MAX} deep; record a simpler one")
+            raise SquallError(f"the value is nested more than {NESTING_MAX} levels deep; record a simpler one")
         if isinstance(value, enum.Enum):
             return self.value(value.value, depth)
         if value is None or (isinstance(value, int) and -(2**63) <= value < 2**64):
@@ -67,14 +67,14 @@ class BuiltInModel:
             items = value.items() if isinstance(value, Mapping) else value
             return sorted((self.value(item, depth + 1) for item in items), key=_order)
         raise SquallError(
-            f"a built-in model cannot compare {value!r}; record None, a number of 64 bits, a text, bytes or a collection, "
-            "or write a model of your own"
+            f"a built-in model cannot compare {value!r}; record None, a 64-bit number, a string, bytes or a collection, "
+            "or write a custom model"
         )
 
     def _text(self, value: str | bytes | bytearray) -> str:
         text, kind = (value, str) if isinstance(value, str) else (value.decode("latin-1"), bytes)
         if self._text_types.setdefault(text, kind) is not kind:
-            raise SquallError(f"the history has {text!r} both as str and as bytes; decode the bytes, or encode the text")
+            raise SquallError(f"the history contains {text!r} both as str and as bytes; decode the bytes, or encode the string")
         return text
 
 

@@ -1,4 +1,4 @@
-"""Has the command judge a history. The model and the initial values are given, never detected."""
+"""Checks a history with the squall binary. The model and initial values are always explicit, never auto-detected."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ def check(
     memory_bytes: int | None = None,
     report: str | os.PathLike[str] | None = None,
 ) -> Result:
-    """Fails the test unless the history is valid. The arguments are those of `judge`.
+    """Fails the test unless the history is valid. Takes the same arguments as `judge`.
 
-    Raises `InvalidHistory` with the explanation and the path of the report, or `Undecided`.
+    Raises `InvalidHistory` with the explanation and report path, or `Undecided` for an unknown or vacuous verdict.
     """
     __tracebackhide__ = True
     result = judge(
@@ -61,13 +61,13 @@ def judge(
     memory_bytes: int | None = None,
     report: str | os.PathLike[str] | None = None,
 ) -> Result:
-    """Returns the verdict on a history. Raises `SquallError` if it cannot be checked.
+    """Checks a history and returns the result. Raises `SquallError` if the history cannot be checked.
 
-    `model` is the name of a built-in model, such as "register", or a `Model`. A built-in one may get the
-    `initial` value of all registers, other ones for single keys, and a weaker `level` than linearizability.
+    `model` is a `Model` or the name of a built-in model, such as "register". Built-in models also accept an `initial`
+    value for all registers, per-key overrides in `initial_by_key`, and a `level` weaker than linearizability.
 
-    The verdict is unknown after `timeout` seconds, or if the search needs more than `memory_bytes`, by
-    default 1 GiB. A report is written to `report`, and to a new file if the verdict is invalid or unknown.
+    The verdict is unknown after `timeout` seconds, or if the search needs more than `memory_bytes` (default 1 GiB).
+    An HTML report is written to `report` if given. Otherwise, an invalid or unknown verdict writes one to a new file.
     """
     operations, annotations = history.operations, history._annotations_so_far()
     lines = [_line(operation) for operation in operations]
@@ -111,7 +111,7 @@ def _line(operation: Operation) -> dict[str, Any]:
 
 def _milliseconds(timeout: float | None) -> int | None:
     if timeout is not None and not 0 < timeout < 1e9:
-        raise ValueError(f"the timeout is {timeout}; give a positive number of seconds, or None")
+        raise ValueError(f"invalid timeout {timeout}; pass a positive number of seconds, or None")
     return None if timeout is None else math.ceil(timeout * 1000)
 
 

@@ -21,7 +21,7 @@ _encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=
 
 
 def _line(message: Any) -> bytes:
-    # A lone surrogate becomes the six characters of its escape sequence.
+    # A lone surrogate is sent as its literal six-character escape sequence.
     text = _encode(message)
     try:
         return text.encode() + b"\n"
@@ -31,7 +31,7 @@ def _line(message: Any) -> bytes:
 
 @functools.lru_cache(maxsize=1)
 def _installed_binary() -> str | None:
-    """Returns the command of this module's wheel. Its environment need not be activated."""
+    """Returns the path of the binary in this module's wheel, even if the virtual environment is not activated."""
     with suppress(metadata.PackageNotFoundError):
         for file in metadata.files("squall") or []:
             if file.name in ("squall", "squall.exe"):
@@ -46,8 +46,8 @@ def _binary() -> str:
         if path:
             return path
     raise SquallError(
-        f"the command {named or 'squall'} was not found; install Squall's wheel, which has it (see docs/install.md), "
-        "or name its file in SQUALL_BINARY"
+        f"the command {named or 'squall'} was not found; install Squall's wheel, which includes it (see docs/install.md), "
+        "or set SQUALL_BINARY to its path"
     )
 
 
@@ -56,7 +56,7 @@ def request(
     operations: Iterable[dict[str, Any]],
     answer_question: Callable[[dict[str, Any]], dict[str, Any]] | None = None,
 ) -> Any:
-    """Sends a request, and returns its answer. The process ends before this returns or raises."""
+    """Sends a request and returns the response. The child process is terminated before this returns or raises."""
     binary, body = _binary(), b"".join(map(_line, operations))
     header = _line({"protocol": PROTOCOL, "bytes": len(body), "task": task})
     with tempfile.TemporaryFile() as errors:
@@ -81,14 +81,14 @@ def request(
                 process.stdin.close()
         errors.seek(0)
         raise SquallError(
-            f"{binary} ended with the code {process.returncode} and no answer; it must be of the same release as this "
+            f"{binary} exited with code {process.returncode} without responding; it must be from the same release as this "
             f"module:\n{errors.read().decode(errors='replace')}"
         )
 
 
 def _send(process: subprocess.Popen[bytes], data: bytes) -> None:
     assert process.stdin
-    # If the command has ended, its output says why.
+    # Ignore write errors: if the process has exited, its output explains why.
     with suppress(OSError):
         process.stdin.write(data)
         process.stdin.flush()

@@ -1,4 +1,4 @@
-"""The exceptions. Those for verdicts are assertion errors, so that test runners show a failure."""
+"""Exception types. Verdict exceptions subclass `AssertionError`, so that test runners report them as failures."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class SquallError(Exception):
-    """The history cannot be checked. The message has the cause and the remedy."""
+    """The history cannot be checked. The message explains why and how to fix it."""
 
 
 class _VerdictError(AssertionError):
@@ -17,11 +17,11 @@ class _VerdictError(AssertionError):
 
 
 class InvalidHistory(_VerdictError):
-    """The history violates its model. `result` has the details."""
+    """The history violates its model. See `result` for details."""
 
 
 class Undecided(_VerdictError):
-    """The verdict is unknown or vacuous, so the test has shown nothing. `result` has the details."""
+    """The verdict is unknown or vacuous, so the test is inconclusive. See `result` for details."""
 
 
 for _error in (SquallError, InvalidHistory, Undecided):

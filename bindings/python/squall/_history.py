@@ -1,4 +1,4 @@
-"""Records operations from threads and from tasks of asyncio. It knows no model."""
+"""Records operations from threads and asyncio tasks, independently of any model."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ from ._errors import SquallError
 from ._snapshots import snapshot
 
 Outcome = Literal["ok", "fail", "info"]
-"""An operation completed, certainly had no effect, or is indeterminate."""
+"""`ok`: the operation completed. `fail`: it definitely had no effect. `info`: it is indeterminate."""
 
 _MISSING: Any = object()
 
 
 @final
 class Operation:
-    """An operation of a history. `History.operation` creates it, and `with` records it."""
+    """An operation in a history. Create it with `History.operation`, and record it with a `with` block."""
 
     def __init__(self, history: History, function: str, key: Hashable, value: Any) -> None:
         self.function = function
         self.key = key
         self.value: Any = snapshot(value)
-        #: The number of the thread or the task.
+        #: The number assigned to the thread or task that ran the operation.
         self.process = -1
-        #: The times in nanoseconds since the history began. `end_ns` is None while the operation is in flight.
+        #: Start and end times, in nanoseconds since the history began. `end_ns` is None while the operation is in flight.
         self.start_ns = -1
         self.end_ns: int | None = None
         self.outcome: Outcome = "info"
-        #: The exception that ended the operation, or the reason that `fail` got.
+        #: The exception that ended the operation, or the reason passed to `fail`.
         self.error: str | None = None
         self._history = history
         self._result = _MISSING
@@ -47,7 +47,7 @@ class Operation:
         if self._result is not _MISSING:
             return self._result
         if self.outcome == "info":
-            raise SquallError(f"{self} is indeterminate, so it has no result; a model asks `operation.returned(value)`")
+            raise SquallError(f"{self} is indeterminate, so it has no result; in a model, use `operation.returned(value)`")
         raise SquallError(f"{self} has no result; set `result` inside its `with` block")
 
     @result.setter
@@ -60,16 +60,16 @@ class Operation:
         return self._result is not _MISSING
 
     def returned(self, value: Any) -> bool:
-        """Returns true if this is the result. Any result is possible for an indeterminate operation."""
+        """Returns true if the result equals `value`. Always true for an indeterminate operation."""
         return self.outcome == "info" or bool(self.result == value)
 
     def fail(self, reason: str | None = None) -> None:
-        """Records that the operation certainly had no effect. Never call it for a timeout."""
+        """Records that the operation definitely had no effect. Never call this for a timeout."""
         self.outcome, self.error = "fail", reason
 
     def __enter__(self) -> Operation:
         if self.start_ns >= 0:
-            raise SquallError(f"{self} is recorded already; call `history.operation` for each operation")
+            raise SquallError(f"{self} has already been recorded; call `history.operation` for each operation")
         self._history._begin(self)
         return self
 
@@ -98,7 +98,7 @@ class Operation:
 
 @dataclass
 class Annotation:
-    """A remark on the timeline of the report. `end_ns` is None while it lasts."""
+    """A note on the report's timeline. `end_ns` is None until the annotated interval ends."""
 
     text: str
     tag: str
@@ -109,7 +109,7 @@ class Annotation:
 
 
 class History:
-    """The operations of a test. Any number of threads and tasks may record them at once."""
+    """The operations recorded by a test. Safe to use from any number of threads and tasks concurrently."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -127,18 +127,18 @@ class History:
         later time, or never. The exception is not caught.
         """
         if not isinstance(function, str):
-            raise TypeError(f"the function of an operation is its name, such as 'read', not {function!r}")
+            raise TypeError(f"`function` must be the operation's name, such as 'read', not {function!r}")
         return Operation(self, function, key, value)
 
     def annotate(self, text: str, *, tag: str = "test", details: str = "", color: str = "") -> None:
-        """Marks this moment in the report. `tag` names the lane, and `color` is a color of CSS."""
+        """Marks the current time in the report. `tag` selects the timeline lane, and `color` is a CSS color."""
         with self._lock:
             now_ns = self._now_ns()
             self._annotations.append(Annotation(text, tag, details, color, now_ns, now_ns))
 
     @contextmanager
     def annotation(self, text: str, *, tag: str = "test", details: str = "", color: str = "") -> Iterator[None]:
-        """Marks the time of a `with` block in the report, such as that of a fault."""
+        """Marks the duration of a `with` block in the report, for example to show a fault."""
         with self._lock:
             annotation = Annotation(text, tag, details, color, self._now_ns(), None)
             self._annotations.append(annotation)
@@ -150,7 +150,7 @@ class History:
 
     @property
     def operations(self) -> list[Operation]:
-        """The operations so far, in the order of their starts. Those in flight are indeterminate copies."""
+        """The operations so far, ordered by start time. In-flight operations are returned as indeterminate copies."""
         with self._lock:
             return [it if it.end_ns is not None else _indeterminate(it) for it in self._operations]
 
@@ -158,7 +158,7 @@ class History:
         return len(self._operations)
 
     def _now_ns(self) -> int:
-        # No two events have the same time, even if the clock is coarse.
+        # Keep timestamps strictly increasing, even if the clock is coarse.
         self._last_ns = max(self._last_ns + 1, time.perf_counter_ns() - self._origin_ns)
         return self._last_ns
 
@@ -183,7 +183,7 @@ class History:
                 operation.error, operation._result = text, _MISSING
 
     def _annotations_so_far(self) -> list[Annotation]:
-        """Returns copies of the annotations. Those that last end now."""
+        """Returns copies of the annotations, with any that are still open ending at the current time."""
         with self._lock:
             annotations, now_ns = list(map(copy.copy, self._annotations)), self._now_ns()
         for annotation in annotations:

@@ -1,4 +1,4 @@
-"""Answers the command's questions with a model in Python. States and operations travel as numbers."""
+"""Evaluates a custom Python model on behalf of the squall binary. States and operations are exchanged as ids."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from ._snapshots import identity, snapshot
 
 
 class Illegal(Exception):
-    """Raised by `Model.step` to say why an operation is not possible. The explanation shows the message."""
+    """Raise this from `Model.step` to say why an operation is illegal. The message appears in the explanation."""
 
 
 class Model(Protocol):
-    """A model of your own. Each key is an object of its own, which begins in the state `initial()`.
+    """A custom model. Each key is an independent object that starts in the state `initial()`.
 
-    Two more methods are optional. `partition(operation)` names the object in place of the key.
+    Two more methods are optional. `partition(operation)` identifies the object, overriding the key.
     `is_read_only(operation)` is true for an operation that never changes the state, which makes
     explanations shorter.
     """
@@ -29,33 +29,33 @@ class Model(Protocol):
     def step(self, state: Any, operation: Operation, /) -> Iterator[Any]:
         """Yields each state that may follow an operation, and none if it is illegal.
 
-        It may change `state`, which is a copy. It gets no failed operations. For an indeterminate
-        one, it yields the states that follow if the operation takes effect.
+        It may modify `state`, which is a copy. It is never called for failed operations. For an indeterminate
+        operation, it should yield the states that result if the operation takes effect.
         """
 
 
 class OwnModel:
-    """A model with the states that it has reached in one check."""
+    """Wraps a custom model and interns the states that it reaches during one check."""
 
     def __init__(self, model: Model, operations: list[Operation]) -> None:
         if isinstance(model, type) or not all(callable(getattr(model, it, None)) for it in ("initial", "step")):
             raise TypeError(
-                f"the model is {model!r}; give the name of a built-in one, or an object with the methods `initial` and `step`"
+                f"invalid model {model!r}; pass the name of a built-in model, or an object with `initial` and `step` methods"
             )
         if not hasattr(model, "partition") and len({it.key is None for it in operations}) > 1:
             raise SquallError(
-                "some operations have a key and others do not; give a key to all, or let the method `partition` of the "
-                "model return None for all"
+                "some operations have a key and others do not; give a key to all of them, or add a `partition` method to the "
+                "model that always returns None"
             )
         self._model, self._operations = model, operations
         self._states: list[Any] = []
         self._state_numbers: dict[Hashable, int] = {}
         self._partitions: dict[Hashable, int] = {}
-        #: The key of each partition, by the name that the command has for it.
+        #: Maps each partition name used by the binary to the original key.
         self.keys: dict[str, Hashable] = {}
 
     def fields(self, number: int, operation: Operation) -> dict[str, Any]:
-        """Returns the numbers by which the command knows an operation."""
+        """Returns the request fields that identify an operation and its partition."""
         key = getattr(self._model, "partition", lambda it: it.key)(operation)
         partition = self._partitions.setdefault(key, len(self._partitions))
         self.keys[str(partition)] = key
@@ -65,7 +65,7 @@ class OwnModel:
         return {"call": call} if key is None else {"call": call, "key": str(key)}
 
     def answer(self, question: dict[str, Any]) -> dict[str, Any]:
-        """Answers a question of the command."""
+        """Responds to an init, describe or step query from the binary."""
         if "init" in question:
             return {"states": [self._number(self._model.initial())]}
         if "describe" in question:
@@ -76,7 +76,7 @@ class OwnModel:
             following: object = self._model.step(snapshot(self._states[question["state"]]), self._operations[question["input"]])
             # A state may be a list itself, so a returned list would be ambiguous.
             if not isinstance(following, Iterator):
-                raise TypeError(f"`step` has returned {following!r}; it must `yield` the next state, or nothing")
+                raise TypeError(f"`step` returned {following!r}; it must `yield` the next state, or nothing")
             for state in following:
                 states.append(self._number(state))
         except Illegal as reason:
@@ -97,6 +97,6 @@ class OwnModel:
 
 
 def _is_compared_by_identity(state: object) -> bool:
-    """Returns true for an ordinary object. A step could change it unnoticed."""
+    """Returns true if `state` has no value-based `__eq__`, in which case a step could mutate it undetected."""
     equals: object = type(state).__eq__
     return equals is object.__eq__ and state is not None and not isinstance(state, enum.Enum)

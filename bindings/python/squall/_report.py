@@ -13,7 +13,7 @@ from ._history import Annotation
 
 
 def new_path() -> Path:
-    """Creates an empty file in SQUALL_RESULTS, or else among the temporary files. Its name has that of the test."""
+    """Creates an empty file named after the current test, in SQUALL_RESULTS or else in the temporary directory."""
     test = os.environ.get("PYTEST_CURRENT_TEST", "history").split("::")[-1].split(" ")[0]
     directory = os.environ.get("SQUALL_RESULTS") or None
     if directory:
@@ -25,7 +25,7 @@ def new_path() -> Path:
 
 
 def page(model: str, answer: dict[str, Any], lines: list[dict[str, Any]], annotations: list[Annotation]) -> str:
-    """Returns the report for the answer to a check of these operations."""
+    """Renders the HTML report for the check response `answer` and the operations in `lines`."""
     for order in answer["orders"]:
         for step, position in enumerate(order["operations"], 1):
             lines[position]["details"] = f"step {step} of the legal order of its key"

@@ -1,4 +1,4 @@
-"""The result of a check, as data and as words."""
+"""Check results and their text representation."""
 
 from __future__ import annotations
 
@@ -23,29 +23,29 @@ class Violation:
 
 @dataclass(frozen=True)
 class LegalOrder:
-    """A sequence of the operations of one key that the model allows and that respects real time."""
+    """An ordering of one key's operations that the model allows and that respects real-time order."""
 
     operations: list[Operation]
     #: True if the order is a linearization.
     is_complete: bool
-    #: False if the search for the order reached its bound, so that a longer one may exist.
+    #: False if the search hit a limit, so a longer order may exist.
     is_longest: bool
 
 
 @dataclass(frozen=True)
 class Result:
-    """The verdict on a history. It is true only if the verdict is valid."""
+    """The result of checking a history. It is truthy only if the verdict is valid."""
 
     verdict: Verdict
     #: The name of the model.
     model: str
-    #: The reason for an unknown or vacuous verdict, or the levels that hold.
+    #: The reason for an unknown or vacuous verdict, or the consistency levels that the history satisfies.
     reason: str | None
     #: The first five violations.
     violations: list[Violation] = field(repr=False)
     #: The longest legal order of each key. It is empty for models and levels that have no such orders.
     longest_orders: dict[Hashable, LegalOrder] = field(repr=False)
-    #: The HTML report, if one was written.
+    #: The path of the HTML report, if one was written.
     report: Path | None
 
     def __bool__(self) -> bool:

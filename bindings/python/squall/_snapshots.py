@@ -1,4 +1,4 @@
-"""Copies and compares values that may change later: arguments, results, and the states of a model.
+"""Copies and compares mutable values: arguments, results and model states.
 
 Lists, dicts, sets, deques and byte arrays are copied. Any other object must not change.
 """
@@ -11,7 +11,7 @@ from typing import Any
 
 
 def snapshot(value: Any) -> Any:
-    """Returns a copy that later changes of the value's collections do not reach."""
+    """Recursively copies the collections in `value`, so that later mutations do not affect the copy."""
     if type(value) is tuple:
         return tuple(map(snapshot, value))
     if isinstance(value, tuple) and hasattr(value, "_make"):
@@ -32,7 +32,7 @@ def snapshot(value: Any) -> Any:
 def identity(value: Any) -> tuple[type, object]:
     """Returns a key that is equal only for values with the same types and contents.
 
-    The order of a dict counts, because a model may depend on it.
+    Dict order is significant, because a model may depend on it.
     """
     if isinstance(value, dict):
         return type(value), tuple(map(identity, value.items()))

@@ -1,4 +1,4 @@
-"""The module, as a test of a user calls it. `.ci/long bindings` runs this against the wheel."""
+"""Tests the public API the way a user's test would call it. `.ci/long bindings` runs this against the wheel."""
 
 import asyncio
 import base64
@@ -14,7 +14,7 @@ import squall
 
 
 def recorded(*operations):
-    """Returns a history of sequential operations: function, key, value and perhaps a result."""
+    """Builds a sequential history from tuples of function, key, value and an optional result."""
     history = squall.History()
     for function, key, value, *result in operations:
         with history.operation(function, key, value) as operation:
@@ -124,10 +124,10 @@ def test_the_other_models_and_levels():
         ("cas-register", [("cas", "x", (1, 2), 1)], "true if it has swapped"),
         ("regster", [], "register"),
         ("register", [("load", "x", None, 1)], "does not support"),
-        ("register", [("write", "x", object())], "a model of your own"),
+        ("register", [("write", "x", object())], "write a custom model"),
         ("register", [("write", "x", "a"), ("read", "x", None, b"a")], "both as str and as bytes"),
-        ("queue", [("enqueue", None, 1, False)], "does not judge the result"),
-        ("kv", [("write", "x", 1, 7)], "does not judge the result"),
+        ("queue", [("enqueue", None, 1, False)], "does not check the result"),
+        ("kv", [("write", "x", 1, 7)], "does not check the result"),
         ("mutex", [("acquire", None, "a")], "fenced-mutex"),
         (Queue(), [("enqueue", "q", 1), ("dequeue", None, None, 1)], "give a key to all"),
         (Queue(), [("dequeue", None, None)], "set `result`"),

@@ -1,8 +1,8 @@
 //! The events that monitors, triggers and reports observe.
 //!
-//! An event leaves its node like a message, after the step that emitted it is durable. Events are not state, and nodes
-//! never read them. Values and states appear as digests. One enum serves all modes, so monitors need not know which
-//! protocol runs.
+//! Like a message, an event is released only after the step that emitted it is durable. Events are not part of a node's
+//! state, and nodes never read them. Values and states are represented by digests. All modes share one enum, so
+//! monitors do not need to know which protocol is running.
 
 mod primary_backup;
 mod sharded;
@@ -22,43 +22,43 @@ pub use sharded::ShardEvent;
 pub enum Event {
     /// The node started.
     Booted {
-        /// The number of the start: 1 for the first, one more after each crash.
+        /// The incarnation number: 1 on first boot, incremented after each crash.
         incarnation: u64,
-        /// The highest ballot promised on the disk.
+        /// The highest promised ballot recovered from disk.
         promised: Ballot,
-        /// The accepted slots on the disk, with their ballots.
+        /// The accepted slots recovered from disk, with their ballots.
         accepted: Arc<[(Slot, Ballot)]>,
         /// The last slot covered by the snapshot on the disk.
         snapshot: Slot,
-        /// True if the node lost its disk or part of it. From then on a replica learns but never votes, and a single
-        /// server answers no requests.
+        /// True if the node lost some or all of its disk contents. Such a replica becomes a non-voting learner, and an
+        /// unreplicated server stops serving requests.
         learner: bool,
     },
-    /// The node stands for election.
+    /// The node started an election.
     Candidate {
-        /// The ballot of the candidacy.
+        /// The candidate's ballot.
         ballot: Ballot,
     },
     /// The node was elected leader.
     Leader {
-        /// The ballot of the leadership.
+        /// The ballot in which the node was elected.
         ballot: Ballot,
         /// The highest slot that phase 1 reported as accepted or chosen.
         recovered: Slot,
     },
-    /// The node gave up its leadership or candidacy.
+    /// The node stepped down as leader or candidate.
     StepDown {
-        /// The ballot that it gave up.
+        /// The ballot that the node abandoned.
         ballot: Ballot,
-        /// The reason why it gave up the ballot.
+        /// Why the node stepped down.
         reason: StepDownReason,
     },
-    /// The node promised a ballot: from now on it accepts nothing in lower ones.
+    /// The node promised a ballot, and will reject proposals with lower ballots.
     PromiseSent {
         /// The promised ballot.
         ballot: Ballot,
     },
-    /// The node accepted entries and reported it. A leader reports to itself.
+    /// The node accepted entries and acknowledged them. A leader also emits this for its own vote.
     AcceptedSent {
         /// The ballot in which the entries were accepted.
         ballot: Ballot,
@@ -69,37 +69,37 @@ pub enum Event {
     ProposalSent {
         /// The ballot of the proposal.
         ballot: Ballot,
-        /// The slot of the entry.
+        /// The entry's log slot.
         slot: Slot,
         /// The digest of the entry.
         entry: u64,
     },
-    /// The leader counted a majority of acceptances for an entry.
+    /// The leader saw that a majority accepted an entry.
     Chosen {
-        /// The slot of the entry.
+        /// The entry's log slot.
         slot: Slot,
-        /// The ballot in which a majority accepted it.
+        /// The ballot in which a majority accepted the entry.
         ballot: Ballot,
         /// The digest of the entry.
         entry: u64,
     },
-    /// The node knows more of the log to be chosen.
+    /// The node's commit index advanced.
     Committed {
-        /// The last slot up to which every slot is known to be chosen.
+        /// The commit index: all slots up to this one are known to be chosen.
         slot: Slot,
     },
     /// The node received chosen entries from a peer.
     Learned {
-        /// The last slot up to which every slot is known to be chosen.
+        /// The commit index: all slots up to this one are known to be chosen.
         slot: Slot,
     },
     /// The node applied a log entry to its state.
     Applied {
-        /// The slot of the entry.
+        /// The entry's log slot.
         slot: Slot,
         /// The digest of the entry.
         entry: u64,
-        /// The digest of the state afterwards.
+        /// The state digest after applying the entry.
         state: u64,
     },
     /// The node executed a client's request.
@@ -108,14 +108,14 @@ pub enum Event {
         client: ClientId,
         /// The sequence number of the request.
         seq: u64,
-        /// The version of the shard afterwards.
+        /// The shard version after executing the request.
         version: u64,
         /// True if the request can change data.
         mutation: bool,
         /// The digest of the reply.
         reply: u64,
     },
-    /// The node answered a client's request.
+    /// The node replied to a client request.
     ReplySent {
         /// The client that sent the request.
         client: ClientId,
@@ -131,7 +131,7 @@ pub enum Event {
         /// The next free slot.
         slot: Slot,
     },
-    /// The node replaced the beginning of its log by a snapshot.
+    /// The node compacted a prefix of its log into a snapshot.
     SnapshotWritten {
         /// The last slot covered by the snapshot.
         last: Slot,
@@ -163,7 +163,7 @@ pub enum Event {
         /// The version of the shard in the snapshot.
         version: u64,
     },
-    /// An event of the mode primary-backup.
+    /// An event in primary-backup mode.
     View(ViewEvent),
     /// An event about a shard, a configuration or a transaction.
     Shard(ShardEvent),
@@ -176,12 +176,12 @@ pub enum Event {
     },
 }
 
-/// The reason why a leader or candidate became a follower.
+/// Why a leader or candidate stepped down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StepDownReason {
     /// Another node uses a higher ballot.
     Preempted,
-    /// Less than a majority answered within an election period.
+    /// Fewer than a majority of replicas responded within an election period.
     Unheard,
     /// The leader could not fetch entries that it knew to be chosen.
     Behind,

@@ -1,11 +1,11 @@
-//! Events of the mode primary-backup: changes of view, and the operations that primary and backup execute.
+//! Primary-backup events: view changes, and the operations executed by the primary and the backup.
 
 use crate::view::View;
 
-/// An event of the view service, a primary or a backup.
+/// An event emitted by the view service, a primary or a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ViewEvent {
-    /// The view service chose a new view, or started with the view on its disk.
+    /// The view service chose a new view, or recovered its view from disk.
     Chosen {
         /// The view with its primary and backup.
         view: View,
@@ -20,7 +20,7 @@ pub enum ViewEvent {
         /// The boot number of the server.
         boot: u64,
     },
-    /// A server received a new view and took up its role in it.
+    /// A server received a new view and assumed its role in that view.
     Entered {
         /// The number of the new view.
         num: u64,
@@ -31,14 +31,14 @@ pub enum ViewEvent {
     Installed {
         /// The number of the view in which the event happened.
         num: u64,
-        /// The number of the last operation in the state.
+        /// The number of the last operation included in the transferred state.
         opnum: u64,
-        /// The version of the shard in the state.
+        /// The shard version of the transferred state.
         version: u64,
         /// The digest of the state.
         state: u64,
     },
-    /// A primary acknowledged its view and started to answer clients.
+    /// A primary acknowledged its view and started serving clients.
     Acknowledged {
         /// The number of the acknowledged view.
         num: u64,
@@ -51,18 +51,18 @@ pub enum ViewEvent {
     Performed {
         /// The number of the view in which the event happened.
         num: u64,
-        /// The number of the operation.
+        /// The operation number.
         opnum: u64,
-        /// The digest of the state afterwards.
+        /// The state digest after the operation.
         state: u64,
-        /// True if the server executed it as primary, false if as backup.
+        /// True if the server executed the operation as primary, false if as backup.
         primary: bool,
     },
     /// A primary finished an operation for a client.
     Completed {
         /// The number of the view in which the event happened.
         num: u64,
-        /// The number of the operation.
+        /// The operation number.
         opnum: u64,
     },
 }

@@ -1,7 +1,7 @@
-//! Events of the mode sharded, about configurations, shards and transactions.
+//! Sharded-mode events about configurations, shards and transactions.
 //!
-//! Every replica of a group emits the same events in log order, each after the [`Applied`](super::Event::Applied)
-//! event of its slot. A monitor judges the first copy of an event and compares the others with it.
+//! Every replica of a group emits the same events in log order, each after the [`Applied`](super::Event::Applied) event
+//! for its slot. A monitor checks the first replica's event and compares the other replicas' events with it.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,7 @@ use crate::ids::{Attempt, ClientId, GroupId, ShardId, TransactionId};
 /// An event in a group of the sharded cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ShardEvent {
-    /// The controller made a new configuration.
+    /// The controller created a new configuration.
     ConfigurationMade {
         /// The number of the configuration that assigns shards to groups.
         num: u64,
@@ -23,7 +23,7 @@ pub enum ShardEvent {
     },
     /// A configuration took effect in a group.
     Configured {
-        /// The number of the configuration.
+        /// The configuration number.
         num: u64,
         /// The digest of the configuration.
         digest: u64,
@@ -73,7 +73,7 @@ pub enum ShardEvent {
     Executed {
         /// The shard that the mutation changed.
         shard: ShardId,
-        /// The version of the shard afterwards.
+        /// The shard version after the mutation.
         version: u64,
         /// The client that sent the request.
         client: ClientId,
@@ -88,21 +88,21 @@ pub enum ShardEvent {
     Begun {
         /// The transaction that began.
         id: TransactionId,
-        /// The attempt that began.
+        /// The transaction attempt that began.
         attempt: Attempt,
     },
     /// A participant prepared a transaction: it voted yes and holds the locks.
     Prepared {
         /// The prepared transaction.
         id: TransactionId,
-        /// The prepared attempt.
+        /// The transaction attempt that was prepared.
         attempt: Attempt,
     },
     /// The coordinator decided a transaction.
     Decided {
         /// The decided transaction.
         id: TransactionId,
-        /// The decided attempt.
+        /// The transaction attempt that the decision applies to.
         attempt: Attempt,
         /// The digest of the committed writes and reply, or `None` if the transaction aborted.
         commit: Option<u64>,
@@ -111,7 +111,7 @@ pub enum ShardEvent {
     Finished {
         /// The transaction that the participant finished.
         id: TransactionId,
-        /// The decided attempt.
+        /// The transaction attempt that the decision applies to.
         attempt: Attempt,
         /// The digest of the committed writes and reply, or `None` if the transaction aborted.
         commit: Option<u64>,
@@ -120,7 +120,7 @@ pub enum ShardEvent {
     Forgotten {
         /// The transaction whose record was deleted.
         id: TransactionId,
-        /// The committed attempt.
+        /// The transaction attempt that committed.
         attempt: Attempt,
     },
 }

@@ -1,11 +1,11 @@
-//! Events in plain English. Each text is a predicate: the name of the node comes before it.
+//! Human-readable event descriptions. Each is a verb phrase that the caller prefixes with the node name.
 
 use core::fmt::{self, Display, Formatter};
 
 use super::{Event, ShardEvent, StepDownReason, ViewEvent};
 use crate::ids::{GroupId, Slot};
 
-/// The number of slots that a text lists one by one.
+/// The maximum number of slots that a description lists individually.
 const SLOTS_LISTED_MAX: usize = 3;
 
 /// Formats the slots of a message: `slot 3`, `slots 3 and 4`, `slots 3 to 9`.
@@ -34,32 +34,32 @@ impl Display for Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Booted { incarnation: 1, .. } => f.write_str("starts"),
-            Self::Booted { learner: true, .. } => f.write_str("restarts without the records of its disk"),
+            Self::Booted { learner: true, .. } => f.write_str("restarts after losing the data on its disk"),
             Self::Booted { .. } => f.write_str("restarts from its disk"),
-            Self::Candidate { ballot } => write!(f, "stands for election in ballot {ballot}"),
+            Self::Candidate { ballot } => write!(f, "starts an election in ballot {ballot}"),
             Self::Leader { ballot, .. } => write!(f, "becomes leader in ballot {ballot}"),
-            Self::StepDown { reason, .. } => write!(f, "no longer leads: {reason}"),
+            Self::StepDown { reason, .. } => write!(f, "steps down: {reason}"),
             Self::PromiseSent { ballot } => write!(f, "promises to accept nothing below ballot {ballot}"),
             Self::AcceptedSent { ballot, slots } => write!(f, "accepts {} in ballot {ballot}", Slots(slots)),
             Self::ProposalSent { ballot, slot, .. } => {
                 write!(f, "proposes an entry for slot {} in ballot {ballot}", slot.0)
             }
             Self::Chosen { slot, ballot, .. } => {
-                write!(f, "takes slot {} for chosen in ballot {ballot}", slot.0)
+                write!(f, "considers slot {} chosen in ballot {ballot}", slot.0)
             }
-            Self::Committed { slot } => write!(f, "takes all slots up to {} for chosen", slot.0),
+            Self::Committed { slot } => write!(f, "considers all slots up to {} chosen", slot.0),
             Self::Learned { slot } => write!(f, "receives the chosen entries up to slot {}", slot.0),
             Self::Applied { slot, .. } => write!(f, "applies slot {}", slot.0),
             Self::Executed { .. } => f.write_str("executes a request"),
             Self::ReplySent { .. } => f.write_str("answers a request"),
             Self::LogFull { .. } => f.write_str("drops a request, because its log is full"),
             Self::SnapshotWritten { last, .. } => {
-                write!(f, "replaces its log up to slot {} by a snapshot", last.0)
+                write!(f, "compacts its log up to slot {} into a snapshot", last.0)
             }
             Self::SnapshotInstalling { last, .. } => {
                 write!(f, "begins to receive a snapshot up to slot {}", last.0)
             }
-            Self::SnapshotInstalled { last, .. } => write!(f, "takes over a snapshot up to slot {}", last.0),
+            Self::SnapshotInstalled { last, .. } => write!(f, "installs a snapshot up to slot {}", last.0),
             Self::SnapshotRestored { last, .. } => write!(f, "loads its snapshot up to slot {}", last.0),
             Self::View(event) => Display::fmt(event, f),
             Self::Shard(event) => Display::fmt(event, f),
@@ -73,7 +73,7 @@ impl Display for StepDownReason {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Preempted => "another server uses a higher ballot",
-            Self::Unheard => "less than a majority has answered it",
+            Self::Unheard => "it has not heard from a majority",
             Self::Behind => "it cannot fetch entries that were chosen",
         })
     }
@@ -86,7 +86,7 @@ impl Display for ViewEvent {
             Self::Acked { num } => write!(f, "learns that the primary serves in view {num}"),
             Self::Started { .. } => f.write_str("starts without data"),
             Self::Entered { num, role } => write!(f, "enters view {num} as {role}"),
-            Self::Installed { num, .. } => write!(f, "takes over the data of the primary in view {num}"),
+            Self::Installed { num, .. } => write!(f, "installs the primary's state in view {num}"),
             Self::Acknowledged { num, .. } => write!(f, "begins to serve as primary of view {num}"),
             Self::Performed { opnum, primary: true, .. } => {
                 write!(f, "executes operation {opnum} as primary")
@@ -100,10 +100,10 @@ impl Display for ViewEvent {
 impl Display for ShardEvent {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::ConfigurationMade { num, .. } => write!(f, "makes configuration {num}"),
-            Self::Configured { num, .. } => write!(f, "takes up configuration {num}"),
+            Self::ConfigurationMade { num, .. } => write!(f, "creates configuration {num}"),
+            Self::Configured { num, .. } => write!(f, "applies configuration {num}"),
             Self::Served { shard, .. } => write!(f, "begins to serve shard {shard}"),
-            Self::Frozen { shard, to, .. } => write!(f, "gives shard {shard} away to {to}"),
+            Self::Frozen { shard, to, .. } => write!(f, "hands shard {shard} off to {to}"),
             Self::TransferSent { shard, .. } => write!(f, "sends its copy of shard {shard}"),
             Self::Installed { shard, .. } => write!(f, "takes over shard {shard}"),
             Self::Dropped { shard, .. } => write!(f, "deletes its copy of shard {shard}"),

@@ -1,15 +1,15 @@
-//! The monitor of one group, or of a single server.
+//! The invariant monitor for one replica group or a single server.
 //!
 //! Agreement:
 //!
 //! - X1: at most one value is chosen in a slot.
-//! - X2: a value is applied or taken for chosen only after a majority has accepted it in one ballot.
-//! - X3: promises, snapshots, commit points and applied slots never decrease; slots are applied in order.
+//! - X2: a value is applied or considered chosen only after a majority has accepted it in one ballot.
+//! - X3: promises, snapshots, commit indexes and applied slots never decrease; slots are applied in order.
 //! - X4: no replica accepts an entry in a ballot below its promise.
 //! - X5: a ballot has one leader, and one value per slot.
-//! - X6: replicas have equal states after equal slots, also after a snapshot.
-//! - X7: a proposal above a ballot in which a value was chosen has the same value.
-//! - X8: after a restart, a replica still knows what it has sent, or has a snapshot that covers it.
+//! - X6: replicas have the same state after the same slot, even if they restored a snapshot.
+//! - X7: once a value is chosen, every proposal for that slot in a higher ballot has the same value.
+//! - X8: a restarted replica remembers the promises and votes it sent, or has a snapshot that covers them.
 //! - X9: a replica that lost its disk never votes.
 //!
 //! Sessions:
@@ -29,17 +29,17 @@ use crate::node::NodeId;
 use crate::sorted_map::SortedMap;
 use crate::vec_map::{VecMap, VecSet};
 
-/// The number of slots that the monitor remembers.
+/// The maximum number of slots that the monitor tracks.
 const SLOTS_MAX: usize = 1 << 16;
-/// The number of mutations that the monitor remembers.
+/// The maximum number of mutations that the monitor tracks.
 const MUTATIONS_MAX: usize = 1 << 16;
-/// The number of ballots that the monitor remembers, in total and per slot.
+/// The maximum number of ballots that the monitor tracks, both in total and per slot.
 const BALLOTS_MAX: usize = 1 << 12;
 
 /// The observed state of one server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct ObservedServer {
-    /// The bit that stands for the server in sets of voters.
+    /// This server's bit in voter bitmasks.
     bit: u64,
     is_excused: bool,
     must_learn: bool,
@@ -52,18 +52,18 @@ struct ObservedServer {
     applied: Slot,
     version: u64,
     sessions: VecMap<ClientId, u64>,
-    /// True if the server executed its last operation as backup, before the primary.
+    /// True if the server executed its last operation as a backup, and thus ahead of the primary.
     is_backup: bool,
 }
 
-/// The observations about one ballot in one slot.
+/// The proposal and votes observed for one ballot in one slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct ObservedBallot {
     proposed: Option<u64>,
     voters: u64,
 }
 
-/// The observations about one slot.
+/// What the monitor has observed about one log slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct ObservedSlot {
     ballots: SortedMap<Ballot, ObservedBallot>,
@@ -78,7 +78,7 @@ impl ObservedSlot {
         voters > servers / 2
     }
 
-    /// Counts a vote. With a majority, the value is chosen, even if no node knows it yet.
+    /// Counts a vote. Once a majority has voted, the value is chosen, even if no node knows that yet.
     fn count_vote(&mut self, slot: Slot, ballot: Ballot, servers: usize) -> Result<(), Breach> {
         if !self.has_majority(ballot, servers) {
             return Ok(());
@@ -114,27 +114,27 @@ struct Mutation {
     reply: u64,
 }
 
-/// The monitor of all servers in one group.
+/// Checks the agreement and session invariants across all servers in one group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Monitor {
     servers: VecMap<NodeId, ObservedServer>,
     slots: SortedMap<Slot, ObservedSlot>,
-    /// The last slot that the monitor has forgotten.
+    /// The highest slot evicted from `slots`.
     slots_forgotten: Slot,
     leaders: SortedMap<Ballot, NodeId>,
     mutations: SortedMap<u64, Mutation>,
     versions: BTreeMap<(ClientId, u64), u64>,
-    /// The last version that the monitor has forgotten.
+    /// The highest version evicted from `mutations`.
     versions_forgotten: u64,
     /// The highest version in any snapshot that a server has loaded.
     version_restored: u64,
     views: primary_backup::ViewMonitor,
-    /// Versions that only backups have executed. If the primary dies, another mutation may take such a version.
+    /// Versions executed only by backups so far. If the primary dies, a different mutation may reuse such a version.
     tentative: VecSet<u64>,
 }
 
 impl Monitor {
-    /// Creates a monitor for the group of these servers.
+    /// Creates a monitor for the group formed by `servers`.
     pub fn new(servers: impl IntoIterator<Item = NodeId>) -> Self {
         let server = |(index, id)| (id, ObservedServer { bit: 1_u64 << index, ..ObservedServer::default() });
         let servers: VecMap<NodeId, ObservedServer> = servers.into_iter().enumerate().map(server).collect();
@@ -153,12 +153,12 @@ impl Monitor {
         }
     }
 
-    /// Tells the monitor that a disk has lost durable records, so X3 and X8 no longer hold for the replica.
+    /// Exempts `node` from invariants X3 and X8, because its disk has lost durable records.
     pub fn excuse(&mut self, node: NodeId) {
         self.server(node).is_excused = true;
     }
 
-    /// Tells the monitor that a disk was wiped or damaged, so the replica must never vote after its next start (X9).
+    /// Records that the disk of `node` was wiped or corrupted, so it must never vote after its next restart (X9).
     pub fn expect_learner(&mut self, node: NodeId) {
         self.excuse(node);
         self.server(node).must_learn = true;
@@ -256,21 +256,21 @@ impl Monitor {
         if !server.is_excused {
             let sent = server.promised;
             require(promised >= sent, "X8", || {
-                format!("{node} had promised ballot {sent}, and forgot it in its restart")
+                format!("{node} had promised ballot {sent}, but forgot it after restarting")
             })?;
             let held: VecMap<Slot, Ballot> = accepted.iter().copied().collect();
             for (slot, ballot) in server.accepted.iter() {
                 let is_held = *slot <= snapshot || held.get(slot).is_some_and(|held| held >= ballot);
                 require(is_held, "X8", || {
                     format!(
-                        "{node} had accepted slot {} in ballot {ballot}, and forgot it in its restart",
+                        "{node} had accepted slot {} in ballot {ballot}, but forgot it after restarting",
                         slot.0
                     )
                 })?;
             }
             let durable = server.snapshot;
             require(snapshot >= durable, "X3", || {
-                format!("{node} had a snapshot up to slot {}, and lost it in its restart", durable.0)
+                format!("{node} had a snapshot up to slot {}, but lost it after restarting", durable.0)
             })?;
         }
         server.promised = promised;
@@ -296,7 +296,7 @@ impl Monitor {
     fn on_promise(&mut self, node: NodeId, ballot: Ballot) -> Result<(), Breach> {
         let server = self.server(node);
         require(!server.is_learner, "X9", || {
-            format!("{node} lost the data on its disk, and voted for ballot {ballot} all the same")
+            format!("{node} lost the data on its disk, but still voted for ballot {ballot}")
         })?;
         let promised = server.promised;
         require(ballot >= promised, "X3", || {
@@ -309,7 +309,7 @@ impl Monitor {
     fn on_accepted(&mut self, node: NodeId, ballot: Ballot, slots: &[Slot]) -> Result<(), Breach> {
         let server = self.server(node);
         require(!server.is_learner, "X9", || {
-            format!("{node} lost the data on its disk, and accepted entries in ballot {ballot} all the same")
+            format!("{node} lost the data on its disk, but still accepted entries in ballot {ballot}")
         })?;
         let promised = server.promised;
         require(ballot >= promised, "X4", || {
@@ -341,7 +341,8 @@ impl Monitor {
         if let Some((earlier, chosen)) = observed.chosen {
             require(ballot <= earlier || chosen == entry, "X7", || {
                 format!(
-                    "{node} proposed another entry for slot {} in ballot {ballot} than a majority had accepted in ballot {earlier}",
+                    "{node} proposed an entry for slot {} in ballot {ballot}, but a majority had \
+                     accepted a different one in ballot {earlier}",
                     slot.0
                 )
             })?;
@@ -358,7 +359,7 @@ impl Monitor {
         let proposed = observed.ballots.get(&ballot).and_then(|round| round.proposed);
         require(observed.has_majority(ballot, servers) && proposed == Some(entry), "X2", || {
             format!(
-                "{node} took slot {} for chosen in ballot {ballot}, which no majority had accepted",
+                "{node} considered slot {} chosen in ballot {ballot}, but no majority had accepted it",
                 slot.0
             )
         })
@@ -369,7 +370,7 @@ impl Monitor {
         let before = server.committed;
         require(slot > before, "X3", || {
             format!(
-                "{node} took the slots up to {} for chosen after it had taken those up to {}",
+                "{node} moved its commit index to {} when it was already at {}",
                 slot.0, before.0
             )
         })?;
@@ -377,16 +378,16 @@ impl Monitor {
         Ok(())
     }
 
-    /// Checks a new durable snapshot: it covers more than the last one, and nothing that was not committed.
+    /// Checks that a newly persisted snapshot is ahead of the previous one and covers only committed slots.
     fn on_snapshot_written(&mut self, node: NodeId, last: Slot) -> Result<(), Breach> {
         let server = self.server(node);
         let (before, committed) = (server.snapshot, server.committed);
         require(last > before, "X3", || {
-            format!("{node} replaced its snapshot up to slot {} by one up to slot {}", before.0, last.0)
+            format!("{node} replaced its snapshot up to slot {} with one up to slot {}", before.0, last.0)
         })?;
         require(last <= committed, "X3", || {
             format!(
-                "{node} has a snapshot up to slot {}, but only slots up to {} were chosen for it",
+                "{node} has a snapshot up to slot {}, but its commit index is only {}",
                 last.0, committed.0
             )
         })?;
@@ -406,17 +407,17 @@ impl Monitor {
         let server = self.server(node);
         let before = server.applied;
         require(last >= before, "X3", || {
-            format!("{node} had applied slot {}, and went back to the data after slot {}", before.0, last.0)
+            format!("{node} had applied slot {}, but reverted to the state at slot {}", before.0, last.0)
         })?;
         (server.applied, server.version) = (last, version);
-        // The digest of the state and the later versions cover the sessions in the snapshot.
+        // The sessions in the snapshot are checked indirectly, through the state digest and later versions.
         server.sessions.clear();
         self.version_restored = self.version_restored.max(version);
         let Some(observed) = self.slot(last) else { return Ok(()) };
         let other = *observed.state.get_or_insert(state);
         require(other == state, "X6", || {
             format!(
-                "{node} has other data by a snapshot up to slot {} than another server after that slot",
+                "{node} loaded a snapshot up to slot {} that differs from another server's state at that slot",
                 last.0
             )
         })
@@ -426,10 +427,10 @@ impl Monitor {
         let server = self.server(node);
         let (before, committed) = (server.applied, server.committed);
         require(slot == before.next(), "X3", || {
-            format!("{node} applied slot {}, and right after it slot {}", before.0, slot.0)
+            format!("{node} applied slot {}, immediately followed by slot {}", before.0, slot.0)
         })?;
         require(slot <= committed, "X3", || {
-            format!("{node} applied slot {}, but only slots up to {} were chosen for it", slot.0, committed.0)
+            format!("{node} applied slot {}, but its commit index is only {}", slot.0, committed.0)
         })?;
         server.applied = slot;
         let Some(observed) = self.slot(slot) else { return Ok(()) };
@@ -440,13 +441,14 @@ impl Monitor {
         };
         require(chosen == entry, "X1", || {
             format!(
-                "{node} applied another entry at slot {} than a majority had accepted in ballot {ballot}",
+                "{node} applied an entry at slot {} that differs from the one a majority accepted in \
+                 ballot {ballot}",
                 slot.0
             )
         })?;
         let other = *observed.state.get_or_insert(state);
         require(other == state, "X6", || {
-            format!("{node} has other data after slot {} than another server", slot.0)
+            format!("{node} and another server have different states after slot {}", slot.0)
         })
     }
 
@@ -479,19 +481,20 @@ impl Monitor {
         let known = *self.mutations.or_insert_with(version, || mutation);
         require((known.client, known.seq) == (client, seq), "E2", || {
             format!(
-                "{node} executed another request as mutation {version} of the data than was executed before"
+                "{node} executed a request as mutation {version}, but a different request already had \
+                 that number"
             )
         })?;
         require(known.reply == reply, "E3", || {
             format!(
-                "{node} got another result for a request of client {} than another server",
+                "{node} and another server computed different results for a request from client {}",
                 client.number()
             )
         })?;
         let other = *self.versions.entry((client, seq)).or_insert(version);
         require(other == version, "E2", || {
             format!(
-                "a request of client {} was executed twice, as mutation {other} and {version} of the data",
+                "a request of client {} was executed twice, as mutations {other} and {version}",
                 client.number()
             )
         })?;
@@ -504,8 +507,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// Decides whether an execution is compared with earlier ones. A mutation that only backups have executed can be
-    /// replaced by another one, if the primary dies and the backup is dropped from the view.
+    /// Returns true if this execution should be compared with earlier ones. A mutation executed only by backups may be
+    /// superseded if the primary dies and the backup is dropped from the view.
     fn counts(&mut self, is_backup: bool, version: u64, mutation: Mutation) -> bool {
         let Mutation { client, seq, .. } = mutation;
         let elsewhere = self.versions.get(&(client, seq)).copied().filter(|other| *other != version);
@@ -536,12 +539,12 @@ impl Monitor {
         };
         let executed = self.mutations.get(version).expect("both maps know the same mutations");
         require(executed.reply == reply, "E3", || {
-            format!("{node} gave client {} another answer than the result of its request", client.number())
+            format!("{node} sent client {} a reply that differs from the result of its request", client.number())
         })
     }
 
-    /// Returns true if a mutation is missing in the observations. That happens if the only replica that executed it
-    /// crashed after its snapshot was durable and before its events were released.
+    /// Returns true if some mutation was never observed. This happens when the only replica that executed it crashed
+    /// after persisting a snapshot but before releasing its events.
     fn is_version_missing(&self) -> bool {
         let known = self.mutations.range(..=self.version_restored).count() as u64;
         known < self.version_restored
@@ -589,7 +592,7 @@ mod tests {
         (NodeId(by), Event::Executed { client, seq, version, mutation: true, reply })
     }
 
-    /// Returns the invariant that the last event breaks. The earlier events must break none.
+    /// Returns the invariant that the last event violates. Earlier events must not violate any.
     fn verdict(events: &[(NodeId, Event)]) -> Option<&'static str> {
         let mut monitor = Monitor::new([ONE, TWO, NodeId(3)]);
         let (last, before) = events.split_last().expect("a script has events");

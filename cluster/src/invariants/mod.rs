@@ -1,9 +1,9 @@
-//! The invariants of the protocols, checked by monitors that observe the events of all nodes.
+//! Protocol invariants, checked by monitors that observe the events of all nodes.
 //!
-//! A monitor sees an event only after its step is durable, and in the order in which events leave their nodes. So it
-//! never judges state that a crash can still undo. Each invariant has a letter and a number: X and E are in
-//! [`agreement`], P in [`primary_backup`], and C, S and T in [`shards`]. Memory is bounded: monitors forget the
-//! oldest entries and no longer judge them.
+//! A monitor sees events in the order in which nodes release them, and only once their steps are durable. It therefore
+//! never checks state that a crash could still roll back. Each invariant is named by a letter and a number: X and E are
+//! in [`agreement`], P in [`primary_backup`], and C, S and T in [`shards`]. To bound memory use, monitors evict their
+//! oldest entries and stop checking them.
 
 pub mod agreement;
 mod monitors;

@@ -1,6 +1,6 @@
-//! The monitors of a whole cluster: one for each replicated group, and one for what happens between groups.
+//! The monitors for a whole cluster: one per replica group, and one for cross-group invariants.
 //!
-//! A disk belongs to a host, so damage to it is reported to the monitor of every group with a replica on that host.
+//! All replicas on a host share its disk, so disk corruption is reported to the monitor of every group on that host.
 
 use super::{Breach, Monitor, ShardMonitor};
 use crate::configuration::Layout;
@@ -9,7 +9,7 @@ use crate::ids::GroupId;
 use crate::node::NodeId;
 use crate::vec_map::VecMap;
 
-/// The monitors of a cluster of any mode.
+/// All invariant monitors for a cluster, in any mode.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Monitors {
     servers: Monitor,
@@ -39,7 +39,7 @@ impl Monitors {
         self.each_with(node, |monitor| monitor.excuse(node));
     }
 
-    /// Tells the monitors that a server's disk was wiped or damaged, so the server must never vote again.
+    /// Tells the monitors that a server's disk was wiped or corrupted, so the server must never vote again.
     pub fn expect_learner(&mut self, node: NodeId) {
         self.each_with(node, |monitor| monitor.expect_learner(node));
     }
@@ -53,11 +53,11 @@ impl Monitors {
     ///
     /// # Errors
     ///
-    /// The invariant that the event breaks.
+    /// Returns a [`Breach`] if the event violates an invariant.
     pub fn observe(&mut self, node: NodeId, event: &Event) -> Result<(), Breach> {
         let Event::InGroup { group, event } = event else { return self.servers.observe(node, event) };
         self.shards.observe(node, *group, event)?;
-        // The sessions of a shard group belong to its shards, so the monitor of shards checks their replies.
+        // Shard groups keep sessions per shard, so the shard monitor checks their replies.
         let is_of_shards = *group != GroupId::CONTROLLER && matches!(**event, Event::ReplySent { .. });
         match self.groups.get_mut(group) {
             Some(monitor) if !is_of_shards => monitor.observe(node, event),

@@ -1,17 +1,19 @@
-//! The monitor of the mode primary-backup.
+//! The invariant monitor for primary-backup mode.
 //!
 //! - P1: the primary of a view was primary or backup of the previous view, in the same incarnation.
-//! - P2: a view changes only after its primary has acknowledged it, which it does only after its backup has the state or
-//!   is dead.
-//! - P3: view numbers have no gaps; a view differs from the previous one and names no earlier incarnation of a server.
-//! - P4: only the primary of a view answers clients in it, and no server executes operations of a view that it has left.
-//! - P5: a backup with the state is never behind its primary and at most one operation ahead; operations have no gaps; and
-//!   copies with equal operation numbers have equal states.
-//! - P6: a new primary has executed every operation that was answered before.
+//! - P2: a view changes only after its primary has acknowledged it, which requires that the backup has received the
+//!   state or is dead.
+//! - P3: view numbers have no gaps; a view differs from its predecessor and never reverts to an earlier incarnation of
+//!   a server.
+//! - P4: only a view's primary replies to clients in that view, and no server executes operations from a view it has
+//!   left.
+//! - P5: an initialized backup is never behind its primary and at most one operation ahead; operation numbers have no
+//!   gaps; and replicas at the same operation number have the same state.
+//! - P6: a new primary has executed every previously acknowledged operation.
 //!
-//! An unfinished operation stays the next one when the view changes, so the operation number alone identifies the
-//! state of a primary. The state of a backup counts only once its primary has reached the same number, or when it is
-//! promoted: if the view drops a backup and its primary then dies, its last operation never takes effect.
+//! An in-flight operation keeps its number across a view change, so the operation number alone identifies a primary's
+//! state. A backup's state is checked only once its primary reaches the same number or the backup is promoted. If a
+//! backup is dropped from the view and its primary then dies, the backup's last operation never takes effect.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -25,7 +27,7 @@ use crate::view::{Member, View};
 #[doc(hidden)]
 pub use crate::released::in_invariants_primary_backup::*;
 
-/// The number of states and views that the monitor remembers.
+/// The maximum number of states and views that the monitor tracks.
 const REMEMBERED_MAX: usize = 1 << 14;
 
 /// The observed state of one server.
@@ -38,33 +40,33 @@ struct ObservedCopy {
     entered: u64,
 }
 
-/// The observations about one view.
+/// What the monitor has observed about one view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct ObservedView {
     view: View,
     acknowledged: bool,
-    /// The last operation that the backup has executed since it got the state, and the digest of its state.
+    /// The backup's latest operation number and state digest, once it has received the primary's state.
     followed: Option<(u64, u64)>,
 }
 
-/// The monitor of the view service and its servers.
+/// Checks the primary-backup invariants across the view service and its servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ViewMonitor {
     terms: VecMap<u64, ObservedView>,
     newest: u64,
     copies: VecMap<NodeId, ObservedCopy>,
-    /// The digests of the state after each operation.
+    /// The state digest after each operation, by operation number.
     states: BTreeMap<u64, u64>,
-    /// The last operation that was answered.
+    /// The number of the last operation acknowledged to a client.
     completed: u64,
 }
 
 impl ViewMonitor {
-    /// Checks the next event of the view service or a server.
+    /// Checks the next event from the view service or a server.
     ///
     /// # Errors
     ///
-    /// The invariant that the event breaks.
+    /// Returns a [`Breach`] if the event violates an invariant.
     pub fn observe(&mut self, node: NodeId, event: &ViewEvent) -> Result<(), Breach> {
         match event {
             ViewEvent::Chosen { view } => self.on_chosen(*view),
@@ -110,7 +112,7 @@ impl ViewMonitor {
             let ObservedView { view: before, acknowledged, .. } = *before;
             let is_heir = before.members().any(|member| member == view.primary);
             require(is_heir, "P1", || {
-                format!("the view service announced {view}, whose primary had no part in {before}")
+                format!("the view service announced {view}, whose primary was not a member of {before}")
             })?;
             require(acknowledged, "P2", || {
                 format!("the view service announced {view} before the primary had acknowledged {before}")
@@ -120,7 +122,8 @@ impl ViewMonitor {
             let mut pairs = before.members().flat_map(|old| view.members().map(move |new| (old, new)));
             let is_earlier = pairs.any(|(old, new)| old.server == new.server && new.boot < old.boot);
             require(!is_earlier, "P3", || {
-                format!("the view service announced {view}, with a server before its restart, after {before}")
+                format!("the view service announced {view}, which contains an older incarnation of a server \
+                 than {before}")
             })?;
         }
         self.newest = num;
@@ -131,7 +134,7 @@ impl ViewMonitor {
         Ok(())
     }
 
-    /// Checks that the view names this server as primary (P4).
+    /// Checks that `node` is the primary of view `num` (P4).
     fn primary_of(&self, node: NodeId, num: u64) -> Result<ObservedView, Breach> {
         let boot = self.copies.get(&node).map_or(0, |copy| copy.boot);
         let own = Member { server: node, boot };
@@ -139,7 +142,7 @@ impl ViewMonitor {
         term.ok_or_else(|| Breach {
             invariant: "P4",
             message: format!(
-                "{node} acts as primary of view {num}, which does not name it or names it before a restart"
+                "{node} acts as primary of view {num}, but its current incarnation does not have that role"
             ),
         })
     }
@@ -168,16 +171,16 @@ impl ViewMonitor {
         let Some(term) = self.terms.get_mut(&num).filter(|term| term.view.backup == Some(own)) else {
             return require(false, "P4", || {
                 format!(
-                    "{node} acts as backup of view {num}, which does not name it or names it before a restart"
+                    "{node} acts as backup of view {num}, but its current incarnation does not have that role"
                 )
             });
         };
         let is_first = term.followed.replace((opnum, state)).is_none();
-        require(is_first, "P5", || format!("{node} took over the data of the primary twice in view {num}"))?;
+        require(is_first, "P5", || format!("{node} installed the primary's state twice in view {num}"))?;
         let primary = term.view.primary.server;
         let ahead = self.copies.get(&primary).map_or(0, |copy| copy.opnum);
         require(opnum == ahead, "P5", || {
-            format!("{node} took over the data after operation {opnum}, but {primary} had executed {ahead}")
+            format!("{node} installed the state as of operation {opnum}, but {primary} had executed {ahead}")
         })?;
         self.copy(node).opnum = opnum;
         self.compare(node, opnum, state)
@@ -195,7 +198,7 @@ impl ViewMonitor {
             format!("{node} executed an operation of view {num}, although it had entered view {entered}")
         })?;
         require(opnum == before + 1, "P5", || {
-            format!("{node} executed operation {before}, and right after it operation {opnum}")
+            format!("{node} executed operation {before}, immediately followed by operation {opnum}")
         })?;
         self.copy(node).opnum = opnum;
         let Some(term) = self.terms.get(&num).copied() else { return Ok(()) };
@@ -210,7 +213,7 @@ impl ViewMonitor {
             let other =
                 term.followed.filter(|(followed, _)| *followed == opnum).map_or(state, |(_, other)| other);
             return require(other == state, "P5", || {
-                format!("{node} has other data after operation {opnum} than its backup")
+                format!("{node} and its backup have different states after operation {opnum}")
             });
         }
         if let Some(followed) = self.terms.get_mut(&num).and_then(|term| term.followed.as_mut()) {
@@ -220,7 +223,7 @@ impl ViewMonitor {
         let is_near = self.is_over(term.view.primary) || opnum <= ahead_of + 1;
         require(is_near, "P5", || {
             format!(
-                "{node} executed operation {opnum} in {}, although its primary was not that far",
+                "{node} executed operation {opnum} in {}, although its primary had not reached it",
                 term.view
             )
         })
@@ -236,14 +239,14 @@ impl ViewMonitor {
         Ok(())
     }
 
-    /// Checks that copies with equal operation numbers have equal states (P5).
+    /// Checks that replicas at the same operation number have the same state (P5).
     fn compare(&mut self, node: NodeId, opnum: u64, state: u64) -> Result<(), Breach> {
         let other = *self.states.entry(opnum).or_insert(state);
         if self.states.len() > REMEMBERED_MAX {
             self.states.pop_first();
         }
         require(other == state, "P5", || {
-            format!("{node} has other data after operation {opnum} than another server")
+            format!("{node} and another server have different states after operation {opnum}")
         })
     }
 }

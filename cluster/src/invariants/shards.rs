@@ -1,22 +1,22 @@
-//! The monitor of a sharded cluster: configurations, moving shards, and transactions across groups.
+//! The invariant monitor for a sharded cluster: configurations, shard migration and cross-group transactions.
 //!
 //! - C1: configuration numbers increase by one.
 //! - C2: every shard belongs to a group in the configuration.
-//! - C3: after groups join or leave, the numbers of shards per group differ by at most one.
+//! - C3: after groups join or leave, shard counts differ by at most one between groups.
 //! - C4: no more shards move than necessary.
-//! - C5: a configuration never changes.
+//! - C5: configurations are immutable.
 //! - S1: at most one group serves a shard, and none does between freezing and installing it.
-//! - S2: the versions of a shard have no gaps, and equal versions are the same mutation.
-//! - S3: a shard is installed with the content with which it was frozen.
-//! - S4: a group takes up every configuration, in order.
-//! - S5: a copy is deleted only after the shard is installed elsewhere.
-//! - T1: an attempt at a transaction has one decision, and a transaction commits in at most one attempt.
-//! - T3: participants do what the coordinator has decided.
+//! - S2: shard versions have no gaps, and each version identifies one mutation.
+//! - S3: a shard is installed with the same contents it had when it was frozen.
+//! - S4: a group applies every configuration, in order.
+//! - S5: the old owner deletes a shard only after the new owner has installed it.
+//! - T1: each transaction attempt has one decision, and at most one attempt per transaction commits.
+//! - T3: participants follow the coordinator's decision.
 //! - E1, E3, E4: as in [`agreement`](super::agreement), for each shard.
 //!
-//! The first replica that applies a slot is judged, and the others are compared with it. A replica can crash after its
-//! snapshot is durable and before its events are released. If no other replica has applied the same slots, the monitor
-//! stops judging first applications.
+//! The monitor checks the first replica to apply a slot, and compares the other replicas with it. A replica can crash
+//! after persisting a snapshot but before releasing its events. If no other replica has applied those slots, the
+//! monitor has missed events and disables the first-replica checks.
 
 #[cfg(test)]
 mod tests;
@@ -33,10 +33,10 @@ use crate::ids::{Attempt, ClientId, GroupId, ShardId, Slot, TransactionId};
 use crate::node::NodeId;
 use crate::vec_map::{VecMap, VecSet};
 
-/// The number of executions, replies and attempts that the monitor remembers, each.
+/// The maximum number of executions, replies and transaction attempts that the monitor tracks (per kind).
 const REMEMBERED_MAX: usize = 1 << 15;
 
-/// A configuration as the controller made it.
+/// A configuration created by the controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Made {
     digest: u64,
@@ -54,13 +54,13 @@ enum ShardPlace {
         num: u64,
         to: GroupId,
         payload: u64,
-        /// True if a replica of the next owner has started since. It may have installed the shard, notified the old
-        /// owner on the same host, and crashed after that step was durable and before its events were released.
+        /// True if a replica of the next owner has booted since the freeze. That replica may have durably installed the
+        /// shard and notified the old owner on the same host, then crashed before releasing its events.
         may_be_unseen: bool,
     },
 }
 
-/// Describes the location of a shard, after its name and a comma.
+/// Describes a shard's location as a relative clause, such as "which no group served".
 fn in_words(place: Option<&ShardPlace>) -> String {
     match place {
         Some(ShardPlace::Serving(group)) => format!("which {group} served at that time"),
@@ -78,7 +78,7 @@ struct ObservedExecution {
     reply: u64,
 }
 
-/// The observations about one attempt at a transaction.
+/// What the monitor has observed about one transaction attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct ObservedAttempt {
     /// `Some(None)` if the attempt was aborted, `Some(Some(digest))` if it was committed.
@@ -89,13 +89,13 @@ struct ObservedAttempt {
     given_up: bool,
 }
 
-/// The monitor of all shard groups and the controller.
+/// Checks the invariants that span the shard groups and the controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ShardMonitor {
     made: VecMap<u64, Made>,
     in_effect: VecMap<GroupId, u64>,
     places: VecMap<ShardId, ShardPlace>,
-    /// The completed moves, by configuration number and shard.
+    /// The completed shard migrations, as (configuration number, shard) pairs.
     installed: VecSet<(u64, ShardId)>,
     last_version: VecMap<ShardId, u64>,
     executions: BTreeMap<(ShardId, u64), ObservedExecution>,
@@ -107,11 +107,11 @@ pub struct ShardMonitor {
     furthest: VecMap<GroupId, Slot>,
     /// True if a snapshot contains slots whose application was never observed.
     is_blind: bool,
-    /// For each replica, true if it was the first in its group to apply its last slot.
+    /// For each replica, whether it applied its latest slot before any other replica in its group.
     is_first: VecMap<(NodeId, GroupId), bool>,
 }
 
-/// Removes the smallest keys of a map that has grown too large.
+/// Evicts the smallest keys until `map` has at most `REMEMBERED_MAX` entries.
 fn bound<K: Ord, V>(map: &mut BTreeMap<K, V>) {
     while map.len() > REMEMBERED_MAX {
         map.pop_first();
@@ -123,7 +123,7 @@ impl ShardMonitor {
     ///
     /// # Errors
     ///
-    /// The invariant that the event breaks.
+    /// Returns a [`Breach`] if the event violates an invariant.
     pub fn observe(&mut self, node: NodeId, group: GroupId, event: &Event) -> Result<(), Breach> {
         match event {
             Event::Applied { slot, .. } => {
@@ -185,7 +185,7 @@ impl ShardMonitor {
                 let before = self.places.insert(*shard, moving);
                 require(before == Some(ShardPlace::Serving(group)), "S1", || {
                     format!(
-                        "{group} gave away shard {shard} in configuration {num}, {}",
+                        "{group} handed off shard {shard} in configuration {num}, {}",
                         in_words(before.as_ref())
                     )
                 })
@@ -198,7 +198,7 @@ impl ShardMonitor {
                 );
                 require(is_unseen || self.installed.contains(&(*num, *shard)), "S5", || {
                     format!(
-                        "{group} deleted its copy of shard {shard} before the new owner had taken it over"
+                        "{group} deleted its copy of shard {shard} before the new owner had installed it"
                     )
                 })
             }
@@ -214,16 +214,16 @@ impl ShardMonitor {
     fn on_made(&mut self, num: u64, made: Made) -> Result<(), Breach> {
         if let Some(known) = self.made.get(&num) {
             return require(*known == made, "C5", || {
-                format!("two replicas of the controller made different configurations {num}")
+                format!("two controller replicas created different versions of configuration {num}")
             });
         }
         let last = self.made.keys().next_back().map_or(0, |num| *num);
         require(num == last + 1, "C1", || {
-            format!("the controller made configuration {num} after configuration {last}")
+            format!("the controller created configuration {num} after configuration {last}")
         })?;
         let stray = made.shards.iter().find(|group| !made.groups.contains(group));
         require(stray.is_none(), "C2", || {
-            format!("configuration {num} gives a shard to a group that has no part in it")
+            format!("configuration {num} assigns a shard to a group that is not in the configuration")
         })?;
         if let Some(before) = self.made.get(&last) {
             let moved = before.shards.iter().zip(&made.shards).filter(|(old, new)| old != new).count();
@@ -250,11 +250,11 @@ impl ShardMonitor {
     fn on_configured(&mut self, group: GroupId, num: u64, digest: u64) -> Result<(), Breach> {
         let before = self.in_effect.insert(group, num).unwrap_or(0);
         require(num == before + 1, "S4", || {
-            format!("{group} took up configuration {num} right after configuration {before}")
+            format!("{group} applied configuration {num} right after configuration {before}")
         })?;
         let made = self.made.get(&num).map(|made| made.digest);
         require(made.is_none_or(|made| made == digest), "C5", || {
-            format!("{group} took up a configuration {num} that the controller did not make")
+            format!("{group} applied a configuration {num} that the controller did not create")
         })
     }
 
@@ -278,7 +278,7 @@ impl ShardMonitor {
             )
         })?;
         require(frozen == payload, "S3", || {
-            format!("{group} took over shard {shard} with other data than its old owner had given away")
+            format!("{group} took over shard {shard} with data that differs from what the old owner handed off")
         })
     }
 
@@ -301,14 +301,15 @@ impl ShardMonitor {
                 )
             })?;
             require(version == last + 1, "S2", || {
-                format!("{group} took shard {shard} from version {last} of its data to version {version}")
+                format!("{group} moved shard {shard} from version {last} to version {version}")
             })?;
         }
         self.last_version.insert(shard, last.max(version));
         let known = *self.executions.entry((shard, version)).or_insert(execution);
         require(known == execution, "S2", || {
             format!(
-                "{group} executed another request as mutation {version} of shard {shard} than was executed before"
+                "{group} executed a request as mutation {version} of shard {shard}, but a different \
+                 request already had that number"
             )
         })?;
         let other = *self.versions.entry((shard, client, seq)).or_insert(version);
@@ -321,7 +322,7 @@ impl ShardMonitor {
         let known = *self.replies.entry((client, seq)).or_insert(reply);
         require(known == reply, "E3", || {
             format!(
-                "{group} got another result for a request of client {} than was known before",
+                "{group} computed a result for a request from client {} that differs from the earlier result",
                 client.number()
             )
         })?;
@@ -334,11 +335,11 @@ impl ShardMonitor {
     fn on_reply(&self, (client, seq): (ClientId, u64), reply: u64) -> Result<(), Breach> {
         let Some(executed) = self.replies.get(&(client, seq)) else {
             return require(self.is_blind || self.replies.len() >= REMEMBERED_MAX, "E4", || {
-                format!("a request of client {} was answered that no server had executed", client.number())
+                format!("client {} received a reply to a request that no server had executed", client.number())
             });
         };
         require(*executed == reply, "E3", || {
-            format!("client {} got another answer than the result of its request", client.number())
+            format!("client {} received a reply that differs from the result of its request", client.number())
         })
     }
 
@@ -348,11 +349,11 @@ impl ShardMonitor {
         let ObservedAttempt { claimed, given_up, .. } = *observed;
         bound(&mut self.attempts);
         require(before.is_none_or(|before| before == commit), "T1", || {
-            format!("one attempt at a transaction of client {} was decided in two ways", id.client.number())
+            format!("a transaction attempt by client {} has two conflicting decisions", id.client.number())
         })?;
         require(claimed.is_none() || claimed == commit, "T3", || {
             format!(
-                "a group committed a transaction of client {} otherwise than it was decided",
+                "a group committed a transaction of client {} in conflict with the coordinator's decision",
                 id.client.number()
             )
         })?;
@@ -361,7 +362,7 @@ impl ShardMonitor {
         }
         require(!given_up, "T3", || {
             format!(
-                "a transaction of client {} commits, although a group had given it up",
+                "a transaction of client {} committed, although a group had aborted it",
                 id.client.number()
             )
         })?;
@@ -396,7 +397,7 @@ impl ShardMonitor {
         require(agrees, "T3", || {
             let word = if commit.is_some() { "committed" } else { "aborted" };
             format!(
-                "{group} {word} a transaction of client {} otherwise than it was decided",
+                "{group} {word} a transaction of client {} in conflict with the coordinator's decision",
                 id.client.number()
             )
         })

@@ -1,9 +1,8 @@
-//! The application: a map from keys to lists of integers, with operations on one or several keys.
+//! The replicated application: a map from keys to integer lists, with single-key and multi-key operations.
 //!
-//! An [`Operation`] names every key that it touches before it runs, and its result depends only on the values of these
-//! keys ([`Operation::resolve`]). The same definition therefore serves a store that holds all the keys and a
-//! coordinator that collects their values from several groups. Registers, counters and accounts are lists with one
-//! element.
+//! An [`Operation`] declares all its keys up front, and its result depends only on their values
+//! ([`Operation::resolve`]). The same definition therefore works for a store that holds all the keys and for a
+//! coordinator that collects the values from several groups. Registers, counters and accounts are single-element lists.
 
 mod resolve;
 mod store;
@@ -21,12 +20,12 @@ use crate::digest::Digest;
 pub use resolve::Resolution;
 pub use store::Store;
 
-/// A key of the store.
+/// A key in the store.
 pub type Key = Arc<str>;
 /// The value of a key: a list of integers. A register is a list with one element.
 pub type Value = Arc<[i64]>;
 
-/// The balance of an account before its first transfer. Accounts need not be opened, so the total never changes.
+/// The initial balance of every account. Accounts exist implicitly, so the total balance never changes.
 pub const OPENING_BALANCE: i64 = 100;
 
 /// An operation that a client can request.
@@ -79,7 +78,7 @@ pub enum Operation {
     },
     /// Replaces the values of several keys atomically.
     MultiPut {
-        /// The keys and their new values. If a key occurs twice, the later value counts.
+        /// The keys and their new values. If a key occurs twice, the last value wins.
         pairs: Arc<[(Key, Value)]>,
     },
     /// Exchanges the values of two keys. If one is absent, the other is absent afterwards.
@@ -170,8 +169,8 @@ impl Operation {
         }
     }
 
-    /// Returns true if the operation can change the store. A failed comparison counts too, because its reply is stored
-    /// like that of any mutation.
+    /// Returns true if the operation can modify the store. This includes a compare-and-set that fails, because its
+    /// reply is cached like any other mutation's.
     pub fn is_mutation(&self) -> bool {
         match self {
             Self::Get { .. } | Self::MultiGet { .. } => false,
@@ -183,7 +182,7 @@ impl Operation {
         }
     }
 
-    /// Returns a digest of the operation that is the same in every process.
+    /// Returns a digest of the operation that is stable across processes.
     pub fn digest(&self) -> u64 {
         let one = |key: &Key| Digest::new(1).bytes(key.as_bytes());
         let several = |kind: u64, count: usize| Digest::new(10).word(kind).word(count as u64);
@@ -217,7 +216,7 @@ impl Operation {
         .finish()
     }
 
-    /// Returns an upper bound, up to a constant, for the size of the encoding in bytes.
+    /// Returns an upper bound on the encoded size in bytes, up to a constant.
     pub fn size_bytes(&self) -> usize {
         let numbers = |count: usize| count * 10;
         let parts = match self {
@@ -240,27 +239,27 @@ impl Operation {
     }
 }
 
-/// The reply to an operation of the key-value store or the controller.
+/// A reply from the key-value store or the controller.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Reply {
     /// The value read, or `None` if the key is absent.
     Value(Option<Value>),
     /// The write succeeded.
     Done,
-    /// The comparison failed. Contains the current value instead of the expected one.
+    /// The compare-and-set failed. Contains the key's actual value.
     Mismatch(Option<Value>),
     /// The values read, in the order of the request.
     Values(Arc<[Option<Value>]>),
-    /// The balance of the account to debit is too small. Nothing was moved.
+    /// The source account has insufficient funds, so nothing was transferred.
     InsufficientFunds,
     /// A configuration of a sharded cluster.
     Configuration(Arc<Configuration>),
-    /// The controller refused the request. Nothing was changed.
+    /// The controller rejected the request and changed nothing.
     Refused(Refusal),
 }
 
 impl Reply {
-    /// Returns the approximate size of the reply in bytes when it is encoded.
+    /// Returns the approximate encoded size of the reply, in bytes.
     pub fn size_bytes(&self) -> usize {
         let size = |value: &Option<Value>| value.as_ref().map_or(1, |value| 4 + value.len() * 10);
         match self {
@@ -271,7 +270,7 @@ impl Reply {
         }
     }
 
-    /// Returns a digest of the reply that is the same in every process.
+    /// Returns a digest of the reply that is stable across processes.
     pub fn digest(&self) -> u64 {
         let digest = Digest::new(2);
         match self {

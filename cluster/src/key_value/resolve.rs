@@ -1,7 +1,7 @@
 //! The semantics of every operation, as a pure function of the values of its keys.
 //!
-//! Both the store and the coordinator of a transaction across groups use this definition. It is total: every operation
-//! has a result for every value, even for one that a damaged disk produced.
+//! Both the store and the cross-group transaction coordinator use this function. It is total: every operation has a
+//! result for every value, even one read from a corrupt disk.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -68,13 +68,13 @@ impl Operation {
     }
 }
 
-/// Returns a copy of the list with one more element at its end.
+/// Returns a copy of `list` with `element` appended.
 fn appended(list: Option<&Value>, element: i64) -> Value {
     let elements = list.map_or(&[][..], |list| list);
     elements.iter().copied().chain([element]).collect()
 }
 
-/// Returns the number in a counter or an account.
+/// Returns the numeric value of a counter or account, or `absent` if the key does not exist.
 fn number(value: Option<&Value>, absent: i64) -> i64 {
     value.map_or(absent, |value| value.first().copied().unwrap_or(0))
 }
@@ -82,7 +82,7 @@ fn number(value: Option<&Value>, absent: i64) -> i64 {
 fn transfer(from: &Key, to: &Key, amount: i64, read: &dyn Fn(&Key) -> Option<Value>) -> Resolution {
     let balance = |key: &Key| number(read(key).as_ref(), OPENING_BALANCE);
     let (paying, paid) = (balance(from), balance(to));
-    // A balance that would overflow is refused like one that is too small.
+    // Overflow is reported as insufficient funds.
     let Some(richer) = paid.checked_add(amount).filter(|_| paying >= amount) else {
         return Resolution::answer(Reply::InsufficientFunds);
     };

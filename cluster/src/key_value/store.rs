@@ -11,15 +11,15 @@ use super::{Key, Operation, Reply, Value, values};
 use crate::digest::Digest;
 use crate::vec_map::VecMap;
 
-/// A value with the digest of its key and itself.
+/// A value, together with the digest of its key-value pair.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct StoredValue {
     value: Value,
     digest: u64,
 }
 
-/// A map from keys to values. A clone shares the map until one of the two changes. The encoding contains only keys and
-/// values; digests are computed again when it is read.
+/// A copy-on-write map from keys to values. Only keys and values are serialized; digests are recomputed on
+/// deserialization.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(from = "VecMap<Key, Value>")]
 pub struct Store {
@@ -37,7 +37,7 @@ impl Store {
         resolution.reply
     }
 
-    /// Returns the reply that the operation would give now, without executing it.
+    /// Returns the reply that the operation would produce, without modifying the store.
     pub fn evaluate(&self, operation: &Operation) -> Reply {
         operation.resolve(&|key| self.get(key).cloned()).reply
     }

@@ -1,4 +1,4 @@
-//! Compares operations with a plain map, and checks their digests and key sets.
+//! Tests operations against a plain map as a reference model, and checks their digests and key sets.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
@@ -88,7 +88,7 @@ fn operations_on_several_keys_happen_at_once() {
     }
 }
 
-/// A damaged disk can produce any value, so every operation must accept every value.
+/// A corrupt disk can produce any value, so every operation must accept every value.
 #[test]
 fn every_operation_accepts_every_value() {
     let mut store = Store::default();
@@ -138,7 +138,7 @@ fn operations() -> impl Strategy<Value = Vec<Operation>> {
 
 type Map = BTreeMap<Key, Vec<i64>>;
 
-/// The same operations on a plain map.
+/// Applies `operation` to the reference model, a plain map.
 fn model(map: &mut Map, operation: &Operation) -> Reply {
     let get = |map: &Map, key: &Key| map.get(key).map(|list| value(list));
     match operation {

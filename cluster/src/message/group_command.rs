@@ -1,7 +1,7 @@
 //! The commands in the log of a shard group.
 //!
-//! Only these commands change the state of a group. Everything else that a leader knows (votes, acknowledgements, the
-//! next configuration) is lost with its leadership and can be collected again.
+//! Only these commands change a group's replicated state. All other leader state (votes, acknowledgements, the next
+//! configuration) is lost when the leader changes, and the next leader can rebuild it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -39,14 +39,14 @@ pub type Assignment = (Key, Option<Value>);
 /// The result of a committed transaction.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Commit {
-    /// The answer to the client.
+    /// The response to send to the client.
     pub outcome: Outcome,
-    /// The writes in all groups.
+    /// The transaction's writes, across all groups.
     pub writes: Arc<[Assignment]>,
 }
 
 impl Commit {
-    /// Returns a digest of the transaction's result that is the same in every process.
+    /// Returns a digest of the transaction result that is stable across processes.
     pub fn digest(&self) -> u64 {
         let start = Digest::new(30).word(self.outcome.digest());
         self.writes.iter().fold(start, digest_assignment).finish()
@@ -59,18 +59,18 @@ pub enum GroupCommand {
     /// Executes a client's request, or begins a transaction if other groups own some of its keys. The group must own
     /// the request's first shard.
     Client(Request),
-    /// Puts the next configuration into effect.
+    /// Applies the next configuration.
     Configure(Arc<Configuration>),
-    /// Installs a shard that another group has given away.
+    /// Installs a shard received from its previous owner.
     Install {
         /// The number of the configuration that moves the shard.
         num: u64,
         /// The shard to install.
         shard: ShardId,
-        /// The content of the shard.
+        /// The shard's data and client sessions.
         payload: Arc<Shard>,
     },
-    /// Deletes the copy of a shard that its new owner has installed.
+    /// Deletes the local copy of a shard after its new owner has installed it.
     Gone {
         /// The number of the configuration that moved the shard.
         num: u64,
@@ -79,11 +79,11 @@ pub enum GroupCommand {
     },
     /// Prepares a transaction as participant: votes yes and locks its keys, or votes no.
     Prepare(Transaction),
-    /// Decides a transaction as coordinator. The first decision in the log counts.
+    /// Records the coordinator's decision for a transaction. The first decision in the log wins.
     Decide {
         /// The transaction to decide.
         id: TransactionId,
-        /// The attempt to decide.
+        /// The transaction attempt to decide.
         attempt: Attempt,
         /// The writes and the reply to commit, or `None` to abort.
         commit: Option<Commit>,
@@ -92,28 +92,28 @@ pub enum GroupCommand {
     Finish {
         /// The decided transaction.
         id: TransactionId,
-        /// The decided attempt.
+        /// The transaction attempt that the decision applies to.
         attempt: Attempt,
         /// The writes and the reply of the committed transaction, or `None` if it aborted.
         commit: Option<Commit>,
-        /// The group that decided.
+        /// The coordinating group, which made the decision.
         coordinator: GroupId,
     },
     /// Deletes the coordinator's record of a transaction that every participant has finished.
     Forget {
         /// The transaction whose record is deleted.
         id: TransactionId,
-        /// The committed attempt.
+        /// The transaction attempt that committed.
         attempt: Attempt,
     },
-    /// Looks up the decision on a transaction for a participant in doubt. The answer is read from the log, because a
-    /// leader's memory may lag behind it.
+    /// Looks up the decision for a participant's in-doubt transaction. The lookup goes through the log, because a
+    /// leader's in-memory state may be stale.
     Inquire {
-        /// The transaction in doubt.
+        /// The in-doubt transaction.
         id: TransactionId,
-        /// The attempt in doubt.
+        /// The in-doubt transaction attempt.
         attempt: Attempt,
-        /// The participant that asks.
+        /// The participant that requested the decision.
         from: GroupId,
     },
 }

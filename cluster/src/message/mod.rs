@@ -1,7 +1,7 @@
-//! The messages between clients and servers of all modes.
+//! The messages exchanged by clients and servers, in all cluster modes.
 //!
-//! One enum covers every protocol, so hosts, filters and traces need one type. A message does not name its sender; the
-//! host passes it along.
+//! One enum covers every protocol, so hosts, filters and traces deal with a single type. Messages do not contain the
+//! sender's address; the host supplies it on delivery.
 
 mod group_command;
 mod paxos;
@@ -29,7 +29,7 @@ pub use sharded::{ControllerMessage, GroupMessage, PeerMessage};
 pub enum Message {
     /// A client sends a request to a server.
     Request(Request),
-    /// A server answers a client's request.
+    /// A server's response to a client request.
     Response {
         /// The client that sent the request.
         client: ClientId,
@@ -38,7 +38,7 @@ pub enum Message {
         /// The reply, or the reason for a rejection.
         outcome: Outcome,
     },
-    /// A message between the replicas of the only group of the mode paxos.
+    /// A message between replicas in `paxos` mode, which has a single group.
     Paxos(PaxosMessage<Request>),
     /// A message between primary, backup, view service and clients.
     PrimaryBackup(PrimaryBackupMessage),
@@ -46,7 +46,7 @@ pub enum Message {
     Group {
         /// The receiving group.
         group: GroupId,
-        /// The content of the message.
+        /// The message payload.
         message: GroupMessage,
     },
     /// A message to this host's replica of the controller.
@@ -72,7 +72,7 @@ impl Message {
         }
     }
 
-    /// Returns the names of all kinds of messages that a mode uses.
+    /// Returns the names of all message kinds that `mode` uses.
     pub fn kinds(mode: Mode) -> Vec<&'static str> {
         let parts: &[&[&str]] = match mode {
             Mode::Single => &[&["request", "reply"]],

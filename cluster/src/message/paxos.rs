@@ -1,7 +1,7 @@
-//! The messages of Multi-Paxos, and the log entries that they carry.
+//! Multi-Paxos messages and the log entries they carry.
 //!
-//! Messages with entries are pages of bounded size, so a promise or a transfer of chosen entries can take several
-//! rounds.
+//! Entries are sent in pages of bounded size, so a promise or a transfer of chosen entries can take several round
+//! trips.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -17,23 +17,23 @@ use crate::node::Micros;
 
 /// A command that a replicated log can hold.
 pub trait Command: Clone + Ord + Hash + Debug + Serialize + DeserializeOwned + 'static {
-    /// Returns a digest of the command that is the same in every process.
+    /// Returns a digest of the command that is stable across processes.
     fn digest(&self) -> u64;
-    /// Returns the approximate size of the command's encoding in bytes.
+    /// Returns the approximate encoded size of the command, in bytes.
     fn size_bytes(&self) -> usize;
 }
 
 /// The content of a log slot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Entry<C> {
-    /// No command. A new leader fills holes in the log with it.
+    /// A no-op, which a new leader uses to fill holes in the log.
     Noop,
     /// A command to apply to the replicated state.
     Command(C),
 }
 
 impl<C: Command> Entry<C> {
-    /// Returns a digest of the log entry that is the same in every process.
+    /// Returns a digest of the log entry that is stable across processes.
     pub fn digest(&self) -> u64 {
         match self {
             Self::Noop => Digest::new(8).finish(),
@@ -41,7 +41,7 @@ impl<C: Command> Entry<C> {
         }
     }
 
-    /// Returns the approximate size in bytes of the entry's encoding, with slot and ballot.
+    /// Returns the approximate encoded size of the entry in bytes, including its slot and ballot.
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::Noop => 32,
@@ -55,7 +55,7 @@ impl<C: Command> Entry<C> {
 pub enum PaxosMessage<C> {
     /// Phase 1a: a candidate asks for a promise that covers every slot from `from` on.
     Prepare {
-        /// The ballot of the candidate.
+        /// The candidate's ballot.
         ballot: Ballot,
         /// The first slot that the candidate does not know to be chosen.
         from: Slot,
@@ -67,20 +67,20 @@ pub enum PaxosMessage<C> {
         /// One page of the accepted and chosen entries.
         page: PromisePage<C>,
     },
-    /// A refusal of a message whose ballot is too low, or of a candidate while a leader is alive.
+    /// Rejects a message whose ballot is too low, or rejects a candidate because a leader is still alive.
     Nack {
         /// The highest ballot that the sender has promised.
         promised: Ballot,
     },
     /// Phase 2a: a leader proposes entries for consecutive slots.
     Accept {
-        /// The ballot of the leader.
+        /// The leader's ballot.
         ballot: Ballot,
         /// The slot of the first entry.
         first: Slot,
         /// The proposed entries.
         entries: Vec<Entry<C>>,
-        /// The last slot up to which the leader knows every slot to be chosen.
+        /// The leader's commit index: all slots up to this one are chosen.
         commit: Slot,
     },
     /// Phase 2b: an acceptor accepted the proposed entries.
@@ -89,29 +89,29 @@ pub enum PaxosMessage<C> {
         ballot: Ballot,
         /// The accepted slots.
         slots: Vec<Slot>,
-        /// The last slot up to which the sender knows every slot to be chosen.
+        /// The sender's commit index: all slots up to this one are chosen.
         commit: Slot,
     },
-    /// A leader shows that it is alive and asks whether it still leads.
+    /// A leader announces that it is alive and asks followers to confirm its leadership.
     Heartbeat {
-        /// The ballot of the leader.
+        /// The leader's ballot.
         ballot: Ballot,
-        /// The last slot up to which the leader knows every slot to be chosen.
+        /// The leader's commit index: all slots up to this one are chosen.
         commit: Slot,
-        /// The number of the heartbeat round.
+        /// The heartbeat round number.
         id: u64,
-        /// The sending time by the leader's clock, or 0 if the group does not use leases.
+        /// The send time on the leader's clock, or 0 if the group does not use leases.
         sent: Micros,
     },
     /// A follower confirms a heartbeat: it has promised no higher ballot.
     HeartbeatAck {
         /// The ballot of the heartbeat.
         ballot: Ballot,
-        /// The last slot up to which the sender knows every slot to be chosen.
+        /// The sender's commit index: all slots up to this one are chosen.
         commit: Slot,
-        /// The number of the heartbeat round.
+        /// The heartbeat round number.
         id: u64,
-        /// The sending time of the heartbeat, copied from it.
+        /// The heartbeat's send time, echoed back to the leader.
         sent: Micros,
     },
     /// Requests chosen entries.
@@ -119,13 +119,13 @@ pub enum PaxosMessage<C> {
         /// The first requested slot.
         from: Slot,
     },
-    /// Chosen entries of consecutive slots.
+    /// Carries the chosen entries for a range of consecutive slots.
     Learn {
         /// The slot of the first entry.
         first: Slot,
         /// The chosen entries.
         entries: Vec<Entry<C>>,
-        /// The last slot up to which the sender knows every slot to be chosen.
+        /// The sender's commit index: all slots up to this one are chosen.
         commit: Slot,
     },
     /// A page of a snapshot, for a peer that needs slots which the sender has compacted away.
@@ -136,10 +136,10 @@ pub enum PaxosMessage<C> {
         size: u64,
         /// The offset of this page in bytes.
         offset: u64,
-        /// The bytes of this page of the snapshot.
+        /// The snapshot data in this page.
         #[serde(with = "crate::bytes")]
         bytes: Arc<[u8]>,
-        /// The last slot up to which the sender knows every slot to be chosen.
+        /// The sender's commit index: all slots up to this one are chosen.
         commit: Slot,
     },
     /// Acknowledges a page of a snapshot. If `received` is the full size, the snapshot is installed and durable, or
@@ -157,7 +157,7 @@ pub enum PaxosMessage<C> {
 pub struct PromisePage<C> {
     /// The first slot of the page.
     pub from: Slot,
-    /// The last slot up to which the sender knows every slot to be chosen.
+    /// The sender's commit index: all slots up to this one are chosen.
     pub commit: Slot,
     /// Accepted entries above `commit`, with the ballots in which they were accepted.
     pub accepted: Vec<(Slot, Ballot, Entry<C>)>,

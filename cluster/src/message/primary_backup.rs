@@ -1,6 +1,6 @@
 //! The messages between a primary, its backup, the view service and clients.
 //!
-//! Messages within a view carry its number. A boot number tells one incarnation of a server from the next.
+//! Messages sent within a view carry the view number. Boot numbers distinguish the incarnations of a server.
 
 use alloc::sync::Arc;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::session::Request;
 use crate::view::View;
 
-/// A message of the mode primary-backup.
+/// A message in primary-backup mode.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PrimaryBackupMessage {
     /// A server tells the view service that it is alive and which view it acknowledges.
@@ -23,7 +23,7 @@ pub enum PrimaryBackupMessage {
     GetView,
     /// The view service sends the current view.
     ViewReply {
-        /// The current view, or `None` before the first.
+        /// The current view, or `None` if there is no view yet.
         view: Option<View>,
     },
     /// The primary forwards an operation to the backup.
@@ -39,20 +39,20 @@ pub enum PrimaryBackupMessage {
     ForwardAck {
         /// The number of the view in which the message was sent.
         view: u64,
-        /// The number of the operation.
+        /// The operation number.
         opnum: u64,
     },
     /// The primary sends a page of its state to a new backup.
     Transfer {
         /// The number of the view in which the message was sent.
         view: u64,
-        /// The number of the last operation in the state.
+        /// The number of the last operation included in the transferred state.
         opnum: u64,
         /// The size of the whole state in bytes.
         size: u64,
         /// The offset of this page in bytes.
         offset: u64,
-        /// The bytes of this page of the state.
+        /// The serialized state data in this page.
         bytes: Arc<[u8]>,
     },
     /// The backup acknowledges a page of the state and requests the next.
@@ -62,11 +62,11 @@ pub enum PrimaryBackupMessage {
         /// The number of bytes received so far. If it is the full size, the state is installed.
         held: u64,
     },
-    /// A server refuses a forward or a transfer, because it is not the backup of that view.
+    /// A server rejects a forwarded operation or a state transfer, because it is not the backup in that view.
     Refused {
-        /// The view number of the refused message.
+        /// The view number of the rejected message.
         view: u64,
-        /// The boot number of the server. If it is higher than in the view, the backup of that view is dead.
+        /// The server's boot number. If it exceeds the one recorded in the view, that view's backup has crashed.
         boot: u64,
     },
 }

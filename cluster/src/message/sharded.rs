@@ -1,7 +1,7 @@
 //! The messages between the controller, the shard groups and the clients of a sharded cluster.
 //!
-//! A host carries replicas of several groups, so each message names its group. Groups talk through their leaders; a
-//! message that reaches a follower is dropped, and the sender retries with another replica.
+//! A host runs replicas of several groups, so each message specifies its group. Groups communicate through their
+//! leaders: a follower drops the message, and the sender retries with another replica.
 
 use alloc::sync::Arc;
 
@@ -22,11 +22,11 @@ pub enum GroupMessage {
     Request(Request),
     /// The controller sends a requested configuration.
     Configuration(Arc<Configuration>),
-    /// The leader of another group sends a message.
+    /// A message from another group's leader.
     Peer {
         /// The sending group.
         from: GroupId,
-        /// The content of the message.
+        /// The message payload.
         message: PeerMessage,
     },
 }
@@ -40,7 +40,7 @@ pub enum PeerMessage {
         num: u64,
         /// The shard that moves.
         shard: ShardId,
-        /// The content of the shard.
+        /// The shard's data and client sessions.
         payload: Arc<Shard>,
     },
     /// The new owner has installed the shard, so the old owner can delete its copy.
@@ -54,18 +54,18 @@ pub enum PeerMessage {
     Prepare(Transaction),
     /// A participant votes on a transaction.
     Vote {
-        /// The transaction on which it votes.
+        /// The transaction being voted on.
         id: TransactionId,
-        /// The attempt on which it votes.
+        /// The transaction attempt being voted on.
         attempt: Attempt,
-        /// The values that the participant read, for a yes; `None` for a no.
+        /// The values that the participant read if it votes yes, or `None` if it votes no.
         values: Option<Arc<[Assignment]>>,
     },
     /// The coordinator sends its decision to a participant.
     Decision {
         /// The decided transaction.
         id: TransactionId,
-        /// The decided attempt.
+        /// The transaction attempt that the decision applies to.
         attempt: Attempt,
         /// The writes and the reply of the committed transaction, or `None` if it aborted.
         commit: Option<Commit>,
@@ -74,7 +74,7 @@ pub enum PeerMessage {
     Finished {
         /// The transaction that the participant finished.
         id: TransactionId,
-        /// The decided attempt.
+        /// The transaction attempt that the decision applies to.
         attempt: Attempt,
     },
 }
@@ -86,9 +86,9 @@ pub enum ControllerMessage {
     Paxos(PaxosMessage<Request>),
     /// A client reads or changes the configuration through the controller's log.
     Request(Request),
-    /// Requests a configuration from what the replica has applied. A replica that does not have it sends no answer.
+    /// Requests a configuration from the replica's local state. A replica that has not applied it does not respond.
     Fetch {
-        /// The group that requests it, or `None` for a client.
+        /// The requesting group, or `None` for a client.
         group: Option<GroupId>,
         /// The number of the configuration, or `None` for the latest that the replica knows.
         num: Option<u64>,

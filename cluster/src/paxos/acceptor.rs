@@ -1,8 +1,8 @@
 //! The acceptor: promises ballots and accepts entries.
 //!
-//! The promised ballot never decreases, and entries in lower ballots are refused. Every accepted entry is reported to
-//! the candidates of later ballots (*Paxos Made Simple*, 2.2, P1a). Promises and acceptances are durable before they
-//! are sent. A replica with an incomplete disk does not vote.
+//! The promised ballot never decreases, and proposals with lower ballots are rejected. Every accepted entry is reported
+//! to the candidates of later ballots (*Paxos Made Simple*, 2.2, P1a). Promises and votes are persisted before they are
+//! sent. A replica that has lost disk records does not vote.
 
 use alloc::vec::Vec;
 
@@ -101,7 +101,7 @@ impl<C: Command> Paxos<C> {
             if !self.log.has_room(slot, &context.config.limits) {
                 break;
             }
-            // Slots covered by the snapshot are chosen: they need no record and no refusal.
+            // Slots covered by the snapshot are already chosen, so they are neither persisted nor rejected.
             let is_new = slot > self.log.base() && self.log.accepted_ballot(slot) != Some(ballot);
             if is_new {
                 self.log.accept(slot, ballot, entry.clone());
@@ -125,7 +125,7 @@ impl<C: Command> Paxos<C> {
         context.effects.send(from, PaxosMessage::Accepted { ballot, slots, commit: self.log.commit() });
     }
 
-    /// Handles the heartbeat of a leader.
+    /// Handles a heartbeat from a leader.
     pub(super) fn on_heartbeat(
         &mut self,
         context: &mut PaxosContext<'_, C>,
@@ -134,7 +134,7 @@ impl<C: Command> Paxos<C> {
         commit: Slot,
         answer: HeartbeatReply,
     ) {
-        // A request that was not answered for a whole heartbeat round is lost.
+        // Treat a learn request as lost if it got no response for a whole heartbeat round.
         self.requested = None;
         if !self.can_vote {
             self.leader = Some(from);
@@ -156,7 +156,8 @@ impl<C: Command> Paxos<C> {
             .send(from, PaxosMessage::HeartbeatAck { ballot, commit: self.log.commit(), id, sent });
     }
 
-    /// Follows a leader whose ballot is at least the promised one, and gives up any lower ballot of its own.
+    /// Starts following a leader whose ballot is at least the promised one. Steps down if this replica's own ballot is
+    /// lower.
     fn follow_leader(&mut self, context: &mut PaxosContext<'_, C>, leader: NodeId, ballot: Ballot) {
         if self.role.ballot().is_some_and(|own| own < ballot) {
             self.step_down(context, StepDownReason::Preempted);

@@ -1,4 +1,4 @@
-//! The configuration of a replica: its group, its timeouts, and a limit for everything that can grow.
+//! Paxos replica configuration: group membership, timeouts and size limits.
 //!
 //! Configuration is not part of a node's state and does not change while the node runs.
 
@@ -10,18 +10,18 @@ use crate::bugs::{Bug, Bugs};
 use crate::ids::Ballot;
 use crate::node::{Micros, NodeId};
 
-/// The timeouts of a replica, by its own clock.
+/// A replica's timeouts, measured on its local clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// The time between two heartbeats of a leader.
+    /// The interval between leader heartbeats.
     pub heartbeat: Micros,
-    /// The shortest election timeout. A follower trusts a silent leader for this long.
+    /// The minimum election timeout. A follower assumes its leader is alive for this long after hearing from it.
     pub election_min: Micros,
-    /// The longest random addition to the election timeout.
+    /// The maximum random jitter added to the election timeout.
     pub election_spread: Micros,
-    /// The time after which an unanswered message is repeated.
+    /// How long to wait for a response before retransmitting a message.
     pub resend: Micros,
-    /// The largest error of a clock's rate that leases tolerate, in parts per million.
+    /// The maximum clock drift that leases tolerate, in parts per million.
     pub clock_error_ppm: u32,
 }
 
@@ -37,21 +37,21 @@ impl Default for Timing {
     }
 }
 
-/// A limit for everything in a replica that could grow without bound.
+/// Size limits for a replica's log, proposals and messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The largest number of slots in the log above the snapshot. When the log is full, a leader drops new commands
-    /// and reports [`Event::LogFull`](crate::event::Event::LogFull).
+    /// The maximum number of log slots after the snapshot. When the log is full, the leader drops new commands and
+    /// emits [`Event::LogFull`](crate::event::Event::LogFull).
     pub log_slots_max: u64,
     /// The number of applied slots after which a replica takes the next snapshot.
     pub compaction_slots: u64,
-    /// The largest number of unchosen proposals. Beyond it a leader drops new commands.
+    /// The maximum number of in-flight proposals. At this limit, the leader drops new commands.
     pub in_flight_max: usize,
-    /// The largest number of entries in one message.
+    /// The maximum number of entries per message.
     pub batch_entries_max: usize,
     /// The approximate size limit for the entries in one message, in bytes. A single larger entry is still sent.
     pub batch_bytes_max: usize,
-    /// The largest number of messages that are repeated to one peer at a time.
+    /// The maximum number of messages retransmitted to one peer at a time.
     pub resend_batches_max: usize,
 }
 
@@ -75,13 +75,13 @@ pub struct Config {
     pub id: NodeId,
     /// All replicas of the group, including this one, in ascending order.
     pub members: Vec<NodeId>,
-    /// The timeouts, by the replica's own clock.
+    /// The timeouts, measured on the replica's local clock.
     pub timing: Timing,
-    /// The limits of the log and of messages.
+    /// The log and message size limits.
     pub limits: Limits,
-    /// The way in which reads are served.
+    /// How reads are served.
     pub reads: ReadPath,
-    /// The bugs that are switched on.
+    /// The enabled planted bugs.
     pub bugs: Bugs,
 }
 
@@ -95,7 +95,7 @@ impl Config {
         Self { id, members, timing, limits, reads: ReadPath::default(), bugs: Bugs::NONE }
     }
 
-    /// Returns the number of votes that make a quorum.
+    /// Returns the quorum size.
     pub fn quorum(&self) -> usize {
         assert!(!self.members.is_empty(), "a group has members");
         if self.bugs.has(Bug::QuorumOfHalf) {
@@ -109,8 +109,8 @@ impl Config {
         self.members.iter().copied().filter(|member| *member != self.id)
     }
 
-    /// Returns true if the ballot can be genuine. A planted bug reads damaged records as data, and the replica must
-    /// start all the same.
+    /// Returns true if `ballot` could be valid. One planted bug accepts corrupt records, and the replica must still
+    /// start.
     pub(super) fn is_plausible(&self, ballot: Ballot) -> bool {
         const ROUND_MAX: u64 = 1 << 48;
         ballot.round < ROUND_MAX && self.members.contains(&ballot.node)

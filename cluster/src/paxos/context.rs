@@ -1,7 +1,7 @@
-//! The surroundings of one Paxos step: configuration, clock and effects.
+//! The context of one Paxos step: configuration, current time and effect sink.
 //!
-//! A replica usually embeds Paxos in a larger node. Its effects then go straight into the list of that node, which
-//! saves moving every message once more, and keeps the effects of both in their order.
+//! Paxos is usually embedded in a larger node, and writes its effects directly to that node's effect list. This avoids
+//! an extra move per message and preserves the order of Paxos effects relative to the node's own.
 
 use alloc::vec::Vec;
 use core::fmt::Debug;
@@ -23,9 +23,9 @@ pub trait PaxosEffects<C>: Debug {
     fn send(&mut self, to: NodeId, message: PaxosMessage<C>);
     /// Reports an event to monitors.
     fn event(&mut self, event: Event);
-    /// Arms a timer, or arms it again, for a duration from `range`.
+    /// Sets or resets a timer to fire after a duration sampled from `range`.
     fn arm(&mut self, timer: Timer, range: RangeInclusive<Micros>);
-    /// Arms a timer, or arms it again, for exactly `duration`.
+    /// Sets or resets a timer to fire after exactly `duration`.
     fn arm_after(&mut self, timer: Timer, duration: Micros) {
         self.arm(timer, duration..=duration);
     }
@@ -33,35 +33,35 @@ pub trait PaxosEffects<C>: Debug {
     fn cancel(&mut self, timer: Timer);
 }
 
-/// Everything besides its own state that a replica uses in one Paxos step.
+/// The configuration, current time and effect sink for one Paxos step.
 #[derive(Debug)]
 pub struct PaxosContext<'a, C> {
     /// The settings of the replica.
     pub config: &'a Config,
-    /// The time by the replica's own clock.
+    /// The current time on the replica's local clock.
     pub now: Micros,
-    /// The effects that the step requests.
+    /// The sink for the step's effects.
     pub effects: &'a mut dyn PaxosEffects<C>,
 }
 
 impl<C> PaxosContext<'_, C> {
-    /// Returns true if `bug` is switched on.
+    /// Returns true if `bug` is enabled.
     pub(super) fn has(&self, bug: Bug) -> bool {
         self.config.bugs.has(bug)
     }
 }
 
-/// A node that contains a Paxos replica and writes only the records of that replica.
+/// A node that embeds a Paxos replica and persists only that replica's records.
 pub trait EmbedsPaxos<C: Command>:
     Node<Event = Event, Record = Record<C>, Timer: From<Timer>> + Debug
 {
     /// Returns the part of the node's configuration that belongs to the Paxos replica.
     fn paxos_config(config: &Self::Config) -> &Config;
-    /// Converts a message between Paxos replicas to a message between nodes.
+    /// Wraps a Paxos message in the node's message type.
     fn wrap_message(config: &Self::Config, message: PaxosMessage<C>) -> Self::Message;
 }
 
-/// The context of a node that embeds a replica of Paxos.
+/// Extension trait for the context of a node that embeds a Paxos replica.
 pub(crate) trait WithPaxos<N: Node> {
     /// Calls `step` with the context of the node's Paxos replica.
     fn with_paxos<C: Command, R>(&mut self, step: impl FnOnce(&mut PaxosContext<'_, C>) -> R) -> R

@@ -1,8 +1,8 @@
 //! Elections: the election timer and phase 1 of Paxos.
 //!
-//! A candidate leads once a majority has promised its ballot. It then proposes again, in its own ballot, every entry
-//! that may have been chosen before: for each slot the accepted entry with the highest ballot (*Paxos Made Simple*,
-//! 2.2, P2c), and a no-op where no entry was accepted.
+//! A candidate becomes leader once a majority has promised its ballot. It then re-proposes, in its own ballot, every
+//! entry that may already be chosen. For each slot it proposes the accepted entry with the highest ballot (*Paxos Made
+//! Simple*, 2.2, P2c), or a no-op if none was accepted.
 
 use alloc::vec::Vec;
 
@@ -16,16 +16,16 @@ use crate::node::{Micros, NodeId};
 use crate::sorted_map::SortedMap;
 use crate::vec_map::{VecMap, VecSet};
 
-/// The replica's knowledge about a live leader.
+/// Whether the replica believes that a leader is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum LeaderStatus {
-    /// A leader was heard within the shortest election timeout. The replica refuses the ballots of other candidates.
+    /// The replica heard from a leader within the minimum election timeout, and rejects other candidates.
     Alive,
-    /// No leader is known. The replica promises any higher ballot, and stands for election when its timer fires.
+    /// No leader is known. The replica promises any higher ballot, and starts an election when its timer fires.
     Unknown,
 }
 
-/// The progress of one peer's promise, which may take several pages.
+/// Tracks how much of a peer's paginated promise has been received.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PromiseProgress {
     /// The first slot of the next page.
@@ -38,9 +38,9 @@ pub(super) struct PromiseProgress {
 pub(super) struct Candidate<C> {
     pub(super) ballot: Ballot,
     pub(super) promises: VecMap<NodeId, PromiseProgress>,
-    /// The highest commit point that a promise reported.
+    /// The highest commit index reported in any promise.
     commit: Slot,
-    /// The entries to propose again, each with the ballot in which it was accepted.
+    /// The entries to re-propose, each with the ballot in which it was accepted.
     adopted: VecMap<Slot, (Ballot, Entry<C>)>,
 }
 
@@ -77,7 +77,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Gives up a leadership or candidacy.
+    /// Steps down from leader or candidate to follower.
     pub(super) fn step_down(&mut self, context: &mut PaxosContext<'_, C>, reason: StepDownReason) {
         let Some(ballot) = self.role.ballot() else { return };
         assert_eq!(ballot.node, context.config.id, "a replica stands for election only in its own ballots");
@@ -154,7 +154,7 @@ impl<C: Command> Paxos<C> {
         self.lead_if_elected(context);
     }
 
-    /// Continues phase 1 above a snapshot that the candidate has just installed.
+    /// Resumes phase 1 after the slots covered by a snapshot that the candidate has just installed.
     pub(super) fn prepare_above_snapshot(&mut self, context: &mut PaxosContext<'_, C>, from: NodeId) {
         let first = self.log.commit().next();
         let ReplicaRole::Candidate(candidate) = &mut self.role else { return };
@@ -169,7 +169,7 @@ impl<C: Command> Paxos<C> {
         self.restart_election_timer(context);
     }
 
-    /// Becomes leader if a majority has promised, and proposes again what may have been chosen.
+    /// Becomes leader if a majority has promised, and re-proposes the entries that may already be chosen.
     fn lead_if_elected(&mut self, context: &mut PaxosContext<'_, C>) {
         let ReplicaRole::Candidate(candidate) = &self.role else { return };
         let promised: VecSet<NodeId> = candidate
@@ -214,7 +214,7 @@ impl<C: Command> Paxos<C> {
         self.send_proposals(context, entries);
     }
 
-    /// Handles a refusal. Only a promise of a higher ballot ends a leadership or candidacy.
+    /// Handles a rejection. The replica steps down only if the peer has promised a higher ballot.
     pub(super) fn on_nack(&mut self, context: &mut PaxosContext<'_, C>, promised: Ballot) {
         if self.role.ballot().is_some_and(|own| promised > own) {
             self.step_down(context, StepDownReason::Preempted);

@@ -1,7 +1,7 @@
 //! The leader: phase 2 of Paxos, heartbeats and retransmissions.
 //!
-//! A leader proposes one entry per slot and nothing in slots that were chosen before its election. It counts its own
-//! vote in the step that writes the entry to its disk; the messages that follow from that vote wait for the disk too.
+//! A leader proposes one entry per slot, and skips slots that were chosen before its election. It counts its own vote
+//! in the step that persists the entry, so any messages resulting from that vote are held until the write is durable.
 
 use alloc::vec::Vec;
 
@@ -37,7 +37,7 @@ pub(super) struct Leader<C> {
     pub(super) proposals: SortedMap<Slot, Proposal<C>>,
     /// The last slot that phase 1 reported as accepted or chosen. Acknowledged writes can be in slots up to here.
     pub(super) recovered: Slot,
-    /// The replicas that answered in the current election period.
+    /// The replicas that have responded in the current election period.
     pub(super) heard_from: VecSet<NodeId>,
     /// The number of the latest heartbeat round.
     pub(super) round: u64,
@@ -47,7 +47,7 @@ pub(super) struct Leader<C> {
 }
 
 impl<C: Command> Paxos<C> {
-    /// Proposes a command in the next free slot. Returns `None` if the replica does not lead or its log is full.
+    /// Proposes a command in the next free slot. Returns `None` if the replica is not the leader or its log is full.
     pub fn propose(&mut self, context: &mut PaxosContext<'_, C>, command: C) -> Option<Slot> {
         let ReplicaRole::Leader(leader) = &mut self.role else { return None };
         let slot = leader.next;
@@ -66,7 +66,7 @@ impl<C: Command> Paxos<C> {
         Some(slot)
     }
 
-    /// Phase 2a: accepts the entries itself and sends them to the other replicas.
+    /// Phase 2a: accepts the entries locally and sends them to the other replicas.
     pub(super) fn send_proposals(
         &mut self,
         context: &mut PaxosContext<'_, C>,
@@ -185,7 +185,8 @@ impl<C: Command> Paxos<C> {
         context.effects.arm_after(Timer::Heartbeat, context.config.timing.heartbeat);
     }
 
-    /// Steps down if less than a majority answered in this election period, or if the leader cannot learn old entries.
+    /// Steps down if no majority responded in this election period, or if the leader cannot fetch earlier chosen
+    /// entries.
     pub(super) fn check_leadership(&mut self, context: &mut PaxosContext<'_, C>) {
         let ReplicaRole::Leader(leader) = &mut self.role else {
             panic!("only a leader has election periods")
@@ -203,7 +204,7 @@ impl<C: Command> Paxos<C> {
         context.effects.arm_after(Timer::Election, context.config.timing.election_min);
     }
 
-    /// Repeats unanswered messages.
+    /// Retransmits unacknowledged messages.
     pub(super) fn on_resend_timer(&mut self, context: &mut PaxosContext<'_, C>) {
         let commit = self.log.commit();
         match &mut self.role {

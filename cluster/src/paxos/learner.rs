@@ -1,12 +1,12 @@
 //! The learner: finds out which entries are chosen.
 //!
-//! A leader's commit point says *that* slots are chosen, not *what* was chosen. It applies to an accepted entry only
-//! if the entry was accepted in that leader's ballot:
+//! A leader's commit index says *that* slots are chosen, not *what* was chosen. It applies to an accepted entry only if
+//! the entry was accepted in that leader's ballot:
 //!
 //! ```text
 //! n3 accepted #5: x in ballot 1.n1; later n2 leads in 2.n2, and y is chosen in #5
 //! n2 -> n3  heartbeat(2.n2, commit #5)
-//! n3 must not take x for chosen; it requests #5 from n2
+//! n3 must not treat x as chosen; it requests #5 from n2
 //! ```
 
 use alloc::vec::Vec;
@@ -19,7 +19,7 @@ use crate::message::{Command, Entry, PaxosMessage};
 use crate::node::NodeId;
 
 impl<C: Command> Paxos<C> {
-    /// Marks accepted entries as chosen up to the leader's commit point, and requests those that are missing.
+    /// Marks accepted entries as chosen up to the leader's commit index, and requests any missing entries.
     pub(super) fn learn_from_commit(
         &mut self,
         context: &mut PaxosContext<'_, C>,
@@ -44,17 +44,16 @@ impl<C: Command> Paxos<C> {
         self.request_chosen(context, from, commit);
     }
 
-    /// Moves the commit point over all slots that are chosen without a gap.
+    /// Advances the commit index over all contiguous chosen slots.
     pub(super) fn advance(&mut self, context: &mut PaxosContext<'_, C>) {
         let before = self.log.commit();
         if self.log.advance() {
-            assert!(self.log.commit() > before, "the commit point never decreases");
+            assert!(self.log.commit() > before, "the commit index never decreases");
             context.effects.event(Event::Committed { slot: self.log.commit() });
         }
     }
 
-    /// Requests chosen entries from a peer whose commit point is higher. A request is not repeated until it is
-    /// answered.
+    /// Requests chosen entries from a peer with a higher commit index, unless the same request is already outstanding.
     pub(super) fn request_chosen(&mut self, context: &mut PaxosContext<'_, C>, peer: NodeId, commit: Slot) {
         let first = self.log.commit().next();
         if commit < first || self.requested == Some(first) {
@@ -99,8 +98,8 @@ impl<C: Command> Paxos<C> {
             self.log.choose(slot, entry);
         }
         if superseded {
-            // A leader in a higher ballot chose this entry. Followers may have accepted other entries from us in this
-            // slot, and our commit point would declare those as chosen.
+            // A leader with a higher ballot chose this entry. Followers may have accepted a different entry from us in
+            // this slot, which our commit index would wrongly mark as chosen.
             self.step_down(context, StepDownReason::Preempted);
         }
         self.forget_chosen_proposals();

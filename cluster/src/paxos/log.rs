@@ -1,8 +1,8 @@
-//! The log of one replica: accepted and chosen entries above its snapshot.
+//! A replica's log: the accepted and chosen entries that follow its snapshot.
 //!
-//! The commit point (`commit`) is the last slot up to which every slot is known to be chosen; it never decreases.
-//! Accepted entries mirror the disk. Chosen entries are in memory only and are learned again after a restart. A
-//! snapshot covers all slots up to `base`, and the log holds no entries for them.
+//! All slots up to the commit index (`commit`) are known to be chosen, and the index never decreases. Accepted entries
+//! mirror the disk. Chosen entries are kept only in memory and are relearned after a restart. The snapshot covers all
+//! slots up to `base`, so the log holds no entries for them.
 
 use alloc::vec::Vec;
 
@@ -31,7 +31,7 @@ impl<C> Default for Log<C> {
     }
 }
 
-/// The room that is left in one message.
+/// The remaining capacity of a message, in entries and bytes.
 struct PageBudget {
     entries: usize,
     bytes: usize,
@@ -43,7 +43,7 @@ impl PageBudget {
         Self { entries: limits.batch_entries_max, bytes: limits.batch_bytes_max }
     }
 
-    /// Returns true and uses the room if one more entry fits. The first entry always fits.
+    /// Reserves space for `entry`, or returns false if it does not fit. The first entry always fits.
     fn take<C: Command>(&mut self, limits: &Limits, entry: &Entry<C>) -> bool {
         let size_bytes = entry.size_bytes();
         let is_first = self.entries == limits.batch_entries_max;
@@ -57,7 +57,7 @@ impl PageBudget {
 }
 
 impl<C: Command> Log<C> {
-    /// Returns the commit point: the last slot up to which every slot is known to be chosen.
+    /// Returns the commit index. All slots up to it are known to be chosen.
     pub fn commit(&self) -> Slot {
         self.commit
     }
@@ -77,7 +77,7 @@ impl<C: Command> Log<C> {
         self.len() == 0
     }
 
-    /// Returns true if the log is not full before this slot.
+    /// Returns true if `slot` is within the log's size limit.
     pub fn has_room(&self, slot: Slot, limits: &Limits) -> bool {
         slot > Slot::ZERO && slot.0.saturating_sub(self.base.0) <= limits.log_slots_max
     }
@@ -90,7 +90,7 @@ impl<C: Command> Log<C> {
         self.base = last;
     }
 
-    /// Moves the log to the end of an installed snapshot. Entries above it stay.
+    /// Sets the log's base and commit index to the end of an installed snapshot, keeping later entries.
     pub fn install(&mut self, last: Slot) {
         self.accepted.forget_up_to(&last);
         self.chosen.forget_up_to(&last);
@@ -98,7 +98,7 @@ impl<C: Command> Log<C> {
         self.advance();
     }
 
-    /// Forgets all accepted entries. Only planted bugs need it.
+    /// Discards all accepted entries. Used only by planted bugs.
     pub(super) fn clear_accepted(&mut self) {
         self.accepted.clear();
     }
@@ -108,12 +108,12 @@ impl<C: Command> Log<C> {
         self.accepted.iter().map(|(slot, (ballot, entry))| (*slot, *ballot, entry))
     }
 
-    /// Iterates over the accepted entries from a slot on.
+    /// Iterates over the accepted entries, starting at slot `from`.
     pub fn accepted_from(&self, from: Slot) -> impl Iterator<Item = (Slot, Ballot, &Entry<C>)> {
         self.accepted.range(from..).map(|(slot, (ballot, entry))| (*slot, *ballot, entry))
     }
 
-    /// Returns the ballot in which a slot was accepted last.
+    /// Returns the latest ballot in which `slot` was accepted.
     pub fn accepted_ballot(&self, slot: Slot) -> Option<Ballot> {
         self.accepted.get(&slot).map(|(ballot, _)| *ballot)
     }
@@ -128,7 +128,7 @@ impl<C: Command> Log<C> {
         self.chosen.get(&slot)
     }
 
-    /// Returns the first chosen slot from `slot` on. There may be gaps before it.
+    /// Returns the first chosen slot at or after `slot`, skipping any gaps.
     pub fn chosen_from(&self, slot: Slot) -> Option<Slot> {
         self.chosen.range(slot..).next().map(|(slot, _)| *slot)
     }
@@ -141,7 +141,7 @@ impl<C: Command> Log<C> {
         }
     }
 
-    /// Stores a chosen entry. The first one stays, because a slot is chosen only once.
+    /// Stores a chosen entry. An existing entry is kept, because a slot is chosen only once.
     pub fn choose(&mut self, slot: Slot, entry: Entry<C>) {
         assert!(slot > Slot::ZERO, "slots count from 1");
         if slot > self.base {
@@ -155,17 +155,17 @@ impl<C: Command> Log<C> {
         self.chosen.or_insert_with(slot, || entry.clone());
     }
 
-    /// Moves the commit point as far as possible. Returns true if it moved.
+    /// Advances the commit index as far as possible. Returns true if it changed.
     pub fn advance(&mut self) -> bool {
         let before = self.commit;
         while self.chosen.contains_key(&self.commit.next()) {
             self.commit = self.commit.next();
         }
-        assert!(self.commit >= before, "the commit point never decreases");
+        assert!(self.commit >= before, "the commit index never decreases");
         self.commit > before
     }
 
-    /// Builds a page of a promise: chosen entries up to the commit point, then accepted entries.
+    /// Builds one page of a promise: chosen entries up to the commit index, followed by accepted entries.
     pub fn promise_page(&self, from: Slot, limits: &Limits) -> PromisePage<C> {
         assert!(from > self.base, "discarded slots are in the snapshot");
         let mut page =
@@ -190,7 +190,7 @@ impl<C: Command> Log<C> {
         page
     }
 
-    /// Returns chosen entries of consecutive slots up to the commit point, as many as fit in one message.
+    /// Returns as many consecutive chosen entries as fit in one message, from slot `from` up to the commit index.
     pub fn learn_page(&self, from: Slot, limits: &Limits) -> Vec<Entry<C>> {
         assert!(from > self.base, "discarded slots are in the snapshot");
         if from > self.commit {

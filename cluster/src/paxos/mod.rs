@@ -3,14 +3,14 @@
 //! A leader runs phase 1 once for the rest of the log and phase 2 once per entry:
 //!
 //! ```text
-//! n1 -> all  prepare(4.n1, from #7)                   phase 1a: n1 stands for election in ballot 4.n1
+//! n1 -> all  prepare(4.n1, from #7)                   phase 1a: n1 starts an election in ballot 4.n1
 //! n2 -> n1   promise(4.n1, accepted #7: x in 2.n3)    phase 1b: n1 has a majority and leads
 //! n1 -> all  accept(4.n1, #7: x), accept(4.n1, #8: y) phase 2a: old entries first, then a new one
 //! n2 -> n1   accepted(4.n1, #7, #8)                   phase 2b: both entries are chosen
 //! ```
 //!
-//! Records are durable before anything reveals them. This module does not know what commands mean or when they are
-//! applied.
+//! Records are persisted before any output that depends on them is released. Commands are opaque to this module, and
+//! the caller decides when to apply them.
 
 mod acceptor;
 mod config;
@@ -56,33 +56,33 @@ pub use crate::message::Entry;
 #[doc(hidden)]
 pub use crate::released::in_paxos::*;
 
-/// The timers of a replica.
+/// The timers that a replica can set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Timer {
     /// The leader sends its next heartbeat.
     Heartbeat,
-    /// A follower starts an election, or a leader checks that a majority still answers.
+    /// A follower starts an election, or a leader checks that a majority is still responding.
     Election,
-    /// The replica repeats messages that were not answered.
+    /// The replica retransmits unacknowledged messages.
     Resend,
 }
 
-/// A durable record of a replica.
+/// A record that a replica persists to disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record<C> {
-    /// The owner of the disk. It is written once, before the first start.
+    /// Identifies the node that owns the disk. Written once, before the first boot.
     Identity {
         /// The address of the node that owns the disk.
         node: NodeId,
     },
-    /// A promise to accept nothing in lower ballots.
+    /// A promise to reject proposals with lower ballots.
     Promise {
         /// The promised ballot.
         ballot: Ballot,
     },
-    /// An accepted entry. It also promises the entry's ballot.
+    /// An accepted entry, which implies a promise for the entry's ballot.
     Accept {
-        /// The slot of the entry.
+        /// The entry's log slot.
         slot: Slot,
         /// The ballot in which the entry was accepted.
         ballot: Ballot,
@@ -93,13 +93,13 @@ pub enum Record<C> {
     Snapshot(Snapshot),
 }
 
-/// Returns the records that a new disk holds before the first start.
+/// Returns the records to write to a new disk before the first boot.
 pub fn identity_records<C>(config: &Config) -> Vec<Record<C>> {
     assert!(config.members.contains(&config.id), "a replica is a member of its own group");
     vec![Record::Identity { node: config.id }]
 }
 
-/// The part of a replica in proposing entries.
+/// A replica's role: follower, candidate or leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum ReplicaRole<C> {
     Follower,
@@ -108,7 +108,7 @@ enum ReplicaRole<C> {
 }
 
 impl<C> ReplicaRole<C> {
-    /// Returns the replica's own ballot, in which it leads or stands for election.
+    /// Returns the replica's own ballot if it is a leader or candidate.
     fn ballot(&self) -> Option<Ballot> {
         match self {
             Self::Follower => None,
@@ -122,28 +122,28 @@ impl<C> ReplicaRole<C> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Paxos<C> {
     role: ReplicaRole<C>,
-    /// True if the disk is complete. A replica that lost records learns, but never votes again.
+    /// True if the disk is intact. A replica that has lost records permanently becomes a non-voting learner.
     can_vote: bool,
-    /// The highest promised ballot. It is durable before any message reveals it.
+    /// The highest promised ballot. It is persisted before any message that depends on it is sent.
     promised: Ballot,
     /// The first slot of the last promise page sent for `promised`.
     promised_page: Slot,
     log: Log<C>,
     leader_status: LeaderStatus,
-    /// The replica that this one believes to lead the group.
+    /// The current leader, as far as this replica knows.
     leader: Option<NodeId>,
     /// The highest round in any ballot seen so far.
     highest_round: u64,
     /// The first slot of the last unanswered request for chosen entries.
     requested: Option<Slot>,
-    /// The latest snapshot and its transfers between replicas.
+    /// The latest snapshot and any snapshot transfers in progress.
     transfers: SnapshotTransfers,
-    /// Records that a planted bug writes too late.
+    /// Records whose write a planted bug has deferred.
     deferred: Vec<Record<C>>,
 }
 
 impl<C: Command> Paxos<C> {
-    /// Starts a replica from the records on its disk. `incarnation` grows by one with every start.
+    /// Starts a replica from its on-disk records. `incarnation` increases by one on every boot.
     #[inline(never)] // so that other crates do not compile it again
     pub fn start(context: &mut PaxosContext<'_, C>, incarnation: u64, disk: &[Stored<Record<C>>]) -> Self {
         let mut paxos = Self::recover(context.config, disk);
@@ -156,14 +156,14 @@ impl<C: Command> Paxos<C> {
             learner: !paxos.can_vote,
         });
         if !paxos.can_vote {
-            // The rest of a damaged disk must not look like a complete one at the next start.
+            // Clear a corrupt disk so that its remaining records do not look intact on the next boot.
             if disk.iter().any(Stored::is_damaged) {
                 context.effects.replace(Vec::new());
             }
         } else if context.config.members.len() == 1 {
             paxos.start_election(context);
         } else if context.config.reads == ReadPath::Lease {
-            // The replica may have promised a lease before the crash, and the promise is not on the disk.
+            // The replica may have granted a lease before the crash, and leases are not persisted.
             paxos.leader_status = LeaderStatus::Alive;
             let election_min = context.config.timing.election_min;
             context.effects.arm_after(Timer::Election, election_min);
@@ -173,7 +173,7 @@ impl<C: Command> Paxos<C> {
         paxos
     }
 
-    /// Handles a message. Only the other replicas of the group may send one.
+    /// Handles a message, ignoring it unless the sender is another replica in the group.
     #[inline(never)] // so that other crates do not compile it again
     pub fn on_message(&mut self, context: &mut PaxosContext<'_, C>, from: NodeId, message: PaxosMessage<C>) {
         if from != context.config.id && context.config.members.contains(&from) {
@@ -219,7 +219,7 @@ impl<C: Command> Paxos<C> {
         }
         let dropped = usize::from(config.bugs.has(Bug::LastRecordDropped) && disk.len() > 1);
         for stored in &disk[..disk.len() - dropped] {
-            // The disk of a learner holds only snapshots.
+            // A learner's disk holds only snapshots.
             let counts = votes || matches!(stored.record, Some(Record::Snapshot(_)));
             if counts && (stored.intact || config.bugs.has(Bug::ChecksumUnchecked)) {
                 paxos.recover_record(config, stored.record.as_ref());
@@ -292,7 +292,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Sets the number of the last heartbeat round back to 0 if no read waits for rounds.
+    /// Resets the heartbeat round counter to 0 when reads go through the log, because nothing uses it then.
     pub(crate) fn forget_unread(&mut self, config: &Config) {
         if config.reads == ReadPath::Log
             && let ReplicaRole::Leader(leader) = &mut self.role
@@ -301,7 +301,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Returns the records that a compaction would write after a start from these records.
+    /// Normalizes a disk: returns the records that compaction would write after recovering from `records`.
     pub(crate) fn canonical_disk(config: &Config, records: Vec<Record<C>>) -> Vec<Record<C>> {
         if config.bugs.has(Bug::LastRecordDropped) {
             return records;
@@ -320,12 +320,12 @@ impl<C: Command> Paxos<C> {
         self.promised
     }
 
-    /// Returns false if the replica lost records. It then learns, but never votes.
+    /// Returns false if the replica has lost disk records and is therefore a non-voting learner.
     pub fn can_vote(&self) -> bool {
         self.can_vote
     }
 
-    /// Returns the ballot in which this replica leads, or `None` if it does not lead.
+    /// Returns this replica's ballot if it is the leader.
     pub fn leading_ballot(&self) -> Option<Ballot> {
         match &self.role {
             ReplicaRole::Leader(leader) => Some(leader.ballot),
@@ -333,7 +333,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Returns the replica that this one believes to lead the group, if it knows any.
+    /// Returns the current leader, as far as this replica knows.
     pub fn leader_hint(&self) -> Option<NodeId> {
         self.leader
     }
@@ -348,7 +348,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Writes a record, or defers it if the planted bug `deferring` is switched on.
+    /// Persists a record, or defers the write if the planted bug `deferring` is enabled.
     fn persist_or_defer(&mut self, context: &mut PaxosContext<'_, C>, record: Record<C>, deferring: Bug) {
         if context.has(deferring) {
             self.deferred.push(record);

@@ -1,9 +1,9 @@
-//! Reads that bypass the log: after a round of heartbeats, or under a lease.
+//! Linearizable reads that bypass the log, using either a heartbeat round (read index) or a leader lease.
 //!
-//! Such a read must see every write that was acknowledged before it began. A new leader therefore waits until it has
-//! committed everything that phase 1 reported. After that it must be sure that no other leader was elected meanwhile.
-//! A round of heartbeats proves this for the time at which the round began (Ongaro, *Consensus: Bridging Theory and
-//! Practice*, 2014, section 6.4). A lease proves it for a period, if clocks run at the right rate (Gray and Cheriton,
+//! A read must see every write that was acknowledged before it began. A new leader therefore waits until it has
+//! committed everything that phase 1 reported. It must then confirm that no other leader has been elected since. A
+//! heartbeat round confirms this as of the start of the round (Ongaro, *Consensus: Bridging Theory and Practice*, 2014,
+//! section 6.4). A lease guarantees it for a period of time, provided that clock drift is bounded (Gray and Cheriton,
 //! *Leases*, 1989).
 
 use alloc::vec::Vec;
@@ -15,29 +15,29 @@ use crate::node::{Micros, NodeId};
 
 pub use squall_model::protocols::ReadPath;
 
-/// The condition under which a leader may answer a read.
+/// When and how a leader may serve a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadPermit {
-    /// The leader may answer now from its applied state.
+    /// The leader may serve the read immediately from its applied state.
     Now,
-    /// The leader may answer from its applied state once this heartbeat round is confirmed.
+    /// The leader may serve the read from its applied state once a majority confirms this heartbeat round.
     AfterRound(u64),
     /// The read must go through the log.
     Propose,
 }
 
-/// The latest reply of a follower to a leader's heartbeats.
+/// A follower's most recent heartbeat reply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct HeartbeatReply {
-    /// The number of the heartbeat round.
+    /// The heartbeat round number.
     pub(super) round: u64,
-    /// The sending time of the heartbeat by the leader's clock, or 0 if the group does not use leases.
+    /// The heartbeat's send time on the leader's clock, or 0 if the group does not use leases.
     pub(super) sent: Micros,
 }
 
 impl Timing {
-    /// Returns the length of a lease. Followers wait for the election timeout L by their clocks, and every rate may be
-    /// wrong by e, so the leader counts on L(1 - 2e): by (1 - 2e)(1 + e) < 1 - e it ends first.
+    /// Returns the lease duration L(1 - 2e), where L is the minimum election timeout and e is the maximum clock drift.
+    /// Since (1 - 2e)(1 + e) < 1 - e, the lease expires before any follower's election timeout.
     pub(super) fn lease(&self) -> Micros {
         assert!(self.clock_error_ppm < 500_000, "a lease needs clocks with an error below 50 %");
         Micros(self.election_min.0 * (1_000_000 - 2 * u64::from(self.clock_error_ppm)) / 1_000_000)
@@ -54,8 +54,8 @@ impl<C: Command> Paxos<C> {
         }
         match context.config.reads {
             ReadPath::ReadIndex => {
-                // Only a round that begins after the read's arrival proves anything about it. One round runs at a
-                // time, and the next one serves all reads that arrive meanwhile.
+                // Only a round that starts after the read arrives can confirm it. One round runs at a time, and the
+                // next round covers all reads that arrive in the meantime.
                 let round = leader.round + 1;
                 leader.wanted_round = leader.wanted_round.max(round);
                 self.start_wanted_round(context);
@@ -66,7 +66,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Returns the latest heartbeat round that a majority has answered.
+    /// Returns the latest heartbeat round that a majority has acknowledged.
     pub fn confirmed_round(&self, config: &Config) -> u64 {
         self.quorum_value(config, |answer| answer.round)
     }
@@ -76,7 +76,7 @@ impl<C: Command> Paxos<C> {
         now < Micros(sent.0.saturating_add(config.timing.lease().0))
     }
 
-    /// Returns the largest value that the replies of a majority reach. The leader itself counts as having replied.
+    /// Returns the largest value that a majority of heartbeat replies meet or exceed, counting the leader itself.
     fn quorum_value(&self, config: &Config, value: impl Fn(&HeartbeatReply) -> u64) -> u64 {
         let ReplicaRole::Leader(leader) = &self.role else { return 0 };
         let mut values: Vec<u64> = config
@@ -89,7 +89,7 @@ impl<C: Command> Paxos<C> {
         values[config.quorum() - 1]
     }
 
-    /// Starts the heartbeat round that a read waits for, unless an earlier round is still unanswered.
+    /// Starts the heartbeat round that pending reads need, unless an earlier round is still unconfirmed.
     pub(super) fn start_wanted_round(&mut self, context: &mut PaxosContext<'_, C>) {
         let ReplicaRole::Leader(leader) = &self.role else { return };
         let is_wanted = leader.wanted_round > leader.round;
@@ -98,7 +98,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Returns the sending time for a heartbeat, or 0 if the group does not use leases.
+    /// Returns the timestamp to put in a heartbeat, or 0 if the group does not use leases.
     pub(super) fn stamp(config: &Config, now: Micros) -> Micros {
         if config.reads == ReadPath::Lease { now } else { Micros(0) }
     }

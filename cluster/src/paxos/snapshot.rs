@@ -1,8 +1,9 @@
 //! Snapshots: log compaction, and the transfer of a snapshot to a peer that has fallen behind.
 //!
-//! A snapshot is the encoded state of the replica's owner, which decodes it again. On the disk it replaces the
-//! records that it covers in one atomic write. It travels in pages, and each acknowledgement requests the next page. A
-//! replica installs it only if it is newer than its own state, keeps accepted entries above it, and keeps its promise.
+//! A snapshot is the serialized state of the node that embeds the replica (its owner), and only the owner decodes it.
+//! On disk, it atomically replaces the records it covers. It is transferred in pages, and each acknowledgement requests
+//! the next page. A replica installs a snapshot only if it is newer than the local state, and keeps its promise and any
+//! later accepted entries.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,12 +19,12 @@ use crate::message::{Command, Entry, PaxosMessage};
 use crate::node::NodeId;
 use crate::vec_map::VecMap;
 
-/// An encoded state after a certain slot.
+/// The serialized state machine as of a given slot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Snapshot {
     /// The last slot that was applied to the state.
     pub last: Slot,
-    /// The encoded state of the replica's owner.
+    /// The serialized state machine, which is opaque to Paxos.
     #[serde(with = "crate::bytes")]
     pub state: Arc<[u8]>,
 }
@@ -36,7 +37,7 @@ pub(super) struct SnapshotPage {
     pub(super) bytes: Arc<[u8]>,
 }
 
-/// A snapshot that has partly arrived.
+/// A partially received snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct IncomingSnapshot {
     from: NodeId,
@@ -47,19 +48,19 @@ struct IncomingSnapshot {
     resumed: u8,
 }
 
-/// The latest snapshot, and the snapshots in transfer to and from other replicas.
+/// The latest snapshot, plus the incoming and outgoing snapshot transfers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct SnapshotTransfers {
     latest: Option<Snapshot>,
-    /// True if the owner has not yet loaded the latest snapshot.
+    /// True if the embedding node has not yet loaded the latest snapshot.
     is_unclaimed: bool,
-    /// The snapshot that is being sent to each peer. A transfer continues with the same snapshot even after a newer
-    /// one was taken; otherwise a slow peer would start over again and again.
+    /// The snapshot being sent to each peer. A transfer keeps using the same snapshot even after a newer one is taken;
+    /// otherwise a slow peer would keep starting over.
     outgoing: VecMap<NodeId, Snapshot>,
     incoming: Option<IncomingSnapshot>,
 }
 
-/// The effect of a received page.
+/// How a received page relates to the snapshot transfer in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PageReceipt {
     Starts,
@@ -71,14 +72,15 @@ enum PageReceipt {
 const RESUMED_MAX: u8 = 5;
 
 impl SnapshotTransfers {
-    /// Stores a snapshot from the disk or from a peer, for the owner to load.
+    /// Stores a snapshot read from disk or received from a peer, for the embedding node to load.
     pub(super) fn restore(&mut self, snapshot: Snapshot) {
         self.latest = Some(snapshot);
         self.is_unclaimed = true;
         self.incoming = None;
     }
 
-    /// Returns the last slot and the received bytes of a transfer from `peer`, unless the transfer has stalled.
+    /// Records an attempt to resume the transfer from `peer`. Returns the snapshot's last slot and the number of bytes
+    /// received, unless the transfer has stalled.
     pub(super) fn resume(&mut self, peer: NodeId) -> Option<(Slot, u64)> {
         let incoming = self.incoming.as_mut().filter(|incoming| incoming.from == peer)?;
         incoming.resumed += 1;
@@ -108,7 +110,7 @@ impl SnapshotTransfers {
         }
     }
 
-    /// Returns the incoming snapshot if all of it has arrived.
+    /// Removes and returns the incoming snapshot if it is complete.
     fn take_complete(&mut self) -> Option<Snapshot> {
         let incoming = self.incoming.take_if(|incoming| incoming.bytes.len() as u64 >= incoming.size)?;
         Some(Snapshot { last: incoming.last, state: incoming.bytes.into() })
@@ -125,9 +127,9 @@ impl<C: Command> Paxos<C> {
         applied.0.saturating_sub(self.log.base().0) > config.limits.compaction_slots
     }
 
-    /// Replaces the entries up to `last` by a snapshot of the state after this slot, in memory and on the disk.
+    /// Replaces the entries up to `last` with a snapshot of the state at that slot, both in memory and on disk.
     pub fn compact(&mut self, context: &mut PaxosContext<'_, C>, last: Slot, state: &impl Serialize) {
-        // The new snapshot will be about as long as the last one.
+        // The new snapshot will be about the same size as the previous one.
         let expected = self.transfers.latest.as_ref().map_or(0, |latest| latest.state.len() * 9 / 8);
         let mut encoded = Vec::with_capacity(expected);
         encode_onto(state, &mut encoded);
@@ -141,8 +143,8 @@ impl<C: Command> Paxos<C> {
         context.effects.event(Event::SnapshotWritten { last, bytes });
     }
 
-    /// Returns a snapshot that the owner must load before it applies further entries, after a start or an
-    /// installation.
+    /// Takes the snapshot that was recovered at boot or installed from a peer. The caller must load it before applying
+    /// more entries.
     pub fn take_restored(&mut self) -> Option<Snapshot> {
         if !core::mem::take(&mut self.transfers.is_unclaimed) {
             return None;
@@ -150,7 +152,7 @@ impl<C: Command> Paxos<C> {
         self.transfers.latest.clone()
     }
 
-    /// Returns all records that the disk must hold.
+    /// Returns the records that represent the replica's current durable state.
     pub fn records(&self, config: &Config) -> Vec<Record<C>> {
         let identity = self.can_vote.then_some(Record::Identity { node: config.id });
         let promise = self.can_vote.then_some(Record::Promise { ballot: self.promised });
@@ -164,7 +166,7 @@ impl<C: Command> Paxos<C> {
         before.chain(self.log.accepted().map(accept)).collect()
     }
 
-    /// Atomically replaces the records on the disk by the current ones.
+    /// Atomically rewrites the disk with the replica's current records, including its snapshot.
     fn write_snapshot(&mut self, context: &mut PaxosContext<'_, C>, deferring: Bug) {
         assert!(self.transfers.latest.is_some(), "there is a snapshot to write");
         let mut records = self.records(context.config);
@@ -175,7 +177,7 @@ impl<C: Command> Paxos<C> {
         context.effects.replace(records);
     }
 
-    /// Sends the first page of a snapshot to a peer that needs discarded slots.
+    /// Sends the first snapshot page to a peer that needs slots which have been compacted.
     pub(super) fn offer_snapshot(&mut self, context: &mut PaxosContext<'_, C>, to: NodeId, wanted: Slot) {
         let latest = self.transfers.latest.as_ref().expect("a snapshot covers the discarded slots");
         let offered = self.transfers.outgoing.entry(to).or_insert_with(|| latest.clone());
@@ -231,7 +233,7 @@ impl<C: Command> Paxos<C> {
         self.requested = None;
         let SnapshotPage { last, size, offset, .. } = page;
         if last <= self.log.commit() && !context.has(Bug::OldSnapshotInstalled) {
-            // The snapshot is older than the state here. Installing it would undo applied entries.
+            // The snapshot is older than the local state, so installing it would roll back applied entries.
             context.effects.send(from, PaxosMessage::SnapshotAck { last, received: size });
             return;
         }
@@ -247,16 +249,16 @@ impl<C: Command> Paxos<C> {
         } else if (receipt != PageReceipt::Repeats || offset == 0)
             && let Some((last, received)) = self.transfers.resume(from)
         {
-            // Acknowledging a repeated page would send all later pages twice. The first page is different: it offers a
-            // transfer, and the acknowledgement says where to continue.
+            // Acknowledging a duplicate page would cause all later pages to be sent twice. The first page is an
+            // exception: it offers a transfer, and the acknowledgement tells the sender where to resume.
             context.effects.send(from, PaxosMessage::SnapshotAck { last, received });
         }
     }
 
     fn install(&mut self, context: &mut PaxosContext<'_, C>, snapshot: Snapshot) {
         let last = snapshot.last;
-        // The slots in which this leader has proposed entries were chosen without it. It cannot know whether its own
-        // entries were chosen, so its commit point must no longer declare them as chosen.
+        // Slots in which this leader proposed entries were decided without it. It cannot know whether its own entries
+        // won, so it must stop advertising them as chosen through its commit index.
         let superseded = matches!(&self.role, ReplicaRole::Leader(leader) if last > leader.chosen_before);
         self.log.install(last);
         if context.has(Bug::InstallDropsAccepted) {

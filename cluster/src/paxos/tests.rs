@@ -1,4 +1,4 @@
-//! Tests of one replica: each step is one message or timer. Property tests check recovery from the disk.
+//! Unit tests that step a single replica one message or timer at a time, and property tests for crash recovery.
 //!
 //! Commands are numbers. The replica under test is node 1 in a group of three, unless a test says otherwise.
 
@@ -38,12 +38,12 @@ fn command(number: u64) -> Entry<u64> {
     Entry::Command(number)
 }
 
-/// The messages, records, timers and events of a step.
+/// The messages, records, timers and events that one step produced.
 #[derive(Debug, Default)]
 struct Step {
     sent: Vec<(u32, PaxosMessage<u64>)>,
     written: Vec<Record<u64>>,
-    /// The same records, as changes of the disk.
+    /// The step's records, as disk writes.
     writes: Vec<Write<Record<u64>>>,
     armed: Vec<Timer>,
     events: Vec<Event>,
@@ -359,8 +359,8 @@ fn leader_steps_down_when_it_hears_no_majority() {
     assert_eq!(script.paxos.role(), "follower");
 }
 
-/// A peer can learn from others what was chosen in a higher ballot, and still answer this leader. The leader's commit
-/// point would then declare its own entry as chosen on a third replica.
+/// A peer can learn an entry chosen in a higher ballot and still respond to this leader. Unless the leader steps down,
+/// its commit index would make a third replica treat the leader's own entry as chosen.
 #[test]
 fn leader_that_learns_another_entry_is_superseded() {
     let mut script = Script::leader();

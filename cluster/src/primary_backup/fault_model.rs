@@ -1,9 +1,9 @@
-//! The host's view of the mode primary-backup, and the fault model: which server may stop without loss of data.
+//! The harness interface and fault model of primary-backup mode: which servers can be stopped without data loss.
 //!
-//! Servers keep their state in memory. A primary or backup may therefore stop only if the other one is certain to take
-//! over: the view is acknowledged, both copies are in sync, and the view service has just heard from the other server.
-//! From then until the next view, the last copy and the view service are sheltered from faults. The decision looks at
-//! all nodes at once, which no node could do.
+//! Servers keep their state in memory, so a primary or backup may be stopped only if the other is certain to take over.
+//! That requires an acknowledged view, both replicas in sync, and a recent ping from the other server. Until the next
+//! view, the surviving replica and the view service are then protected from faults. These checks use the global state
+//! of all nodes, which no single node can see.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -32,12 +32,12 @@ impl PrimaryBackupHost {
     }
 }
 
-/// Returns the index of a server among the hosts, whose addresses count from 1.
+/// Converts a server's 1-based address to its index in the host list.
 fn index_of(server: NodeId) -> usize {
     server.0 as usize - 1
 }
 
-/// Returns the server if this very incarnation is running.
+/// Returns the server if the incarnation identified by `member` is still running.
 fn running_server<'a>(servers: &[Option<&'a PrimaryBackupHost>], member: Member) -> Option<&'a Server> {
     let server = servers[index_of(member.server)].and_then(PrimaryBackupHost::as_server)?;
     (server.boot == member.boot).then_some(server)
@@ -126,8 +126,8 @@ impl ServerView for PrimaryBackupHost {
         }
     }
 
-    /// Returns true if the view service has chosen a dead primary, and so waits for ever for its acknowledgement. That takes
-    /// a late ping of the dead server, and the loss of all pings of the last copy.
+    /// Returns true if the view service has chosen a dead primary and will wait forever for its acknowledgement. This
+    /// requires a delayed ping from the dead server and the loss of all pings from the surviving replica.
     fn is_beyond_repair(servers: &[Option<&Self>]) -> bool {
         let service = servers[0].and_then(PrimaryBackupHost::as_view_service);
         let view = service.filter(|service| !service.is_acknowledged).and_then(|service| service.view);

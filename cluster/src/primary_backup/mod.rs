@@ -1,9 +1,10 @@
-//! The mode primary-backup: a primary answers clients, a backup executes every operation first, and a view service
-//! decides which server has which role.
+//! Primary-backup mode: the primary serves clients, the backup executes every operation first, and a view service
+//! assigns the roles.
 //!
-//! All hosts run the same node type: the first host is the [`ViewService`], the others are [`Server`]s. Servers keep
-//! their state in memory, so a restart loses it. The data survives as long as one of the two copies lives until a
-//! third server has a new copy. `fault_model.rs` tells which faults would destroy both.
+//! All hosts run the same node type: the first host is the [`ViewService`], and the others are [`Server`]s. Servers
+//! keep their state in memory and lose it on restart. Data survives a failure as long as the remaining replica stays up
+//! until its state has been copied to a third server. `fault_model.rs` determines which faults would destroy both
+//! copies.
 
 mod fault_model;
 mod replication;
@@ -24,7 +25,7 @@ pub use self::view_service::{ViewConfig, ViewRecord, ViewService, ViewTimer};
 #[doc(hidden)]
 pub use crate::released::in_primary_backup::*;
 
-/// The time between two decisions of the view service.
+/// How often the view service checks whether the view must change.
 const INTERVAL: Micros = Micros::from_millis(100);
 
 /// The configuration of a host.
@@ -49,7 +50,7 @@ impl PrimaryBackupConfig {
     }
 }
 
-/// Returns the records that a new disk holds before the first start. The disk of a server is empty.
+/// Returns the records to write to a new disk before the first boot. Only the view service has any.
 pub fn identity_records(config: &PrimaryBackupConfig) -> Vec<ViewRecord> {
     match config {
         PrimaryBackupConfig::ViewService(config) => view_service::identity_records(config),
@@ -57,16 +58,16 @@ pub fn identity_records(config: &PrimaryBackupConfig) -> Vec<ViewRecord> {
     }
 }
 
-/// The timers of a host.
+/// The timers that a host can set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PrimaryBackupTimer {
-    /// A timer of the view service.
+    /// A view service timer.
     ViewService(ViewTimer),
-    /// A timer of a server.
+    /// A server timer.
     Server(ServerTimer),
 }
 
-/// The state of a host.
+/// A primary-backup host, which runs either the view service or a server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum PrimaryBackupHost {
     /// The host is the view service.
@@ -137,7 +138,7 @@ impl Node for PrimaryBackupHost {
     }
 }
 
-/// Converts an input of the host to one of its view service or server.
+/// Converts a host input into an input for the view service or server that the host runs.
 fn convert_input<N>(
     input: Input<PrimaryBackupHost>,
     convert_timer: impl Fn(PrimaryBackupTimer) -> N::Timer,

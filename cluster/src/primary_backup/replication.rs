@@ -1,6 +1,7 @@
 //! The protocol between a primary and its backup: forwarding operations, and transferring the state to a new backup.
 //!
-//! A message counts only within its view. Everything is repeated until it is acknowledged, and repeating does no harm.
+//! A message is valid only in the view in which it was sent. Messages are idempotent and are retransmitted until
+//! acknowledged.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -16,7 +17,7 @@ use crate::view::Member;
 /// The number of resends after which the planted bug [`Bug::SilentBackupSkipped`] ignores the backup.
 const SILENT_RESENDS_MAX: u32 = 3;
 
-/// The largest number of bytes of a state in one message.
+/// The maximum size of one state transfer page, in bytes.
 const PAGE_BYTES: usize = 24_000;
 
 /// A page of a primary's state, as received by the backup.
@@ -32,26 +33,26 @@ struct StatePage {
 pub(super) enum BackupStatus {
     /// The view has no backup, or its backup is dead.
     Absent,
-    /// The backup is receiving the state after operation `opnum`, and has acknowledged `received` bytes of it.
+    /// The backup is receiving the state as of operation `opnum`, and has acknowledged `received` bytes.
     Transferring { opnum: u64, state: Arc<[u8]>, received: usize },
     /// The backup has the state and executes every operation before the primary.
     InSync,
 }
 
-/// The progress of a backup in receiving the state of its primary.
+/// A backup's progress in receiving its primary's state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct BackupCopy {
     pub(super) in_sync: bool,
-    /// The part of the encoded state that has arrived.
+    /// The serialized state received so far.
     pub(super) bytes: Vec<u8>,
 }
 
-/// The context of a server of the mode primary-backup.
+/// Helper methods on a primary-backup server's context.
 pub(super) trait ServerContext {
-    /// Returns true if `bug` is switched on.
+    /// Returns true if `bug` is enabled.
     fn has(&self, bug: Bug) -> bool;
 
-    /// Sends a message of the mode primary-backup.
+    /// Sends a primary-backup protocol message.
     fn send(&mut self, to: NodeId, message: PrimaryBackupMessage);
 }
 
@@ -170,7 +171,7 @@ impl Server {
         if context.has(Bug::TransferInstalledTwice) && copy.in_sync && page.offset == 0 {
             *copy = BackupCopy { in_sync: false, bytes: Vec::new() };
         }
-        // A repeated page is acknowledged and ignored.
+        // A duplicate page is acknowledged but otherwise ignored.
         if !copy.in_sync && copy.bytes.len() as u64 == page.offset {
             copy.bytes.extend_from_slice(&page.bytes);
             if copy.bytes.len() as u64 == page.size {
@@ -182,7 +183,7 @@ impl Server {
         context.send(from, PrimaryBackupMessage::TransferAck { view, held });
     }
 
-    /// Installs the complete state of the primary.
+    /// Installs the primary's state once it has been fully received.
     fn install(&mut self, context: &mut Context<'_, Self>, opnum: u64) {
         let ServerRole::Backup(copy) = &mut self.role else { unreachable!("only a backup installs a state") };
         let bytes = core::mem::take(&mut copy.bytes);
@@ -215,10 +216,9 @@ impl Server {
         }
     }
 
-    /// Handles a refusal by the server that should be the backup. A higher boot number proves that the backup of this
-    /// view is dead. The primary may continue alone only while it has not acknowledged the view, because until then
-    /// there is no later view. After that the backup may have been promoted before it died, and only the view service
-    /// knows.
+    /// Handles a rejection from the expected backup. A higher boot number proves that this view's backup has crashed.
+    /// The primary may continue alone only if it has not yet acknowledged the view, because no later view can exist
+    /// until then. Otherwise the backup may have been promoted before it crashed, which only the view service knows.
     fn on_refused(&mut self, context: &mut Context<'_, Self>, by: Member) {
         let may_go_on = match &self.role {
             ServerRole::Primary(BackupStatus::Transferring { .. }) => true,

@@ -1,4 +1,4 @@
-//! A server of the mode primary-backup, which is primary, backup or idle in the current view.
+//! A primary-backup server, which acts as primary, backup or idle spare depending on the current view.
 //!
 //! The primary handles one operation at a time, reads included:
 //!
@@ -9,9 +9,9 @@
 //! primary -> client   done
 //! ```
 //!
-//! So the backup is never behind, and at most one operation ahead. A server becomes primary only if it had the state
-//! in the previous view, and it acknowledges a view only after its backup has the state. An unfinished operation stays
-//! first in the queue when the view changes, so the order of operations never forks.
+//! The backup is therefore never behind, and at most one operation ahead. A server becomes primary only if it held the
+//! state in the previous view, and it acknowledges a view only after its backup has received the state. An in-flight
+//! operation stays at the head of the queue across a view change, so the operation order never diverges.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -38,11 +38,11 @@ pub struct ServerConfig {
     pub id: NodeId,
     /// The address of the view service.
     pub view_service: NodeId,
-    /// The shortest and the longest time between two pings.
+    /// The minimum and maximum interval between pings.
     pub ping: (Micros, Micros),
-    /// The shortest and the longest time before an unacknowledged message to the backup is repeated.
+    /// The minimum and maximum delay before an unacknowledged message to the backup is retransmitted.
     pub resend: (Micros, Micros),
-    /// The bugs that are switched on.
+    /// The enabled planted bugs.
     pub bugs: Bugs,
 }
 
@@ -55,7 +55,7 @@ impl ServerConfig {
     }
 }
 
-/// The timers of a server.
+/// The timers that a server can set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ServerTimer {
     /// The server sends its next ping to the view service.
@@ -64,7 +64,7 @@ pub enum ServerTimer {
     Resend,
 }
 
-/// The largest number of requests in the queue of a primary. Further ones are dropped, and the clients retry.
+/// The capacity of the primary's request queue. Excess requests are dropped, and their clients retry.
 const PENDING_MAX: usize = 256;
 /// The role of a server in its view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -84,9 +84,9 @@ pub struct Server {
     pub(super) shard: Shard,
     /// The number of the last executed operation.
     pub(super) opnum: u64,
-    /// The queue of a primary. Its first operation is in progress if the backup is in sync.
+    /// The primary's request queue. If the backup is in sync, the request at the head is in flight.
     pub(super) pending: VecDeque<PendingRequest>,
-    /// The number of times that the message to the backup was repeated, as far as it matters.
+    /// How many times the current message to the backup has been retransmitted. Used only by a planted bug.
     pub(super) resends: u32,
 }
 
@@ -150,26 +150,26 @@ impl Server {
         }
     }
 
-    /// Returns true if the server is a primary that answers clients.
+    /// Returns true if the server is a primary that is ready to serve clients.
     pub fn is_serving(&self) -> bool {
         matches!(self.role, ServerRole::Primary(BackupStatus::Absent | BackupStatus::InSync))
     }
 
-    /// Returns true if the server has its role in `view` and holds the current state.
+    /// Returns true if the server is primary or backup in `view` and holds the current state.
     pub fn is_in_sync(&self, view: u64) -> bool {
         let in_sync = matches!(&self.role, ServerRole::Backup(copy) if copy.in_sync);
         self.view.is_some_and(|own| own.num == view) && (in_sync || self.is_serving())
     }
 }
 
-/// Changes of view.
+/// View changes.
 impl Server {
     pub(super) fn view_num(&self) -> u64 {
         self.view.map_or(0, |view| view.num)
     }
 
-    /// Returns the number of the view that the server acknowledges: the previous one until it is ready in the current
-    /// one.
+    /// Returns the view number to acknowledge in pings. The current view is not acknowledged until the server is ready
+    /// in it.
     fn acknowledged(&self, bugs: Bugs) -> u64 {
         match &self.role {
             ServerRole::Idle | ServerRole::Backup(BackupCopy { in_sync: false, .. }) => 0,
@@ -209,7 +209,7 @@ impl Server {
             };
             self.role = ServerRole::Primary(backup_status);
         } else {
-            // The state may be outdated. The waiting requests were never answered, so they can be dropped.
+            // The state may be stale. Pending requests were never acknowledged, so they can be dropped.
             self.pending.clear();
             let is_backup = view.backup == Some(own);
             let copy = BackupCopy { in_sync: false, bytes: Vec::new() };
@@ -229,7 +229,8 @@ impl Server {
         postcard::to_allocvec(&shard).expect("a shard can always be encoded").into()
     }
 
-    /// Acknowledges the view and continues with the queue, because the backup has the state or there is none.
+    /// Acknowledges the view and resumes the request queue. Called once the backup has the state, or if there is no
+    /// backup.
     pub(super) fn start_serving(&mut self, context: &mut Context<'_, Self>) {
         assert!(self.is_serving(), "a primary serves only after its backup has the state");
         let (num, opnum, state) = (self.view_num(), self.opnum, self.shard.digest());
@@ -239,7 +240,7 @@ impl Server {
     }
 }
 
-/// Operations of clients.
+/// Client requests.
 impl Server {
     fn on_request(&mut self, context: &mut Context<'_, Self>, from: NodeId, request: Request) {
         if !matches!(self.role, ServerRole::Primary(_)) {
@@ -254,8 +255,8 @@ impl Server {
             context.effects.reply(from, &request, outcome);
             return;
         }
-        // An executed request need not be executed again. This only saves a round trip; the session makes the
-        // execution unique.
+        // Reply to a duplicate request right away. This only saves a round trip; the session check during execution is
+        // what guarantees exactly-once semantics.
         if !context.has(Bug::NoDeduplication)
             && let Some(stored) = self.shard.stored(&request, context.config.bugs)
         {
@@ -275,7 +276,7 @@ impl Server {
         }
     }
 
-    /// Continues with the queue: executes all requests if there is no backup, or forwards the first one.
+    /// Processes the request queue: executes all requests if there is no backup, otherwise forwards the first one.
     pub(super) fn process_pending(&mut self, context: &mut Context<'_, Self>) {
         self.resends = 0;
         context.effects.cancel(ServerTimer::Resend);
@@ -297,7 +298,7 @@ impl Server {
         self.send_to_backup(context);
     }
 
-    /// Executes the first request of the queue and answers it.
+    /// Executes the request at the head of the queue and replies to its client.
     pub(super) fn execute_next(&mut self, context: &mut Context<'_, Self>) {
         let PendingRequest { request, from } = self.pending.pop_front().expect("the queue is not empty");
         let outcome = self.execute(context, self.view_num(), &request);

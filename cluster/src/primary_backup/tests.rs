@@ -1,4 +1,4 @@
-//! Tests of the view service and three servers together. Each test delivers, holds back and repeats messages by hand.
+//! Tests the view service together with three servers. Each test explicitly delivers, delays and duplicates messages.
 //!
 //! A monitor observes all events. Random schedules are in `walks.rs` and in the harness.
 
@@ -123,7 +123,7 @@ impl TestCluster {
         }
     }
 
-    /// Delivers all messages that are not held back, and those that follow from them.
+    /// Delivers all messages that are not held back, including any sent in response.
     fn deliver(&mut self) {
         while let Some(place) = self.in_transit.iter().position(|envelope| !(self.held)(envelope)) {
             let envelope = self.in_transit.remove(place);
@@ -141,7 +141,8 @@ impl TestCluster {
         self.deliver();
     }
 
-    /// Runs intervals of the view service, in which the servers `alive` ping and repeat unacknowledged messages.
+    /// Runs `count` view service intervals, in which the servers in `alive` ping and retransmit unacknowledged
+    /// messages.
     fn intervals(&mut self, count: u32, alive: &[NodeId]) {
         for _ in 0..count {
             for server in alive {
@@ -295,7 +296,7 @@ fn no_server_answers_after_all_copies_are_lost() {
     assert_eq!(cluster.breaches, []);
 }
 
-/// The primary is cut off from the view service, but not from its backup.
+/// The primary is partitioned from the view service, but not from its backup.
 #[test]
 fn a_deposed_primary_answers_nothing() {
     for (bugs, answered) in [(&[][..], false), (&[Bug::BackupIgnoresView][..], true)] {
@@ -331,7 +332,7 @@ fn a_late_forward_of_an_older_view_is_refused() {
     }
 }
 
-/// The old primary was cut off during a failover, and its former backup has restarted since.
+/// The old primary was partitioned during a failover, and its former backup has since restarted.
 #[test]
 fn a_primary_does_not_continue_alone_when_its_backup_restarts() {
     for (bugs, answers) in [(&[][..], 1), (&[Bug::RestartedBackupSkipped][..], 2)] {
@@ -409,7 +410,7 @@ fn a_view_is_not_acknowledged_before_its_backup_has_the_state() {
     }
 }
 
-/// A copy of the transfer arrives after further operations were executed.
+/// A duplicate state transfer arrives after more operations have been executed.
 #[test]
 fn a_repeated_transfer_is_not_installed_again() {
     for (bugs, length) in [(&[][..], 1), (&[Bug::TransferInstalledTwice][..], 0)] {
@@ -469,7 +470,7 @@ fn forwards_out_of_order_are_executed_in_order() {
     assert_eq!(cluster.breaches, []);
 }
 
-/// An unfinished operation remains the next one after a change of view.
+/// An in-flight operation is still executed next after a view change.
 #[test]
 fn an_unfinished_operation_continues_with_the_next_backup() {
     let mut cluster = TestCluster::settled(&[]);

@@ -1,9 +1,9 @@
 //! The view service: one durable node that decides which server is primary and which is backup.
 //!
-//! A view changes only after its primary has acknowledged it, and the next primary is always the old primary or its
-//! backup, so it has the state. A view is durable before it is sent. A server is dead if it has not pinged for two
-//! full intervals, or if it pings with a higher boot number than the view names. The view service does not know what
-//! servers store. It is a single point of failure on purpose, as in the labs of many courses on distributed systems.
+//! A view changes only after its primary has acknowledged it. The next primary is always the old primary or its backup,
+//! so it has the state. A view is persisted before it is sent. A server is considered dead if it has not pinged for two
+//! full intervals, or if it pings with a higher boot number than the one in the view. The view service knows nothing
+//! about the stored data. It is deliberately a single point of failure, as in many distributed systems course labs.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -23,18 +23,18 @@ use crate::view::{Member, View};
 pub struct ViewConfig {
     /// The address of the view service.
     pub id: NodeId,
-    /// The servers, in the order in which they get roles.
+    /// The servers, in order of preference for role assignment.
     pub servers: Vec<NodeId>,
-    /// The time between two decisions.
+    /// How often the view service checks whether the view must change.
     pub interval: Micros,
-    /// The bugs that are switched on.
+    /// The enabled planted bugs.
     pub bugs: Bugs,
 }
 
-/// A durable record of the view service.
+/// A record that the view service persists to disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ViewRecord {
-    /// The owner of the disk. It is written once, before the first start.
+    /// Identifies the node that owns the disk. Written once, before the first boot.
     Identity {
         /// The address of the node that owns the disk.
         node: NodeId,
@@ -51,16 +51,16 @@ pub enum ViewRecord {
 /// The timer of the view service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ViewTimer {
-    /// An interval has ended.
+    /// Fires at the end of each failure detection interval.
     Interval,
 }
 
 /// The number of views after which the disk is rewritten, so that it stays small.
 const VIEWS_PER_DISK: u64 = 64;
-/// The number of full intervals without a ping after which a server is dead.
+/// A server is considered dead after this many full intervals without a ping.
 const SILENT_INTERVALS: u32 = 2;
 
-/// Returns the records that a new disk holds before the first start.
+/// Returns the records to write to a new disk before the first boot.
 pub(super) fn identity_records(config: &ViewConfig) -> Vec<ViewRecord> {
     assert!(!config.id.is_client(), "the address of a server is below those of clients");
     vec![ViewRecord::Identity { node: config.id }]
@@ -69,7 +69,7 @@ pub(super) fn identity_records(config: &ViewConfig) -> Vec<ViewRecord> {
 /// The state of the view service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ViewService {
-    /// True if the disk is complete. A view service that lost records refuses all requests from then on.
+    /// True if the disk is intact. A view service that has lost records permanently rejects all requests.
     pub(super) serves: bool,
     /// The current view.
     pub(super) view: Option<View>,
@@ -79,7 +79,7 @@ pub struct ViewService {
     pings: VecMap<NodeId, u64>,
     /// The servers that pinged in the previous interval, with their boot numbers.
     previous_pings: VecMap<NodeId, u64>,
-    /// The number of full intervals since the start, up to [`SILENT_INTERVALS`].
+    /// The number of full intervals since boot, capped at [`SILENT_INTERVALS`].
     intervals: u32,
     deferred: Vec<ViewRecord>,
 }
@@ -172,7 +172,7 @@ impl ViewService {
         if !context.config.servers.contains(&from.server) {
             return;
         }
-        // A late ping of a dead incarnation says nothing about the living one.
+        // A delayed ping from an earlier incarnation says nothing about the current one.
         let is_old = self.newest_boot(from.server) > from.boot;
         if is_old && !context.config.bugs.has(Bug::OldBootTaken) {
             return;
@@ -206,7 +206,7 @@ impl ViewService {
         context.effects.send(to, Message::PrimaryBackup(message));
     }
 
-    /// Returns the boot number in the latest ping of a server from the current or the previous interval.
+    /// Returns the boot number from the server's latest ping in the current or previous interval.
     fn heard_boot(&self, server: NodeId) -> Option<u64> {
         self.pings.get(&server).or(self.previous_pings.get(&server)).copied()
     }
@@ -223,13 +223,13 @@ impl ViewService {
 
     fn is_dead(&self, config: &ViewConfig, member: Member) -> bool {
         match self.heard_boot(member.server) {
-            // Another incarnation pings, so this one has ended.
+            // A ping from another incarnation means that this one has crashed.
             Some(boot) => boot != member.boot && !config.bugs.has(Bug::RestartUnnoticed),
             None => self.intervals >= SILENT_INTERVALS,
         }
     }
 
-    /// Moves on to the next view if the current one is acknowledged and its roles should change.
+    /// Advances to the next view if the current one is acknowledged and its roles need to change.
     fn choose_next_view(&mut self, context: &mut Context<'_, Self>) {
         let Some(view) = self.view else {
             if let Some(primary) = self.find_spare(context.config, &[]) {
@@ -259,7 +259,7 @@ impl ViewService {
         }
     }
 
-    /// Returns the first living server that is not in `taken`.
+    /// Returns the first live server that is not in `taken`.
     fn find_spare(&self, config: &ViewConfig, taken: &[Option<Member>]) -> Option<Member> {
         let is_taken = |server: &NodeId| taken.iter().flatten().any(|member| member.server == *server);
         let others = config.servers.iter().filter(|server| !is_taken(server));

@@ -1,8 +1,8 @@
-//! A replica of the mode paxos: Multi-Paxos, a state machine, and the clients that wait for answers.
+//! A replica in `paxos` mode: Multi-Paxos, a state machine and the pending client requests.
 //!
-//! The leader proposes each request, every replica executes it when its slot is applied, and the leader answers the
-//! client. The replicated state machine is any [`Machine`]. It lives in memory: after a restart the replica loads the
-//! last snapshot and executes the log again, as far as it is known to be chosen.
+//! The leader proposes each request, every replica executes it when its slot is applied, and the leader replies to the
+//! client. The replicated state machine can be any [`Machine`]. It is kept in memory: after a restart, the replica
+//! loads the latest snapshot and replays the log entries known to be chosen.
 
 mod pending_requests;
 
@@ -33,7 +33,7 @@ use crate::session::{Execution, Outcome, Request, Shard};
 #[doc(hidden)]
 pub use crate::server_view::ServerView;
 
-/// A durable record of a replica whose log holds client requests.
+/// An on-disk record for a replica whose log holds client requests.
 pub type ReplicaRecord = paxos::Record<Request>;
 
 impl Command for Request {
@@ -50,15 +50,15 @@ impl Command for Request {
 pub trait Machine: Clone + Eq + Hash + Debug + Default + Serialize + DeserializeOwned + 'static {
     /// Executes a request at most once. `replica` matters only for planted bugs.
     fn execute(&mut self, request: &Request, bugs: Bugs, replica: NodeId) -> Execution;
-    /// Returns the reply that the operation would give now, without executing it.
+    /// Returns the reply that the operation would produce, without changing the state.
     fn evaluate(&self, operation: &Operation) -> Reply;
-    /// Returns the client sessions. A shard is its own sessions.
+    /// Returns the shard that stores the client sessions. A `Shard` returns itself.
     fn sessions(&self) -> &Shard;
-    /// Returns the client sessions for changes by planted bugs.
+    /// Returns the client sessions mutably. Used only by planted bugs.
     fn sessions_mut(&mut self) -> &mut Shard;
     /// Returns a digest of the whole state machine, sessions included.
     fn digest(&self) -> u64;
-    /// Returns a copy of the state without its sessions. Only planted bugs need it.
+    /// Returns a copy of the state without its sessions. Used only by planted bugs.
     #[must_use]
     fn without_sessions(&self) -> Self;
 }
@@ -96,7 +96,7 @@ pub struct Replica<M = Shard> {
     machine: M,
     applied: Slot,
     incarnation: u64,
-    /// The requests that wait for a slot or for a round of heartbeats.
+    /// The requests waiting for their slot to be applied or for a heartbeat round to be confirmed.
     pending: PendingRequests<PendingRequest>,
 }
 
@@ -118,7 +118,8 @@ impl<M: Machine> Node for Replica<M> {
         let context = &mut Context { config, now: Micros(0), effects };
         let paxos = context.with_paxos(|context| Paxos::start(context, incarnation, disk));
         let (machine, pending) = (M::default(), PendingRequests::default());
-        // Only this bug reads the number. Without it, a restart may lead to a state that was there before.
+        // Only this bug uses the incarnation number. Zeroing it otherwise lets a restart reach an already visited
+        // state.
         let incarnation = if config.bugs.has(Bug::HashOrderApply) { incarnation } else { 0 };
         let mut replica = Self { paxos, machine, applied: Slot::ZERO, incarnation, pending };
         if replica.restore() {
@@ -167,7 +168,7 @@ impl<M: Machine> Replica<M> {
         &self.machine
     }
 
-    /// Applies newly chosen entries, answers clients and compacts the log, after each step of Paxos.
+    /// Applies newly chosen entries, replies to clients and compacts the log. Called after each Paxos step.
     fn catch_up(&mut self, context: &mut Context<'_, Self>) {
         if !context.config.bugs.has(Bug::ReplyBySlot) {
             self.pending.set_leadership(self.paxos.leading_ballot());
@@ -192,14 +193,14 @@ impl<M: Machine> Replica<M> {
     /// Loads the latest snapshot if Paxos has a new one.
     fn restore(&mut self) -> bool {
         let Some(snapshot) = self.paxos.take_restored() else { return false };
-        // Decoding fails only if a planted bug reads damaged data.
+        // Decoding fails only if a planted bug reads corrupt data.
         self.machine = postcard::from_bytes(&snapshot.state).unwrap_or_default();
         self.applied = snapshot.last;
         self.pending.forget_up_to(snapshot.last);
         true
     }
 
-    /// Replaces the applied part of the log by a snapshot if it is long enough.
+    /// Compacts the applied log prefix into a snapshot once the prefix is long enough.
     fn compact(&mut self, context: &mut Context<'_, Self>) {
         if !self.paxos.is_compaction_due(context.config, self.applied) {
             return;
@@ -224,8 +225,8 @@ impl<M: Machine> Replica<M> {
             self.answer_read(context, from, &request);
             return;
         }
-        // An executed request needs no slot. This only saves space in the log; the check when the entry is applied
-        // makes the execution unique.
+        // A duplicate request needs no slot. This only saves log space; the session check at apply time is what
+        // guarantees exactly-once semantics.
         if !context.config.bugs.has(Bug::NoDeduplication)
             && let Some(stored) = self.machine.sessions().stored(&request, context.config.bugs)
         {
@@ -255,14 +256,14 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Answers a read from the applied state.
+    /// Serves a read from the applied state.
     fn answer_read(&self, context: &mut Context<'_, Self>, to: NodeId, request: &Request) {
         assert!(!request.operation.is_mutation(), "only reads go without the log");
         let outcome = Outcome::Reply(self.machine.evaluate(&request.operation));
         context.effects.reply(to, request, outcome);
     }
 
-    /// Answers the reads whose heartbeat round is confirmed.
+    /// Serves the reads whose heartbeat round has been confirmed.
     fn answer_confirmed_reads(&mut self, context: &mut Context<'_, Self>) {
         if !self.pending.has_reads() {
             return;
@@ -332,7 +333,7 @@ impl<M: Machine> Replica<M> {
         let pending = self.pending.take(slot);
         let execution = match entry {
             Entry::Noop => None,
-            // A planted bug can read damaged data with sequence number 0.
+            // A planted bug can read a corrupt request with sequence number 0.
             Entry::Command(request) if request.seq == 0 => None,
             Entry::Command(request) => {
                 Some((request, self.machine.execute(request, context.config.bugs, context.config.id)))

@@ -1,7 +1,7 @@
-//! The requests whose clients wait for an answer, by log slot or by heartbeat round.
+//! Client requests awaiting a reply, indexed by log slot or heartbeat round.
 //!
-//! All of them arrived under the current leadership. When the leadership ends, they are dropped, because another
-//! leader may fill their slots with other commands.
+//! All pending requests arrived during the leader's current ballot. They are dropped when it steps down, because
+//! another leader may fill their slots with different commands.
 
 use alloc::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use crate::sorted_map::SortedMap;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PendingRequests<R> {
     by_slot: SortedMap<Slot, R>,
-    /// Reads with the number of the round that they wait for, in ascending order.
+    /// Pending reads, each with the heartbeat round it is waiting for, in round order.
     reads: VecDeque<(u64, R)>,
     leadership: Option<Ballot>,
 }
@@ -24,7 +24,7 @@ impl<R> Default for PendingRequests<R> {
 }
 
 impl<R> PendingRequests<R> {
-    /// Sets the ballot in which the replica leads. If it has changed, all requests are dropped.
+    /// Records the ballot in which the replica is leader, and drops all requests if it has changed.
     pub(super) fn set_leadership(&mut self, leading: Option<Ballot>) {
         if leading != self.leadership {
             self.leadership = leading;
@@ -62,7 +62,7 @@ impl<R> PendingRequests<R> {
         self.by_slot.remove(&slot)
     }
 
-    /// Drops the requests for slots up to `last`. A snapshot covers them, and does not contain their replies.
+    /// Drops the requests for slots up to `last`, because the snapshot that covers them does not contain their replies.
     pub(super) fn forget_up_to(&mut self, last: Slot) {
         self.by_slot.forget_up_to(&last);
     }
@@ -73,7 +73,7 @@ impl<R> PendingRequests<R> {
         self.by_slot.values_mut().chain(reads).find(|request| holds(request))
     }
 
-    /// Returns the number of requests that wait for an answer.
+    /// Returns the number of pending requests.
     pub(super) fn len(&self) -> usize {
         self.by_slot.len() + self.reads.len()
     }

@@ -1,4 +1,4 @@
-//! Tests of one replica: which clients get which answers, and when.
+//! Tests which replies a single replica sends to its clients, and when.
 
 use super::*;
 use crate::ids::ClientId;
@@ -56,7 +56,7 @@ impl Script {
         self.on(Input::Message { from: TWO, message: Message::Paxos(message) })
     }
 
-    /// Returns the answer to the client in the same step, and the number of messages to other replicas.
+    /// Sends a request. Returns the immediate response, if any, and the number of messages sent to other replicas.
     fn ask(&mut self, request: Request) -> (Option<Outcome>, usize) {
         answer(self.on(Input::Message { from: CLIENT, message: Message::Request(request) }))
     }
@@ -125,7 +125,7 @@ fn reads_go_through_the_log() {
     assert_eq!(stale, (Some(Outcome::Reply(Reply::Value(None))), 0));
 }
 
-/// After a change of leader, the slot can hold another request.
+/// After a leader change, the slot may hold a different request.
 #[test]
 fn overwritten_request_is_not_answered() {
     for (bugs, answered) in [(&[][..], false), (&[Bug::ReplyBySlot], true)] {

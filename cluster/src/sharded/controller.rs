@@ -1,8 +1,8 @@
-//! The controller: a replicated state machine that makes configurations and keeps all of them.
+//! The shard controller: a replicated state machine that creates configurations and keeps their full history.
 //!
-//! Its answers are stored like those of any mutation, so a retried change takes effect once. Clients read
-//! configurations through the log by default. Configurations never change, so any replica may also send one that it
-//! has applied to a group or a client that only follows.
+//! Its replies are cached in client sessions, so a retried change takes effect only once. By default, clients read
+//! configurations through the log. Because configurations are immutable, any replica may also send one from its local
+//! state to a group or client that only needs to track them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -44,7 +44,7 @@ impl Controller {
         }
     }
 
-    /// Returns the configuration that the controller made last.
+    /// Returns the latest configuration.
     ///
     /// # Panics
     ///

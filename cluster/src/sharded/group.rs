@@ -1,7 +1,7 @@
-//! A replica of a shard group: Multi-Paxos, the state of the group, and the clients that wait for answers.
+//! A shard group replica: Multi-Paxos, the group's state machine and the pending client requests.
 //!
-//! The leader proposes requests, every replica applies them in slot order, and the leader answers. The further tasks
-//! of a leader are in `group_leader.rs`.
+//! The leader proposes requests, every replica applies them in slot order, and the leader replies. The leader's
+//! background tasks are in `group_leader.rs`.
 
 use alloc::vec::Vec;
 
@@ -29,24 +29,24 @@ pub use crate::released::in_sharded_group::*;
 /// The configuration of a replica.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
-    /// The group of the replica.
+    /// The group that the replica belongs to.
     pub group: GroupId,
-    /// The configuration of its Paxos part.
+    /// The configuration of the embedded Paxos replica.
     pub paxos: paxos::Config,
-    /// The replicas of the controller.
+    /// The addresses of the controller replicas.
     pub controllers: Vec<NodeId>,
     /// The members of every group that can ever be in a configuration.
     pub directory: Groups,
-    /// The time between two rounds of the leader's tasks.
+    /// The interval at which the leader runs its background tasks.
     pub tick: Micros,
 }
 
-/// The timers of a replica.
+/// The timers that a replica can set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum GroupTimer {
-    /// A timer of the Paxos part.
+    /// A timer set by the embedded Paxos replica.
     Paxos(paxos::Timer),
-    /// The leader performs its tasks.
+    /// Triggers the leader's periodic background tasks.
     Tick,
 }
 
@@ -60,7 +60,7 @@ impl From<paxos::Timer> for GroupTimer {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct GroupReplica {
     pub(super) paxos: Paxos<GroupCommand>,
-    /// The state of the group, as far as it is applied here.
+    /// The group's state as of this replica's last applied slot.
     pub(super) state: GroupState,
     pub(super) applied: Slot,
     led: Option<Ballot>,
@@ -130,9 +130,9 @@ impl Node for GroupReplica {
     }
 }
 
-/// The context of a replica of a shard group.
+/// Helper methods on a shard group replica's context.
 pub(super) trait GroupContext {
-    /// Returns true if `bug` is switched on.
+    /// Returns true if `bug` is enabled.
     fn has(&self, bug: Bug) -> bool;
 }
 
@@ -158,7 +158,7 @@ impl GroupReplica {
         self.paxos.leading_ballot().is_some()
     }
 
-    /// Follows changes of leadership, applies chosen entries and compacts the log, after each step.
+    /// Handles leadership changes, applies chosen entries and compacts the log. Called after each step.
     fn catch_up(&mut self, context: &mut Context<'_, Self>) {
         let leading = self.paxos.leading_ballot();
         if leading != self.led {
@@ -192,17 +192,17 @@ impl GroupReplica {
     /// Loads the latest snapshot if Paxos has a new one.
     fn restore(&mut self, config: &GroupConfig) -> bool {
         let Some(snapshot) = self.paxos.take_restored() else { return false };
-        // Decoding fails only if a planted bug reads damaged data.
+        // Decoding fails only if a planted bug reads corrupt data.
         let restored = postcard::from_bytes(&snapshot.state);
         self.state = restored.unwrap_or_else(|_| GroupState::new(config.group, SHARDS as usize));
         self.applied = snapshot.last;
-        // The snapshot does not contain the answers to these requests.
+        // The snapshot does not contain the replies to the pending requests.
         self.waiting.clear();
         self.proposed.clear();
         true
     }
 
-    /// Replaces the applied part of the log by a snapshot if it is long enough.
+    /// Compacts the applied log prefix into a snapshot once the prefix is long enough.
     fn compact(&mut self, context: &mut Context<'_, Self>) {
         if !self.paxos.is_compaction_due(&context.config.paxos, self.applied) {
             return;
@@ -227,7 +227,7 @@ impl GroupReplica {
         }
     }
 
-    /// Proposes a command unless the same one is in progress. Returns true if it is in progress afterwards.
+    /// Proposes a command unless an identical one is in flight. Returns true if the command is now in flight.
     pub(super) fn propose(&mut self, context: &mut Context<'_, Self>, command: GroupCommand) -> bool {
         let digest = command.digest();
         if self.led.is_none() || self.proposed.contains(&digest) {
@@ -265,8 +265,8 @@ impl GroupReplica {
         }
     }
 
-    /// Returns the reason why a request would be rejected, judged without a log entry. Rejections are never stored, so
-    /// a wrong one does no harm.
+    /// Predicts why a request would be rejected, without going through the log. Rejections are never cached, so a
+    /// spurious one is harmless.
     fn obstacle(&self, config: &GroupConfig, request: &Request) -> Option<Obstacle> {
         let bugs = config.paxos.bugs;
         if bugs.has(Bug::ServedBeforeInstall) || bugs.has(Bug::ServedAfterFreeze) {
@@ -284,7 +284,7 @@ impl GroupReplica {
         self.state.obstacle(&request.operation, request.id(), bugs)
     }
 
-    /// Answers the client if it still waits for this request. Without an outcome, the request is dropped.
+    /// Replies to the client if it is still waiting for this request. Drops the request if there is no outcome.
     pub(super) fn answer_client(
         &mut self,
         context: &mut Context<'_, Self>,

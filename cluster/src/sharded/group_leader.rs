@@ -1,7 +1,7 @@
-//! The tasks of a group's leader: following configurations, moving shards and completing transactions.
+//! A group leader's background tasks: polling for configurations, migrating shards and completing transactions.
 //!
-//! The leader proposes commands and repeats messages until they are answered. All decisions are made when a command is
-//! applied. Votes and acknowledgements are in memory only; a new leader collects them again.
+//! The leader proposes commands and retransmits messages until it gets a response. All decisions are made when a
+//! command is applied. Votes and acknowledgements are kept only in memory, so a new leader collects them again.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,40 +21,40 @@ use crate::node::{Context, NodeId};
 use crate::session::Shard;
 use crate::vec_map::{VecMap, VecSet};
 
-/// The number of ticks between two requests for the next configuration.
+/// The polling interval for the next configuration, in ticks.
 const CONFIGURATION_TICKS: u64 = 4;
-/// The number of ticks before an unanswered message is repeated.
+/// The retransmission timeout, in ticks.
 const RESEND_TICKS: u64 = 2;
-/// The number of silent ticks after which another replica is tried as the leader of a group.
+/// How many ticks to wait for another group's presumed leader before trying its next replica.
 const PEER_TIMEOUT_TICKS: u64 = 2;
 /// The number of ticks before a participant asks for a decision again.
 const DECISION_TICKS: u64 = 6;
-/// The number of ticks after which a coordinator aborts for lack of votes.
+/// How many ticks a coordinator waits for votes before it aborts.
 const VOTE_TIMEOUT_TICKS: u64 = 15;
 
-/// The answers of the participants in one attempt at a transaction.
+/// The participants' responses for one transaction attempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Votes {
     yes: VecMap<GroupId, Arc<[Assignment]>>,
     refused: bool,
     /// The participants that have applied the decision.
     finished: VecSet<GroupId>,
-    /// The tick in which the leader first dealt with the attempt.
+    /// The tick at which this leader first saw the attempt.
     first_tick: u64,
 }
 
-/// The replica that is believed to lead another group.
+/// The presumed leader of another group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct PeerLeader {
     /// The index of the replica in its group.
     index: usize,
-    /// The tick of the first message to the replica since it last sent one. A replica that sends messages leads its
-    /// group, so only a silent one is replaced by the next. Without this rule, several messages in one tick would skip
-    /// the leader.
+    /// The tick of the first message sent to the replica since we last heard from it. Only leaders send messages, so we
+    /// switch replicas only after a period of silence. Otherwise, several messages in one tick could skip past the
+    /// leader.
     asked_at: Option<u64>,
 }
 
-/// The state of a leader that is not in the log and ends with the leadership.
+/// Volatile leader state, which is not replicated and is discarded when the leader steps down.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderState {
     ticks: u64,
@@ -63,7 +63,7 @@ pub(super) struct LeaderState {
     votes: VecMap<(TransactionId, Attempt), Votes>,
     /// The tick in which each prepared transaction was first found undecided.
     undecided_since: VecMap<(TransactionId, Attempt), u64>,
-    /// The believed leader of each other group.
+    /// The presumed leader of each of the other groups.
     peer_leaders: VecMap<GroupId, PeerLeader>,
 }
 
@@ -75,7 +75,7 @@ impl LeaderState {
 }
 
 impl GroupReplica {
-    /// Performs the regular tasks of a group's leader: configurations, moving shards and open transactions.
+    /// Runs the leader's periodic tasks: configuration polling, shard migration and open transactions.
     pub(super) fn on_tick(&mut self, context: &mut Context<'_, Self>) {
         if !self.is_leading() {
             return;
@@ -169,7 +169,7 @@ impl GroupReplica {
         }
     }
 
-    /// Moves a coordinated transaction forward: requests votes, decides, or sends the decision again.
+    /// Advances a transaction that this group coordinates: requests votes, decides, or resends the decision.
     fn coordinate(&mut self, context: &mut Context<'_, Self>, id: TransactionId, resend: bool) {
         let Some(coordination) = self.state.coordinating.get(&id).cloned() else { return };
         let attempt = coordination.transaction.attempt;
@@ -361,7 +361,7 @@ impl GroupReplica {
         self.propose(context, GroupCommand::Finish { id, attempt, commit, coordinator: peer });
     }
 
-    /// Answers a client or sends a message to another group, as an applied command requires.
+    /// Performs an action produced by an applied command, such as replying to a client or messaging another group.
     pub(super) fn perform(&mut self, context: &mut Context<'_, Self>, action: LeaderAction) {
         match action {
             LeaderAction::Answer { id, outcome } => self.answer_client(context, id, outcome),
@@ -370,7 +370,7 @@ impl GroupReplica {
         }
     }
 
-    /// Sends a message to the believed leader of a group. If that replica does not answer, a repetition tries the next
+    /// Sends a message to a group's presumed leader. If that replica is unresponsive, a retransmission tries the next
     /// one.
     fn send_to_group(
         &mut self,

@@ -1,8 +1,8 @@
-//! A host of the mode sharded: one machine with replicas of several groups and perhaps of the controller.
+//! A host in sharded mode: one machine that runs replicas of several groups and, optionally, of the controller.
 //!
-//! The replicas share the machine and its disk. A message from one to another on the same host is delivered in the
-//! same step. If any record on the disk is damaged, all replicas count as damaged, because the record may belong to
-//! any of them.
+//! The replicas share the machine and its disk. Messages between replicas on the same host are delivered within the
+//! same step. If any disk record is corrupt, all replicas treat their disk as corrupt, because the record could belong
+//! to any of them.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -34,9 +34,9 @@ pub use crate::configuration::Layout;
 pub struct HostConfig {
     /// The address of the host.
     pub id: NodeId,
-    /// The configuration of its replica of the controller, if it has one.
+    /// The configuration of the host's controller replica, if it has one.
     pub controller: Option<ReplicaConfig>,
-    /// The configurations of its replicas of shard groups.
+    /// The configurations of the host's shard group replicas.
     pub groups: VecMap<GroupId, GroupConfig>,
 }
 
@@ -69,16 +69,16 @@ impl HostConfig {
     }
 }
 
-/// A durable record of one of the replicas.
+/// A record persisted by one of the host's replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum HostRecord {
-    /// A record of the controller.
+    /// A record written by the controller replica.
     Controller(ReplicaRecord),
-    /// A record of a shard group.
+    /// A record written by a shard group replica.
     Group {
         /// The id of the shard group.
         group: GroupId,
-        /// The record of the group's replica.
+        /// The Paxos record that the replica wrote.
         record: paxos::Record<GroupCommand>,
     },
 }
@@ -86,13 +86,13 @@ pub enum HostRecord {
 /// The timers of the replicas on a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum HostTimer {
-    /// A timer of the controller.
+    /// A timer set by the controller replica.
     Controller(ReplicaTimer),
-    /// A timer of a shard group.
+    /// A timer set by a shard group replica.
     Group(GroupId, GroupTimer),
 }
 
-/// Returns the records that a new disk holds before the first start.
+/// Returns the records to write to a new disk before the first boot.
 pub fn identity_records(config: &HostConfig) -> Vec<HostRecord> {
     let controller = config.controller.iter().flat_map(paxos::identity_records).map(HostRecord::Controller);
     let groups = config.groups.iter().flat_map(|(group, config)| {
@@ -109,7 +109,7 @@ pub struct Host {
     groups: VecMap<GroupId, GroupReplica>,
 }
 
-/// The messages between replicas on the same host that are not yet delivered in this step.
+/// A queue of messages between replicas on the same host, to be delivered within the current step.
 type LocalMessages = VecDeque<Message>;
 
 impl Node for Host {
@@ -174,7 +174,7 @@ impl Node for Host {
     }
 }
 
-/// Returns the records of one replica. If the disk is damaged anywhere, a damaged record follows them.
+/// Extracts one replica's records from the shared disk. Appends a corrupt record if any part of the disk is corrupt.
 fn records_of<R>(
     disk: &[Stored<HostRecord>],
     is_damaged: bool,
@@ -185,7 +185,7 @@ fn records_of<R>(
     whole.chain(is_damaged.then_some(Stored { record: None, intact: false })).collect()
 }
 
-/// The effects of one replica's step, converted to effects of the host.
+/// The effects of one replica's step, converted to host effects.
 struct ReplicaEffects {
     group: GroupId,
     effects: Effects<Host>,
@@ -287,7 +287,7 @@ impl Host {
         }
     }
 
-    /// Delivers the messages between replicas on this host, until there are none.
+    /// Delivers messages between replicas on this host until the queue is empty.
     fn deliver_local(&mut self, context: &mut Context<'_, Self>, mut local: LocalMessages) {
         const MESSAGES_MAX: u32 = 10_000;
         let mut heard = 0;
@@ -298,13 +298,13 @@ impl Host {
         }
     }
 
-    /// Adds the effects of one replica to those of the host.
+    /// Merges one replica's effects into the host's effects.
     fn absorb(&self, context: &mut Context<'_, Self>, inner: ReplicaEffects, local: &mut LocalMessages) {
         let ReplicaEffects { group, effects: inner } = inner;
         for write in inner.writes {
             context.effects.writes.push(match write {
                 Write::Append(record) => Write::Append(record),
-                // The disk is shared, so the records of the other replicas stay.
+                // The disk is shared, so the other replicas' records must be preserved.
                 Write::Replace(records) => Write::Replace(self.whole_disk(context.config, group, records)),
             });
         }
@@ -320,7 +320,7 @@ impl Host {
         context.effects.timers.extend(inner.timers);
     }
 
-    /// Returns the records of the whole disk after one replica has replaced its own by `records`.
+    /// Returns the full disk contents after one replica has replaced its own records with `records`.
     fn whole_disk(
         &self,
         config: &HostConfig,
@@ -342,7 +342,7 @@ impl Host {
 }
 
 impl Host {
-    /// Summarizes the replicas on the host, the controller's first.
+    /// Summarizes each replica on the host, starting with the controller replica.
     fn replicas(&self) -> impl Iterator<Item = ReplicaSummary> {
         let controller = self.controller.iter().map(|replica| {
             let position = (replica.applied(), replica.state_digest());
@@ -356,7 +356,7 @@ impl Host {
     }
 }
 
-/// The position and role of one replica.
+/// A replica's log position and role.
 struct ReplicaSummary {
     group: GroupId,
     leads: bool,
@@ -384,7 +384,7 @@ impl ReplicaSummary {
     }
 }
 
-/// A host leads if any of its replicas does. Its slots are the sums over its replicas.
+/// A host counts as a leader if any of its replicas is one. Its slot numbers are summed over its replicas.
 impl Explored for Host {
     fn ignores_incarnation(config: &HostConfig) -> bool {
         config.controller.as_ref().is_none_or(Replica::<Controller>::ignores_incarnation)
@@ -412,7 +412,7 @@ impl ServerView for Host {
         self.replicas().any(|replica| replica.leads)
     }
 
-    /// Returns true if the host plays the role, in the given group or in any. The controller is group 0.
+    /// Returns true if the host has `role` in `group`, or in any group if `group` is `None`. The controller is group 0.
     fn plays(&self, role: Role, group: Option<u32>) -> bool {
         let is_asked = |replica: &ReplicaSummary| group.is_none_or(|group| replica.group.0 == group);
         match role {
@@ -446,7 +446,7 @@ impl ServerView for Host {
         self.replicas().fold(start, |digest, replica| digest.word(replica.position.1)).finish()
     }
 
-    /// Returns true if all replicas of each group have applied the same, no shard is moving and no transaction is
+    /// Returns true if each group's replicas have applied the same entries, no shard is migrating and no transaction is
     /// open.
     fn are_settled(servers: &[Option<&Self>]) -> bool {
         let mut positions = VecMap::new();

@@ -1,4 +1,4 @@
-//! Changes of configuration, and the shards that move with them.
+//! Configuration changes and the resulting shard migrations.
 //!
 //! ```text
 //! g1  configure(5)   shard s3 now belongs to g2: g1 freezes it and keeps a copy
@@ -8,8 +8,8 @@
 //! g1  gone(5, s3)    g1 deletes its copy
 //! ```
 //!
-//! So at most one group serves a shard, and there is always a copy. A group takes up configurations one by one, and
-//! the next one only when no shard is moving and no transaction is open.
+//! As a result, at most one group serves a shard, and at least one copy always exists. A group applies configurations
+//! one at a time, and only when no shard is migrating and no transaction is open.
 
 use alloc::sync::Arc;
 

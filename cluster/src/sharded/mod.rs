@@ -1,8 +1,8 @@
-//! The mode sharded: a controller assigns shards to groups, and transactions span groups.
+//! Sharded mode: a controller assigns shards to groups, and transactions can span groups.
 //!
-//! Each group is replicated by Multi-Paxos, as in the mode paxos. Everything that decides is a command in the log of
-//! some group: a new configuration, a shard that arrives or leaves, each step of a transaction. This module does not
-//! know about faults.
+//! Each group is replicated with Multi-Paxos, as in `paxos` mode. Every decision is a command in some group's log:
+//! applying a configuration, receiving or handing off a shard, and each step of a transaction. This module knows
+//! nothing about fault injection.
 
 pub mod controller;
 pub mod group;

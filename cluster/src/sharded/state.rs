@@ -21,7 +21,7 @@ use crate::role::Role;
 use crate::session::{Outcome, Request, Shard};
 use crate::vec_map::{VecMap, VecSet};
 
-/// The relation of a group to a shard. Shards without an entry belong to other groups.
+/// A shard's status within a group. Shards with no status belong to other groups.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Holding {
     /// The group serves the shard.
@@ -31,7 +31,7 @@ pub enum Holding {
         /// The group that owned the shard before.
         from: GroupId,
     },
-    /// Another group owns the shard now. The copy stays until that group has installed it.
+    /// Another group now owns the shard. The local copy is kept until that group has installed it.
     Outgoing {
         /// The group that owns the shard from now on.
         to: GroupId,
@@ -43,7 +43,7 @@ pub enum Holding {
 /// An action that the leader must take after a command was applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum LeaderAction {
-    /// Answers a request. `None` drops it without an answer, because the client has sent a later one.
+    /// Replies to a request. If `outcome` is `None`, the request is dropped because the client has sent a later one.
     Answer { id: TransactionId, outcome: Option<Outcome> },
     /// Requests votes on a new transaction.
     Begun { id: TransactionId },
@@ -51,7 +51,7 @@ pub(super) enum LeaderAction {
     Send { to: GroupId, message: PeerMessage },
 }
 
-/// The slot and the results of one command while it is applied.
+/// The context for applying one command: its slot and the outputs it produces.
 #[derive(Debug)]
 pub(super) struct ApplyContext {
     pub(super) slot: Slot,
@@ -91,7 +91,7 @@ pub struct GroupState {
     pub(super) group: GroupId,
     /// The configuration in effect.
     pub(super) configuration: Arc<Configuration>,
-    /// The shards that the group serves, expects or gives away.
+    /// The shards that the group is serving, receiving or handing off.
     pub(super) holdings: VecMap<ShardId, Holding>,
     pub(super) coordinating: VecMap<TransactionId, Coordination>,
     pub(super) prepared: VecMap<TransactionId, Prepared>,
@@ -137,7 +137,7 @@ impl GroupState {
         self.coordinating.is_empty() && self.prepared.is_empty() && self.is_settled()
     }
 
-    /// Returns true if the group plays this role towards other groups.
+    /// Returns true if the group currently has `role`, such as transaction coordinator, in a cross-group protocol.
     pub(super) fn plays(&self, role: Role) -> bool {
         let holds = |is_asked: fn(&Holding) -> bool| self.holdings.values().any(is_asked);
         match role {
@@ -240,7 +240,7 @@ impl GroupState {
         self.serving(home)?.stored(request, bugs)
     }
 
-    /// Returns the reason why this group's part of an operation cannot run now.
+    /// Returns the reason, if any, why this group cannot execute its part of an operation right now.
     pub(super) fn obstacle(&self, operation: &Operation, id: TransactionId, bugs: Bugs) -> Option<Obstacle> {
         let keys = operation.keys();
         let mut own = keys.iter().filter(|key| self.owns(key)).map(|key| self.configuration.shard_of(key));
@@ -289,7 +289,7 @@ impl GroupState {
         }
     }
 
-    /// Executes a request whose shards are all served here.
+    /// Executes a request whose shards are all served by this group.
     fn execute(&mut self, context: &mut ApplyContext, request: &Request, shards: &VecSet<ShardId>) {
         if shards.len() == 1 {
             let home = *shards.first().expect("an operation touches a key");
@@ -309,7 +309,7 @@ impl GroupState {
         context.answer(request, outcome);
     }
 
-    /// Writes to the shards that are served here, and stores the outcome in each shard that the request touches.
+    /// Applies writes to this group's shards, and caches the outcome in each shard that the request touches.
     pub(super) fn write(
         &mut self,
         context: &mut ApplyContext,

@@ -1,4 +1,4 @@
-//! Tests of the state of shard groups, command by command: moving shards, locks and decisions.
+//! Tests the shard group state machine one command at a time: shard migration, locks and transaction decisions.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -16,7 +16,7 @@ const ONE: GroupId = GroupId(1);
 const TWO: GroupId = GroupId(2);
 const SHARDS: usize = 2;
 
-/// Two groups and the lengths of their logs, without leaders.
+/// Test fixture: the state machines and log lengths of two groups, without any leader logic.
 struct Script {
     bugs: Bugs,
     states: [GroupState; 2],
@@ -49,7 +49,7 @@ impl Script {
         context.actions
     }
 
-    /// Returns the answer that the client gets at once.
+    /// Applies a client request and returns the immediate response, if any.
     fn ask(&mut self, group: GroupId, request: Request) -> Option<Outcome> {
         answer(self.apply(group, GroupCommand::Client(request)))
     }
@@ -61,7 +61,7 @@ impl Script {
         self.state(ONE).coordinating[&request.id()].transaction.clone()
     }
 
-    /// Returns the vote of the second group.
+    /// Prepares the transaction in the second group and returns that group's vote.
     fn prepare(&mut self, transaction: &Transaction) -> Option<Arc<[Assignment]>> {
         let actions = self.apply(TWO, GroupCommand::Prepare(transaction.clone()));
         match &actions[..] {
@@ -97,7 +97,7 @@ fn answer(actions: Vec<LeaderAction>) -> Option<Outcome> {
     })
 }
 
-/// Returns the message with which the first group tells the second its decision.
+/// Returns the action that sends the first group's decision to the second group.
 fn decision(transaction: &Transaction, commit: Option<Commit>) -> LeaderAction {
     let (id, attempt) = (transaction.id(), transaction.attempt);
     LeaderAction::Send { to: TWO, message: PeerMessage::Decision { id, attempt, commit } }
@@ -117,7 +117,7 @@ fn moved(before: &Configuration, shard: u32, to: GroupId) -> Arc<Configuration> 
     Arc::new(before.changed(&change, Bugs::NONE, NodeId(1)).expect("the shard moves"))
 }
 
-/// Returns a key of a shard.
+/// Returns a key that maps to `shard`.
 fn key(shard: u32) -> Key {
     let names = (0..100).map(|number| Key::from(alloc::format!("k{number}")));
     names
@@ -266,8 +266,7 @@ fn only_the_log_presumes_an_abort() {
     assert_eq!(script.inquire(&unknown), [decision(&unknown, None)]);
 }
 
-/// The client gets its answer from the coordinator, and may send its next request before the participant has the
-/// decision.
+/// The coordinator replies to the client, which may send its next request before the participant learns the decision.
 #[test]
 fn a_commit_is_applied_although_the_client_has_gone_on() {
     for (bugs, expected) in [(&[][..], &[5_i64][..]), (&[Bug::FinishDropped][..], &[][..])] {
@@ -328,7 +327,7 @@ fn a_transaction_of_another_configuration_is_refused() {
     }
 }
 
-/// Each planted bug of migration changes the state visibly.
+/// Each planted migration bug has a visible effect on the state.
 #[test]
 fn bugs_of_migration_change_the_state() {
     let second = moved(&first_configuration(), 0, TWO);

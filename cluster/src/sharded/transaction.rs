@@ -1,17 +1,17 @@
-//! Transactions across groups by two-phase commit, with every step a command in the log of a replicated group.
+//! Cross-group transactions using two-phase commit, where every step is a command in a group's replicated log.
 //!
 //! ```text
 //! g1  client(swap x, y)          g1 owns the first shard and coordinates: it locks x
 //! g1 -> g2  prepare              g2 locks y
 //! g2 -> g1  vote yes, y = 7      g2 keeps the lock until it knows the decision
-//! g1  decide(commit)             the first decision in the log of g1 counts
+//! g1  decide(commit)             the first decision in g1's log wins
 //! g1 -> g2  decision(commit)     g2 writes y and unlocks it
 //! ```
 //!
 //! See Gray and Lamport, *Consensus on Transaction Commit*, 2006, section 3, for replicated managers, and Mohan,
-//! Lindsay and Obermarck, 1986, for presumed abort: a coordinator keeps no record of aborted attempts. Only its *log*
-//! can tell that there is none, because a leader's memory may lag behind. A transaction runs within one configuration.
-//! Requests never wait for locks but are rejected, so deadlocks are impossible.
+//! Lindsay and Obermarck, 1986, for presumed abort: a coordinator keeps no record of aborted attempts. The absence of a
+//! record must be confirmed through the *log*, because a leader's in-memory state may be stale. A transaction runs
+//! within one configuration. Requests are rejected instead of waiting for locks, so deadlocks are impossible.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -60,7 +60,7 @@ impl Locks {
 pub struct Coordination {
     /// The transaction and its current attempt.
     pub(super) transaction: Transaction,
-    /// The other groups that own some of its keys.
+    /// The other groups that own some of the transaction's keys.
     pub(super) participants: VecSet<GroupId>,
     /// The locks that this group holds until the decision.
     pub(super) locks: Locks,
@@ -100,8 +100,8 @@ impl GroupState {
         context.actions.push(LeaderAction::Begun { id });
     }
 
-    /// Returns the vote that a leader can send without a log entry: an earlier vote, or a no. The inner `None` is a
-    /// no.
+    /// Returns the vote if the leader can send it without a log entry: either a repeat of an earlier vote, or a no vote
+    /// (`Some(None)`).
     pub(super) fn early_vote(
         &self,
         transaction: &Transaction,

@@ -1,5 +1,4 @@
-//! Checks of what clients observe, without a general checker: append-only lists, and a chain of compare-and-set
-//! operations.
+//! Client-side consistency checks that need no general checker, using append-only lists and a compare-and-set chain.
 //!
 //! Every element is unique. Each read of a list must be a prefix of the longest one, contain every element that was
 //! acknowledged or read before it began, and contain no element twice. Elements of failed operations must never
@@ -26,11 +25,11 @@ fn require(holds: bool, message: impl FnOnce() -> String) -> Result<(), Complain
     if holds { Ok(()) } else { Err(Complaint(message())) }
 }
 
-/// The observations about one list.
+/// What clients have observed about one list.
 #[derive(Default)]
 struct List {
     longest: Vec<i64>,
-    /// The known length of the list at certain times.
+    /// The known length of the list, by timestamp.
     lengths: BTreeMap<u64, usize>,
     /// The time at which each element was acknowledged.
     acknowledged: BTreeMap<i64, u64>,
@@ -43,7 +42,7 @@ pub(crate) struct Book {
     lists: BTreeMap<Key, List>,
     outstanding: BTreeMap<NodeId, (Operation, u64)>,
     never: BTreeSet<i64>,
-    /// The last observed value of the key for compare-and-set.
+    /// The last observed value of the compare-and-set key.
     last_seen: Option<Value>,
     seen: BTreeSet<i64>,
     consumed: BTreeSet<Option<Value>>,
@@ -52,7 +51,7 @@ pub(crate) struct Book {
 const CHAIN: &str = "chain";
 
 impl Book {
-    /// Draws the next operation of a client. A client that only reads stays with the server that answers it.
+    /// Generates a client's next operation. A read-only client sticks with the server that responds to it.
     pub(crate) fn invoke(&mut self, client: NodeId, only_reads: bool, draw: u64, now: u64) -> Operation {
         self.unique += 1;
         let key: Key = if draw & 256 == 0 { "a" } else { "b" }.into();
@@ -70,7 +69,7 @@ impl Book {
         operation
     }
 
-    /// Checks an answer against all earlier observations.
+    /// Checks a response against all earlier observations.
     pub(crate) fn answer(
         &mut self,
         client: NodeId,
@@ -145,7 +144,7 @@ impl Book {
         require(never.is_none(), || format!("{never:?} failed but was seen"))
     }
 
-    /// Makes the checks that are possible only at the end.
+    /// Runs the checks that need the complete history.
     pub(crate) fn finish(&self) -> Result<(), Complaint> {
         let elements: usize = self.lists.values().map(|list| list.longest.len()).sum();
         require(elements > 0, || "nothing happened".into())

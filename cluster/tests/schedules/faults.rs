@@ -1,4 +1,4 @@
-//! The faults of a schedule, the healing, and the comparison of replicas at the end.
+//! Fault injection and healing for a schedule, and the final comparison of replicas.
 
 use squall_cluster::node::NodeId;
 use squall_cluster::replica::Replica;
@@ -80,7 +80,7 @@ impl World {
         self.schedule(down, Happening::Restart { id });
     }
 
-    /// Wipes a disk or damages one record.
+    /// Wipes a disk or corrupts one of its records.
     fn spoil(&mut self, id: NodeId) {
         let wipe = self.random.chance(500);
         let undecodable = self.random.chance(500);
@@ -118,13 +118,12 @@ impl World {
         leader.map(|server| server.config.id)
     }
 
-    /// Cuts one server off from the others for the rest of the schedule, preferably the leader, in one direction or
-    /// both.
+    /// Isolates one server, preferably the leader, in one or both directions for the rest of the schedule.
     fn limp(&mut self) {
         self.cut_from_servers(self.leader().unwrap_or(NodeId(1)));
     }
 
-    /// Cuts a server off from the other servers. Clients still reach it.
+    /// Partitions a server from the other servers. Clients can still reach it.
     fn cut_from_servers(&mut self, target: NodeId) {
         let (deaf, mute) = self.random.pick(&[(true, false), (false, true), (true, true)]);
         self.cut(|from, to| {

@@ -16,12 +16,12 @@ use squall_cluster::paxos::{ReadPath, Timing};
 use plan::{Figures, Plan};
 use world::{Failure, run};
 
-/// Returns the number of schedules for a test. The variable `SQUALL_SCHEDULES` overrides it.
+/// Returns how many schedules a test runs. The `SQUALL_SCHEDULES` environment variable overrides `default`.
 fn schedules(default: u64) -> u64 {
     std::env::var("SQUALL_SCHEDULES").ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
-/// Runs schedules that must pass, and checks that enough happened in them.
+/// Runs schedules that must pass, and checks that they were not vacuous.
 fn assert_clean(plan: &Plan, seeds: u64) -> Figures {
     let mut total = Figures::default();
     for seed in 0..seeds {
@@ -56,7 +56,7 @@ fn seven_replicas_are_correct() {
     assert_clean(&Plan::new(7), schedules(40));
 }
 
-/// More clients, and faults for longer than most elections take.
+/// Uses more clients, and injects faults for longer than most elections take.
 #[test]
 fn long_chaos_is_correct() {
     assert_clean(&Plan { clients: 12, chaos_ms: 8_000, wipes: true, ..Plan::new(5) }, schedules(20));
@@ -94,7 +94,7 @@ fn read_index_is_correct() {
     assert_clean(&reading(ReadPath::ReadIndex, 1), schedules(30));
 }
 
-/// Reads rely on leases, and clocks are as wrong as leases tolerate.
+/// Reads use leases, and clocks drift by as much as leases tolerate.
 #[test]
 fn leases_are_correct_within_the_clock_bound() {
     let bound = u64::from(Timing::default().clock_error_ppm);
@@ -128,13 +128,13 @@ fn long_log_survives_a_restart_of_all() {
     }
 }
 
-/// A minority of the replicas loses its disks or finds damaged records, and never votes again.
+/// A minority of replicas have their disks wiped or corrupted, and never vote again.
 #[test]
 fn wiped_minority_is_correct() {
     assert_clean(&Plan { wipes: true, ..Plan::new(5) }, schedules(150));
 }
 
-/// After healing, one server stays cut off in one direction or both, and the others must make progress.
+/// After healing, one server stays isolated in one or both directions, and the others must make progress.
 #[test]
 fn a_group_with_one_isolated_server_makes_progress() {
     assert_clean(&Plan { limps: true, ..Plan::new(3) }, schedules(150));
@@ -157,7 +157,7 @@ fn monitors_find_planted_bugs() {
     assert!(missed.len() <= 5, "missed {missed:?}");
 }
 
-/// Clients alone find most planted bugs, by wrong replies or by lost progress.
+/// Client-side checks alone find most planted bugs, through wrong replies or lack of progress.
 #[test]
 fn clients_observe_planted_bugs() {
     let missed = hunt_all(schedules(60), false);

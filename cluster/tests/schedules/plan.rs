@@ -1,4 +1,4 @@
-//! The parameters of a schedule, and its results in numbers.
+//! Schedule parameters and result statistics.
 
 use squall_cluster::bugs::Bugs;
 use squall_cluster::paxos::ReadPath;
@@ -17,20 +17,20 @@ pub(crate) struct Plan {
     pub(crate) limps: bool,
     /// True for a schedule without faults on a fast network.
     pub(crate) calm: bool,
-    /// True to measure messages, disks and logs, which takes time.
+    /// Whether to measure message, disk and log sizes, which slows the run down.
     pub(crate) weighed: bool,
-    /// True to check events by monitors. Otherwise only clients check.
+    /// Whether monitors check the events. Otherwise only the client-side checks run.
     pub(crate) monitored: bool,
     pub(crate) page_entries: usize,
     pub(crate) page_bytes: usize,
     /// The number of slots after which a replica takes a snapshot.
     pub(crate) compaction_slots: u64,
     pub(crate) reads: ReadPath,
-    /// The largest error of a server's clock rate, in parts per million.
+    /// The maximum clock drift of a server, in parts per million.
     pub(crate) clock_error_ppm: u64,
     /// True if clocks can be set back.
     pub(crate) clock_steps: bool,
-    /// The number of slots that every disk holds as accepted in ballot 1.1 before the first start.
+    /// The number of slots preloaded on every disk as accepted in ballot 1.1.
     pub(crate) old_slots: u64,
     pub(crate) chaos_ms: u64,
 }
@@ -59,7 +59,7 @@ impl Plan {
     }
 }
 
-/// The results of a schedule that passed.
+/// Statistics from a schedule that passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Figures {
     pub(crate) steps: u64,

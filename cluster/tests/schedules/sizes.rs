@@ -1,6 +1,6 @@
 //! The cost of an operation: messages and bytes between servers, log slots, and bytes on the disk.
 //!
-//! The limits are close to what a schedule without faults measures, so that a more expensive protocol fails the tests.
+//! The limits are close to the values measured in a fault-free schedule, so a more expensive protocol fails the tests.
 
 use squall_cluster::message::Message;
 use squall_cluster::node::NodeId;
@@ -15,11 +15,11 @@ use crate::world::{World, run};
 pub(crate) struct Sizes {
     /// The number of messages between servers.
     pub(crate) messages: u64,
-    /// The size of these messages in bytes, without frames.
+    /// The total size of the messages between servers in bytes, excluding framing.
     pub(crate) bytes: u64,
     /// The largest size of any disk in bytes.
     pub(crate) disk_bytes_max: u64,
-    /// The largest number of log entries in the memory of any server.
+    /// The peak number of in-memory log entries on any server.
     pub(crate) log_entries_max: u64,
     /// The number of log slots.
     pub(crate) slots: u64,
@@ -64,7 +64,7 @@ fn measure(plan: &Plan) -> Figures {
     figures
 }
 
-/// An entry takes one proposal and one reply per peer, and there are heartbeats.
+/// Each entry costs one proposal and one reply per peer, in addition to heartbeats.
 #[test]
 fn messages_and_bytes_per_operation_are_bounded() {
     for replicas in [3, 5] {
@@ -88,7 +88,7 @@ fn reads_beside_the_log_cost_less() {
     assert!(per_operation(index, index.sizes.messages) <= per_operation(log, log.sizes.messages));
 }
 
-/// A server holds one snapshot and the entries since, however long it runs and even if a peer is cut off.
+/// A server keeps only one snapshot and the entries after it, however long it runs and even if a peer is isolated.
 #[test]
 fn log_and_disk_are_bounded() {
     let calm_run = measure(&Plan { chaos_ms: 20_000, ..calm(3) });
@@ -97,6 +97,6 @@ fn log_and_disk_are_bounded() {
         assert!(snapshots > 50 && sizes.slots > 1_000, "{sizes:?}");
         assert!(sizes.log_entries_max <= 40 + 128, "{sizes:?}");
     }
-    // The snapshot contains two lists with every element, and the disk also holds the entries since.
+    // The snapshot contains two lists with all their elements, and the disk also holds the later entries.
     assert!(calm_run.sizes.disk_bytes_max < 4 * calm_run.answered + 10_000, "{calm_run:?}");
 }

@@ -1,7 +1,7 @@
-//! The simulated world of one schedule: a queue of timed events, a lossy network, and disks with unsynced data.
+//! The simulator for one schedule: a timed event queue, a lossy network, and disks with unsynced data.
 //!
-//! It hosts the nodes as their contract demands: outputs wait until the records of their step and of all earlier ones
-//! are durable. A crash keeps some of the unsynced records and drops all waiting outputs.
+//! As the node contract requires, outputs are held until the records from their step and all earlier steps are durable.
+//! A crash keeps some of the unsynced records and drops all held outputs.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -87,7 +87,7 @@ pub(crate) struct Server {
     pub(crate) paused_until: u64,
     /// The number of microseconds by which the server's clock advances in a second.
     pub(crate) clock_ppm: u64,
-    /// The reading of the server's clock at the start.
+    /// The initial value of the server's clock.
     pub(crate) clock_start: u64,
 }
 
@@ -164,7 +164,7 @@ pub(crate) fn run(plan: &Plan, seed: u64) -> Result<Figures, Failure> {
     Ok(world.figures)
 }
 
-/// Returns the record of an entry that was accepted before the schedule.
+/// Returns the record for a preloaded entry, accepted before the schedule starts.
 fn old_record(slot: u64) -> ReplicaRecord {
     let value = [i64::try_from(slot).expect("few slots")].into();
     let operation = Operation::Put { key: "old".into(), value };
@@ -271,7 +271,7 @@ impl World {
         self.schedule(u64::from(slot) * 1_000 + 1, Happening::Invoke { id });
     }
 
-    /// Draws the clock rate of a server. The extremes are as likely as all other rates together.
+    /// Samples a server's clock rate. The extremes are as likely as all other rates combined.
     fn clock_ppm(&mut self) -> u64 {
         let error = self.plan.clock_error_ppm;
         if error == 0 {

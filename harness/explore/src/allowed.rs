@@ -1,8 +1,8 @@
-//! Judges the clients' history while it grows: which futures does it still allow?
+//! An incremental linearizability checker for the client history.
 //!
-//! The history itself would make every world different. What matters is only in which states the object can be, and which
-//! replies are settled for operations that still run. Each reply keeps the possibilities that agree with it; if none is
-//! left, the history is not linearizable.
+//! Storing the history itself would make every global state distinct. All that matters is the set of states the object
+//! could be in, each with the replies already determined for pending operations. Each reply eliminates the
+//! possibilities that contradict it. If none remain, the history is not linearizable.
 //!
 //! ```text
 //! c0 appends 1 ……………        the list may be [] or [1]
@@ -15,7 +15,7 @@ use std::hash::Hash;
 
 use squall_model::vec_map::VecMap;
 
-/// An object that executes one operation after the other.
+/// A sequential specification: an object that executes one operation at a time.
 pub trait Object: Clone + Ord + Hash + Debug + 'static {
     /// An operation on the object.
     type Operation: Clone + Ord + Hash + Debug + 'static;
@@ -26,43 +26,43 @@ pub trait Object: Clone + Ord + Hash + Debug + 'static {
     fn apply(&mut self, operation: &Self::Operation) -> Self::Reply;
 }
 
-/// A possible state of the object, with the replies of operations that have taken effect and are still open.
+/// A possible object state, with the replies of the pending operations that have already taken effect in it.
 type Possibility<O> = (O, VecMap<u32, <O as Object>::Reply>);
 
-/// The futures that a history allows.
+/// An incremental linearizability checker that tracks every object state consistent with the history so far.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Allowed<O: Object> {
-    /// The operations without an answer, by client. Those whose clients gave up have numbers from [`ABANDONED`].
+    /// The pending operations, by client. Abandoned operations use keys starting at [`ABANDONED`].
     open: VecMap<u32, O::Operation>,
     possibilities: BTreeSet<Possibility<O>>,
 }
 
-/// The number of the first operation whose client gave up.
+/// The first key used for operations that their clients have abandoned.
 const ABANDONED: u32 = 1 << 16;
 
 impl<O: Object> Allowed<O> {
-    /// Creates the judgement of an empty history.
+    /// Creates a checker with an empty history and `object` as the initial state.
     pub fn new(object: O) -> Self {
         Self { open: VecMap::new(), possibilities: [(object, VecMap::new())].into() }
     }
 
-    /// Records that a client begins an operation.
+    /// Records that a client invoked an operation.
     pub fn invoke(&mut self, client: u32, operation: O::Operation) {
         let earlier = self.open.insert(client, operation);
         assert!(earlier.is_none(), "a client has one operation at a time");
     }
 
-    /// Returns the operation for whose answer a client waits.
+    /// Returns the client's pending operation, if any.
     pub fn operation_of(&self, client: u32) -> Option<&O::Operation> {
         self.open.get(&client)
     }
 
-    /// Returns the number of operations without an answer. The judgement tries every order of them.
+    /// Returns the number of pending operations. The checker tries every ordering of them.
     pub fn open_operations(&self) -> usize {
         self.open.len()
     }
 
-    /// Records a reply. Returns false if no order of the operations explains it.
+    /// Records a reply. Returns false if the history is now not linearizable.
     #[must_use]
     pub fn reply(&mut self, client: u32, reply: &O::Reply) -> bool {
         self.let_open_operations_run();
@@ -74,7 +74,7 @@ impl<O: Object> Allowed<O> {
         !self.possibilities.is_empty()
     }
 
-    /// Records the promise that an operation has had no effect. Returns false if replies contradict it.
+    /// Records that a client's operation definitely had no effect. Returns false if earlier replies contradict that.
     #[must_use]
     pub fn fail(&mut self, client: u32) -> bool {
         self.open.remove(&client);
@@ -82,7 +82,7 @@ impl<O: Object> Allowed<O> {
         !self.possibilities.is_empty()
     }
 
-    /// Records that a client gives up. Its operation may still take effect at any time.
+    /// Records that a client abandoned its operation, which may still take effect at any time.
     pub fn abandon(&mut self, client: u32) {
         let Some(operation) = self.open.remove(&client) else { return };
         let free = |number: &u32| !self.open.contains_key(number);
@@ -97,7 +97,7 @@ impl<O: Object> Allowed<O> {
         self.possibilities = std::mem::take(&mut self.possibilities).into_iter().map(renamed).collect();
     }
 
-    /// Adds the possibilities in which any of the open operations have taken effect by now, in any order.
+    /// Adds every possibility reachable by applying any subset of the pending operations in any order.
     fn let_open_operations_run(&mut self) {
         let mut unfinished: Vec<Possibility<O>> = self.possibilities.iter().cloned().collect();
         while let Some((object, settled)) = unfinished.pop() {
@@ -116,7 +116,7 @@ impl<O: Object> Allowed<O> {
 mod tests {
     use super::*;
 
-    /// A list of numbers. An operation appends a number and returns the list before.
+    /// A list of numbers. An operation optionally appends a number, and returns the previous contents.
     #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     struct List(Vec<u8>);
 

@@ -1,16 +1,18 @@
-//! Drops messages to which their receiver never reacts again, such as the second vote for a slot that is chosen.
+//! State space reduction that drops dead messages: those that the receiver will never react to, such as an extra vote
+//! for an already chosen slot.
 //!
-//! Worlds that differ only in such messages become one. The search guesses, and then proves the guess:
+//! Global states that differ only in dead messages are merged. The search guesses which messages are dead, then
+//! verifies the guess:
 //!
-//! 1. It drops each message that the receiver ignores in its present state.
-//! 2. It checks that the receiver also ignores the message in every state to which known steps lead from there.
-//! 3. If not, messages of that kind are kept from then on, and the search begins again.
+//! 1. It drops each message that the receiver ignores in its current state.
+//! 2. It checks that the receiver also ignores the message in every state reachable from there by known steps.
+//! 3. If the check fails, the search restarts and keeps all messages of that kind.
 //!
-//! A search that closes and passes the check has missed nothing. Take the first step of a missed schedule: it would deliver
-//! a dropped message with some effect, in a state that known steps have reached.
+//! A search that completes and passes this check has missed nothing. Otherwise, the first missed step would deliver a
+//! dropped message that has an effect in a state reached by known steps, contradicting the check.
 //!
-//! Messages are dropped only from worlds in which no further fault may happen. These are nearly all worlds, and without
-//! timers and restarts, few messages come back to life.
+//! Messages are dropped only from states whose fault budget is used up. That covers nearly all states, and without
+//! timers and restarts, an ignored message rarely becomes relevant again.
 
 use rustc_hash::FxHashSet;
 
@@ -19,8 +21,9 @@ use crate::model::Model;
 use crate::step_table::{Action, Missing, StepTable, pair, unpair};
 
 impl StepTable {
-    /// Appends the messages that are dead after an action to `dead`, and returns the sum of their fingerprints. After the last
-    /// fault it looks at all messages. From then on, only new ones and those to the party that steps can die.
+    /// Appends the messages that are dead after `action` to `dead`, and returns the sum of their fingerprints. The last
+    /// fault triggers a scan of all messages. After that, only new messages and messages to the stepping node can
+    /// become dead.
     pub(crate) fn find_dead(
         &self,
         world: &[u32],
@@ -43,7 +46,7 @@ impl StepTable {
         })
     }
 
-    /// Returns for each state of a party the states to which a known step without a fault leads.
+    /// Returns, for each local state, the states reachable in one known fault-free step.
     fn successors(&self) -> Vec<Vec<u32>> {
         let mut successors = vec![Vec::new(); self.local_prints.len()];
         for (key, step) in &self.steps {
@@ -59,7 +62,7 @@ impl StepTable {
 }
 
 impl<M: Model> Explorer<M> {
-    /// Returns true if all dropped messages stay dead in all known states. Otherwise it withdraws the wrong guesses.
+    /// Returns true if all dropped messages stay dead in all known states. Otherwise, retracts the wrong guesses.
     pub(crate) fn check_dead_messages(&mut self) -> bool {
         let successors = self.table.successors();
         let dropped = self.table.dead.iter().filter(|(_, is_dead)| **is_dead);

@@ -1,17 +1,17 @@
-//! Names the fields that make the states of a server different, for a search that does not end.
+//! Diagnoses state explosion by finding the server fields that take the most distinct values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::explorer::Explorer;
 use crate::model::Model;
 
-/// The largest number of states that are compared.
+/// The maximum number of states to compare.
 const STATES_MAX: usize = 500;
-/// The number of fields that are named.
+/// The number of fields to report.
 const FIELDS: usize = 3;
 
 impl<M: Model> Explorer<M> {
-    /// Returns the fields with the most different values in the debug output of local states.
+    /// Returns the fields with the most distinct values, based on the `Debug` output of the local states.
     pub fn most_different_fields(&self) -> String {
         let mut values: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for local in self.locals.iter().step_by(self.locals.len().div_ceil(STATES_MAX).max(1)) {

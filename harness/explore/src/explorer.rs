@@ -1,4 +1,4 @@
-//! The model with everything that is known of it: different states as numbers, and the results of their steps.
+//! The explorer: a model together with its interned states and memoized steps.
 
 use squall_model::vec_map::VecSet;
 
@@ -8,21 +8,21 @@ use crate::step_table::{BROKEN, KnownStep, MESSAGES_MAX, Missing, Report, StepTa
 
 pub use crate::step_table::Action;
 
-/// A schedule that breaks a rule.
+/// A schedule that violates a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
-    /// The broken rule, in words.
+    /// A description of the violation.
     pub breach: String,
-    /// The actions from the first world on.
+    /// The actions that lead from the initial state to the violation.
     pub actions: Vec<Action>,
 }
 
-/// Returns the name of a broken rule, which stands before the first colon of its text.
+/// Returns the name of the violated property, which is the part of `breach` before the first colon.
 pub(crate) fn rule(breach: &str) -> &str {
     breach.split(':').next().unwrap_or_default()
 }
 
-/// A model and what was found out about its states and steps.
+/// A model checker for a [`Model`], which caches the states and steps discovered so far.
 #[derive(Debug)]
 pub struct Explorer<M: Model> {
     pub(crate) model: M,
@@ -36,13 +36,13 @@ pub struct Explorer<M: Model> {
     pub(crate) lasting_kinds: VecSet<String>,
 }
 
-/// Separates messages and facts from the states of parties and observers in fingerprints.
+/// Hash seeds that give messages, observer states and facts different fingerprints from node states.
 const MESSAGE_PLACE: u64 = 1 << 32;
 const OBSERVER_PLACE: u64 = 2 << 32;
 const FACT_PLACE: u64 = 3 << 32;
 
 impl<M: Model> Explorer<M> {
-    /// Creates an explorer whose schedules begin in the model's first world.
+    /// Creates an explorer that starts from the model's initial state.
     pub fn new(model: M) -> Self {
         let (locals, messages) = (Interner::new(), Interner::new());
         let (observers, facts) = (Interner::new(), Interner::new());
@@ -53,7 +53,7 @@ impl<M: Model> Explorer<M> {
         explorer
     }
 
-    /// Forgets everything but the first world, so that memory stays bounded. Earlier counterexamples lose their meaning.
+    /// Discards everything cached except the initial state, to bound memory use. Invalidates earlier counterexamples.
     pub fn forget(&mut self) {
         self.lasting_kinds.clear();
         let first = self.model.start();
@@ -79,12 +79,12 @@ impl<M: Model> Explorer<M> {
         &self.model
     }
 
-    /// Returns the number of steps that ran the code of a party.
+    /// Returns the number of distinct steps computed by running node code.
     pub fn steps_computed(&self) -> usize {
         self.table.steps.len()
     }
 
-    /// Iterates over the different facts that any computed step has reported, with the party that reported them.
+    /// Iterates over the distinct facts reported by all computed steps, each with the index of the reporting node.
     pub fn facts(&self) -> impl Iterator<Item = (usize, &M::Fact)> {
         self.facts.iter().flat_map(|(party, facts)| facts.iter().map(|fact| (*party, fact)))
     }
@@ -94,7 +94,7 @@ impl<M: Model> Explorer<M> {
         if number as usize == self.table.local_prints.len() {
             let choices = self.model.choices(party, &self.locals[number]);
             let first = u32::try_from(self.table.choices.len()).expect("bounded by the number of states");
-            let count = u8::try_from(choices.len()).expect("a party has few timers");
+            let count = u8::try_from(choices.len()).expect("a node has few timers");
             self.table.choice_places.push((first, count));
             self.table.choices.extend(choices);
             self.table.local_prints.push(self.locals.print(number));
@@ -115,13 +115,13 @@ impl<M: Model> Explorer<M> {
         if number as usize == self.table.message_prints.len() {
             assert!(number < MESSAGES_MAX, "a small system has few different messages");
             let receiver = self.model.receiver(&self.messages[number]);
-            self.table.receivers.push(u8::try_from(receiver).expect("a small system has few parties"));
+            self.table.receivers.push(u8::try_from(receiver).expect("a small system has few nodes"));
             self.table.message_prints.push(self.messages.print(number));
         }
         number
     }
 
-    /// Finds out what the table lacks about an action in a world.
+    /// Computes a missing step table entry for the global state `world`.
     pub(crate) fn learn(&mut self, world: &[u32], missing: Missing) {
         match missing {
             Missing::Step { party, local, action } => self.learn_step(party, local, action),
@@ -148,7 +148,7 @@ impl<M: Model> Explorer<M> {
         world[..self.table.parties].iter().map(|local| &self.locals[*local]).collect()
     }
 
-    /// Returns the input that an action of a counterexample stands for.
+    /// Decodes a counterexample action into the node input that it represents.
     pub fn input(&self, action: Action) -> Input<'_, M::Message> {
         match action.message() {
             Some(message) => Input::Message(&self.messages[message]),
@@ -194,7 +194,7 @@ impl<M: Model> Explorer<M> {
         self.table.steps.insert(pair(local, input.0), known);
     }
 
-    /// Returns the step of an action in a world, and computes it if it is not known.
+    /// Returns the result of `action` in the global state `world`, computing it if it is not cached.
     pub(crate) fn step(&mut self, world: &[u32], action: Action) -> KnownStep {
         loop {
             match self.table.step(world, action) {
@@ -204,14 +204,14 @@ impl<M: Model> Explorer<M> {
         }
     }
 
-    /// Lets an observer see the list of facts with this number.
+    /// Feeds the interned fact list with id `facts` to an observer.
     pub(crate) fn observe(&self, state: &mut M::Observer, facts: u32) -> Result<(), String> {
         let (party, list) = &self.facts[facts];
         list.iter().try_for_each(|fact| self.model.observe(state, *party, fact))
     }
 
-    /// Returns true if a message has no effect on its receiver in this state. The two may never meet, so the step is not
-    /// remembered.
+    /// Returns true if a message has no effect on its receiver in state `local`. The step is not cached, because this
+    /// combination may never occur.
     pub(crate) fn ignores(&self, local: u32, message: u32) -> bool {
         if let Some(step) = self.table.steps.get(&pair(local, message)) {
             return step.is_idle;
@@ -220,13 +220,14 @@ impl<M: Model> Explorer<M> {
         self.model.step(self.table.party(action), before, self.input(action)).is_idle(before)
     }
 
-    /// Guesses whether a receiver in this state ignores a message for ever. `dead_messages.rs` checks the guess.
+    /// Guesses whether a receiver in state `local` will ignore a message forever. `dead_messages.rs` verifies the
+    /// guess.
     fn seems_dead(&self, local: u32, message: u32) -> bool {
         self.ignores(local, message)
             && !self.lasting_kinds.contains(&self.model.kind(&self.messages[message]))
     }
 
-    /// Lists the actions that are possible in a world, each with its faults.
+    /// Lists the actions enabled in a global state, each with its fault cost.
     pub(crate) fn actions(
         &mut self,
         world: &[u32],
@@ -239,7 +240,7 @@ impl<M: Model> Explorer<M> {
         }
     }
 
-    /// Returns the broken rule if a known action breaks one in this world.
+    /// Returns the violation, if any, that an already computed action causes in the global state `world`.
     pub(crate) fn breach(&self, world: &[u32], action: Action) -> Option<String> {
         self.table.reports(self.table.step(world, action).ok()?).iter().find_map(|report| {
             let state = &self.observers[world[self.table.parties + usize::from(report.observer)]];

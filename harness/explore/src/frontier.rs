@@ -1,19 +1,19 @@
-//! The worlds that wait for their expansion, one after the other in one list.
+//! The search frontier: global states awaiting expansion, stored back to back in one byte buffer.
 //!
-//! Numbers are small, because a small system has few different states. They are stored in one to five bytes each, so a
-//! world takes some 20 bytes.
+//! State ids are small, because a small system has few distinct local states. Each id is a varint of one to five bytes,
+//! so a global state takes about 20 bytes.
 
-/// The number of a world that has none: the parent of the first one.
+/// The sentinel parent id of the initial state.
 pub(crate) const NO_PARENT: u32 = u32::MAX;
 
-/// A queue of worlds, each with the number of its parent and the action that led to it.
+/// A queue of global states, each with its parent's id and the action that produced it.
 #[derive(Debug, Default)]
 pub(crate) struct Frontier {
     bytes: Vec<u8>,
     len: usize,
 }
 
-/// A place in a [`Frontier`] up to which worlds were read.
+/// A read cursor into a [`Frontier`].
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Position(usize);
 
@@ -32,12 +32,12 @@ impl Frontier {
 
     pub(crate) fn push(&mut self, parent: u32, action: u32, world: &[u32]) {
         if self.bytes.capacity() - self.bytes.len() < 5 * (world.len() + 3) {
-            // Doubling would hold twice the memory of a large level.
+            // Doubling the capacity would use twice the memory that a large level needs.
             self.bytes.reserve_exact((self.bytes.len() / 4).max(1 << 12) + 5 * (world.len() + 3));
         }
-        write(&mut self.bytes, u32::try_from(world.len()).expect("a world has few parts"));
+        write(&mut self.bytes, u32::try_from(world.len()).expect("a global state has few components"));
         write(&mut self.bytes, parent.wrapping_add(1));
-        // The highest bits of an action are flags, so they go first into the lowest places.
+        // The top bits of an action are flags. Rotate them into the low bits to keep the varint short.
         write(&mut self.bytes, action.rotate_left(2));
         for number in world {
             write(&mut self.bytes, *number);
@@ -58,7 +58,7 @@ impl Frontier {
         }
     }
 
-    /// Reads the next world into `world` and returns its parent and action; `None` at the end.
+    /// Reads the next global state into `world` and returns its parent and action, or `None` at the end of the queue.
     pub(crate) fn next(&self, position: &mut Position, world: &mut Vec<u32>) -> Option<(u32, u32)> {
         if position.0 == self.bytes.len() {
             return None;

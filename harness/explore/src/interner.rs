@@ -1,19 +1,19 @@
-//! Stores each different value once, and gives it a number and a fingerprint.
+//! Value interning: stores each distinct value once, and assigns it an id and a fingerprint.
 //!
-//! The fingerprint depends only on the content, so it is the same whatever the order of discovery. Two values with one
-//! fingerprint would be taken for one: with a million values this has a chance of 1 in 40 million.
+//! The fingerprint depends only on the content, not on the order of discovery. Two values with the same fingerprint are
+//! treated as equal. With a million values, the probability of a collision is 1 in 40 million.
 
 use std::hash::{BuildHasher, Hash};
 
 use foldhash::quality::FixedState;
 use rustc_hash::FxHashMap;
 
-/// Spreads the bits of a word over the whole word (the finalizer of SplitMix64).
+/// Mixes the bits of a 64-bit word with the SplitMix64 finalizer.
 pub(crate) fn mix(word: u64) -> u64 {
     squall_model::digest::mix(word.wrapping_add(0x9e37_79b9_7f4a_7c15))
 }
 
-/// Values with numbers from 0.
+/// A set of distinct values with consecutive ids starting at 0.
 #[derive(Debug)]
 pub(crate) struct Interner<T> {
     numbers: FxHashMap<u64, u32>,
@@ -26,7 +26,8 @@ impl<T: Hash + Eq> Interner<T> {
         Self { numbers: FxHashMap::default(), items: Vec::new(), prints: Vec::new() }
     }
 
-    /// Returns the number of a value. `place` separates values that are equal but stand in different places.
+    /// Interns a value and returns its id. `place` is a namespace: equal values in different namespaces get different
+    /// ids.
     pub(crate) fn insert(&mut self, place: u64, item: T) -> u32 {
         let print = mix(FixedState::with_seed(place).hash_one(&item));
         if let Some(number) = self.numbers.get(&print) {

@@ -1,20 +1,21 @@
-//! Tries every schedule of a small distributed system.
+//! An explicit-state model checker that tries every schedule of a small distributed system.
 //!
-//! A simulation tries one schedule per seed. This crate tries all of them: messages arrive in any order, late, twice or
-//! never; timers fire when they like; servers crash and restart. A small system has few *different* local states, so
-//! each is stored once and has a number, and each step of a node is computed once and remembered. A world is then a
-//! short list of numbers, and more than half a million new ones are visited in a second.
+//! A simulation tries one schedule per seed, whereas this crate tries all of them: messages can be reordered, delayed,
+//! duplicated or lost, timers can fire at any time, and servers can crash and restart. A small system has few
+//! *distinct* local states, so states are interned and each node step is computed once and memoized. A global state
+//! (`world` in the code) is then a short list of ids, and the search visits more than half a million new states per
+//! second.
 //!
 //! ```text
-//! Model ──► Explorer: states as numbers, steps as a table     model.rs, interner.rs, step_table.rs, explorer.rs
-//!            ├─► search: all worlds, fewest faults first       search.rs, seen.rs, frontier.rs, dead_messages.rs
+//! Model ──► Explorer: interned states, memoized steps         model.rs, interner.rs, step_table.rs, explorer.rs
+//!            ├─► search: all states, fewest faults first       search.rs, seen.rs, frontier.rs, dead_messages.rs
 //!            └─► walk: random schedules; a failing one is shrunk  walk.rs, shrink.rs, trail.rs
 //! ```
 //!
-//! The crate has no clock and no randomness but keyed one: the same model gives the same counts and the same
-//! counterexample in every run.
+//! The crate uses no clock and only seeded randomness, so the same model always produces the same counts and the same
+//! counterexample.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
+//! This crate is internal to Squall. Depend on `squall`, which re-exports the user-facing parts.
 #![forbid(unsafe_code)]
 
 mod allowed;

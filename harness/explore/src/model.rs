@@ -1,14 +1,14 @@
-//! The contract between a system and the explorer: parties that step, messages, and observers that judge.
+//! The interface between a system and the model checker: nodes, messages, and observers that check properties.
 //!
-//! A party is a server or a client. Its step must be a pure function of its state and one input. Observers see the
-//! facts that steps report; they hold whatever decides whether a schedule is correct.
+//! A node (`party` in the code) is a server or a client. Its step must be a pure function of its state and one input.
+//! Steps report facts to observers, which keep the state needed to decide whether a schedule is correct.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 
 /// A system that the explorer can run.
 pub trait Model {
-    /// The state of a party.
+    /// The local state of one node.
     type Local: Clone + Eq + Hash + Debug;
     /// A message with its sender and receiver.
     type Message: Clone + Eq + Hash + Debug;
@@ -17,86 +17,87 @@ pub trait Model {
     /// An observation that a step reports.
     type Fact: Clone + Eq + Hash + Debug;
 
-    /// Returns the world in which every schedule begins.
+    /// Returns the initial global state.
     fn start(&self) -> Start<Self>;
 
-    /// Returns the index of the party that a message is addressed to.
+    /// Returns the index of the node that a message is addressed to.
     fn receiver(&self, message: &Self::Message) -> usize;
 
-    /// Returns the index of the party that sent a message.
+    /// Returns the index of the node that sent a message.
     fn sender(&self, message: &Self::Message) -> usize;
 
-    /// Returns the number of servers. They are the first parties, and the others are clients.
+    /// Returns the number of servers. Servers have the lowest node indexes, and the remaining nodes are clients.
     fn servers(&self) -> usize;
 
-    /// Returns the name of a message's kind. The search expects that messages of one kind are treated alike, and checks it.
+    /// Returns the name of a message's kind. The search assumes that messages of the same kind are handled alike, and
+    /// verifies that assumption.
     fn kind(&self, message: &Self::Message) -> String;
 
-    /// Returns the inputs besides messages that a party may get in this state, such as a timer or a crash.
+    /// Returns the non-message inputs, such as timers or crashes, that are enabled for a node in state `local`.
     fn choices(&self, party: usize, local: &Self::Local) -> Vec<Choice>;
 
     /// Returns the result of one atomic step.
     fn step(&self, party: usize, local: &Self::Local, input: Input<'_, Self::Message>) -> Step<Self>;
 
-    /// Returns the observer that judges a fact.
+    /// Returns the index of the observer that checks a fact.
     fn observer(&self, _fact: &Self::Fact) -> usize {
         0
     }
 
-    /// Lets an observer see a fact that a party has reported.
+    /// Updates an observer with a fact reported by a node.
     ///
     /// # Errors
     ///
-    /// The rule that the fact breaks, in words.
+    /// Returns a description of the violation if the fact violates a property.
     fn observe(&self, state: &mut Self::Observer, party: usize, fact: &Self::Fact) -> Result<(), String>;
 
-    /// Returns true if the system promises to survive a choice that is marked [`Choice::is_guarded`], in the present
-    /// states of all parties.
+    /// Returns true if the fault model allows a choice marked [`Choice::is_guarded`], given the current states of all
+    /// nodes.
     fn permits(&self, _locals: &[&Self::Local], _party: usize, _choice: u16) -> bool {
         true
     }
 
-    /// Returns true if [`inspect`](Self::inspect) wants to see every new world.
+    /// Returns true if [`inspect`](Self::inspect) should be called for every new global state.
     fn inspects(&self) -> bool {
         false
     }
 
-    /// Judges the states of all parties together. It is called once for each world.
+    /// Checks global invariants over the states of all nodes. Called once per global state.
     ///
     /// # Errors
     ///
-    /// The rule that the states break, in words.
+    /// Returns a description of the violated invariant.
     fn inspect(&self, _locals: &[&Self::Local]) -> Result<(), String> {
         Ok(())
     }
 
-    /// Checks that every client gets an answer if the messages under way are lost and no more faults happen.
+    /// Checks liveness: every client must get a reply if the in-flight messages are lost and no more faults occur.
     ///
     /// # Errors
     ///
-    /// The client that waits for ever, in words.
+    /// Returns a message that identifies the client that would wait forever.
     fn recovers(&self, _locals: &[&Self::Local]) -> Result<(), String> {
         Ok(())
     }
 }
 
-/// The world in which every schedule begins.
+/// The initial global state, from which every schedule starts.
 #[derive(Debug)]
 pub struct Start<M: Model + ?Sized> {
-    /// The state of each party.
+    /// The local state of each node.
     pub locals: Vec<M::Local>,
-    /// The messages under way.
+    /// The in-flight messages.
     pub messages: Vec<M::Message>,
     /// The state of each observer.
     pub observers: Vec<M::Observer>,
 }
 
-/// An input of a party.
+/// An input to a node.
 #[derive(Debug)]
 pub enum Input<'a, T> {
     /// A message arrives.
     Message(&'a T),
-    /// One of the party's [choices](Model::choices) happens.
+    /// One of the node's [choices](Model::choices) occurs, such as a timer or a crash.
     Choice(u16),
 }
 
@@ -108,30 +109,30 @@ impl<T> Clone for Input<'_, T> {
 
 impl<T> Copy for Input<'_, T> {}
 
-/// An input that a party may get without a message.
+/// A nondeterministic input other than a message, such as a timer or a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Choice {
-    /// The number by which the model knows the input.
+    /// The model-defined id of the input.
     pub number: u16,
-    /// The number of faults that it counts as.
+    /// How much of the schedule's fault budget this choice uses.
     pub faults: u8,
-    /// True if the choice is possible only while [`Model::permits`] agrees.
+    /// True if the choice is enabled only when [`Model::permits`] returns true.
     pub is_guarded: bool,
 }
 
 /// The result of a step.
 #[derive(Debug)]
 pub struct Step<M: Model + ?Sized> {
-    /// The state of the party afterwards.
+    /// The node's state after the step.
     pub local: M::Local,
-    /// The messages that the party sends.
+    /// The messages that the node sends.
     pub sent: Vec<M::Message>,
-    /// The observations of the step, in order.
+    /// The facts that the step reports to observers, in order.
     pub facts: Vec<M::Fact>,
 }
 
 impl<M: Model> Step<M> {
-    /// Returns true if the step leaves this state as it is, sends nothing and reports nothing.
+    /// Returns true if the step is a no-op: it leaves the state `before` unchanged, and sends and reports nothing.
     pub(crate) fn is_idle(&self, before: &M::Local) -> bool {
         self.sent.is_empty() && self.facts.is_empty() && self.local == *before
     }

@@ -1,8 +1,9 @@
-//! Visits every world that the model can reach, those with the fewest faults first.
+//! Exhaustive search of the model's reachable global states, in order of increasing fault count.
 //!
-//! All worlds without a fault come first, then those with one, and so on; among equals, those with the fewest steps. So
-//! no count of faults is part of a world, each world is expanded once, and the first counterexample has the fewest
-//! faults. After each number of faults there is a result that stays true: "no violation with up to 2 faults".
+//! The search visits all states reachable without faults, then those that need one fault, and so on. Within each level
+//! it is breadth-first. As a result, the fault count need not be part of the state, each state is expanded once, and
+//! the first counterexample has the fewest faults. Each completed level is a final result in itself, such as "no
+//! violation with up to 2 faults".
 
 use std::num::NonZero;
 use std::ops::Range;
@@ -15,20 +16,20 @@ use crate::model::Model;
 use crate::seen::Seen;
 use crate::step_table::{Missing, Outcome, StepTable, remove_message};
 
-/// The bounds of a search, and its threads.
+/// The bounds and options for an exhaustive search.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The largest number of faults in a schedule.
+    /// The maximum number of faults per schedule.
     pub faults: u8,
     /// True if messages may arrive twice, which counts as a fault.
     pub duplicates: bool,
-    /// The largest number of worlds.
+    /// The maximum number of global states to visit.
     pub worlds: usize,
-    /// The number of threads. It changes neither the counts nor the counterexample.
+    /// The number of threads. This affects neither the state counts nor the counterexample.
     pub threads: NonZero<usize>,
-    /// True if worlds count as equal that differ only in messages without any effect. It changes no verdict.
+    /// Whether to merge states that differ only in messages that can have no effect. This never changes the verdict.
     pub drops_dead_messages: bool,
-    /// True if every world is also checked for clients that would wait for ever. That takes many times as long.
+    /// Whether to also check every state for clients that would wait forever. This makes the search many times slower.
     pub judges_hangs: bool,
 }
 
@@ -46,36 +47,36 @@ impl Default for Limits {
     }
 }
 
-/// The worlds that need a certain number of faults.
+/// Statistics for the global states that take a given number of faults to reach.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultLevel {
     /// The number of faults.
     pub faults: u8,
-    /// The number of worlds that need exactly so many faults.
+    /// The number of states first reached with exactly this many faults.
     pub worlds: usize,
-    /// The number of steps that were tried in them.
+    /// The number of transitions explored from this level's states.
     pub transitions: u64,
-    /// The number of these worlds by the steps that they need after the last fault.
+    /// The number of states at each depth, measured in steps since the last fault.
     pub widths: Vec<usize>,
 }
 
-/// The state of a search that goes on.
+/// A progress report from a running search.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
     /// The number of faults in the schedules that are being tried.
     pub faults: u8,
-    /// The number of worlds so far.
+    /// The number of global states visited so far.
     pub worlds: usize,
 }
 
 /// The reason why a search ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// Every world was visited, and no rule is broken.
+    /// Every reachable state was visited without finding a violation.
     Closed,
-    /// A schedule breaks a rule.
+    /// A schedule violates a property.
     Breach(Counterexample),
-    /// A bound was reached before every world was visited.
+    /// The search hit a limit before visiting every reachable state.
     Bound,
 }
 
@@ -84,32 +85,32 @@ pub enum End {
 pub struct Search {
     /// The reason why the search ended.
     pub end: End,
-    /// One entry for each number of faults. The last one is incomplete unless the search closed.
+    /// One entry per fault count. The last entry is partial unless the search ran to completion.
     pub levels: Vec<FaultLevel>,
-    /// The memory that the visited worlds took, in bytes, without those that waited.
+    /// The memory used by visited states in bytes, excluding the frontier.
     pub bytes_seen: usize,
 }
 
 impl Search {
-    /// Returns the number of visited worlds.
+    /// Returns the number of global states visited.
     pub fn worlds(&self) -> usize {
         self.levels.iter().map(|level| level.worlds).sum()
     }
 }
 
-/// The number of worlds that are expanded before their successors are added. It is the same for all numbers of threads,
-/// so that states get the same numbers.
+/// The number of states expanded in one batch before their successors are added. It is independent of the thread count,
+/// so that state ids are deterministic.
 const BLOCK: usize = 4096;
-/// The number of calls of the model after which the bounds are checked. Large states make them slow.
+/// The number of calls into the model between limit checks. Calls can be slow when states are large.
 const CALLS_PER_CHECK: usize = 256;
-/// The smallest number of worlds that are worth a thread.
+/// The minimum number of states that justifies using another thread.
 const WORLDS_PER_SHARE_MIN: usize = 512;
 
-/// Some worlds with their numbers and fingerprints.
+/// A batch of global states to expand, with their ids and fingerprints.
 #[derive(Default)]
 struct Block {
     numbers: Vec<u32>,
-    /// The end, the fingerprint and the own number of each world.
+    /// Each state's end offset in `numbers`, fingerprint and id.
     worlds: Vec<(usize, u64, u32)>,
 }
 
@@ -120,37 +121,38 @@ impl Block {
     }
 }
 
-/// A successor of a world.
+/// A successor of a global state.
 struct Child {
     action: Action,
     faults: u8,
     outcome: Outcome,
-    /// The place of its numbers.
+    /// The range that the successor's encoded state occupies in `Children::numbers`.
     place: Range<usize>,
 }
 
-/// The successors of some worlds.
+/// The successors of one or more global states.
 #[derive(Default)]
 struct Children {
     children: Vec<Child>,
     numbers: Vec<u32>,
     transitions: u64,
-    /// Reused from world to world.
+    /// A scratch buffer, reused across states.
     actions: Vec<(Action, u8)>,
     next: Vec<u32>,
-    /// All successors of one world, before they are built. Their places are those of their dead messages in `dead`.
+    /// All successors of the current state, before they are built. Their `place` ranges refer to their dead messages in
+    /// `dead`.
     unbuilt: Vec<Child>,
     dead: Vec<u32>,
 }
 
-/// The successors of a share of a block.
+/// The successors that one thread computed for its part of a block.
 struct Share {
     children: Children,
-    /// The successors of each world with the number of its transitions; `None` if the table lacked something.
+    /// Each state's range of successors and transition count, or `None` after a step table miss.
     worlds: Vec<Option<(Range<usize>, u64)>>,
 }
 
-/// The data that the expansion of a world reads.
+/// The read-only data needed to expand a global state.
 #[derive(Clone, Copy)]
 struct Knowledge<'a> {
     table: &'a StepTable,
@@ -160,8 +162,8 @@ struct Knowledge<'a> {
 }
 
 impl Knowledge<'_> {
-    /// Adds the successors of a world from the `from`-th action on that may be new. An action whose outcome is not known
-    /// ends it: `from` then counts the actions before it.
+    /// Adds the potentially new successors of `world` to `out`, starting at action index `from`. On a step table miss,
+    /// returns early with `from` set to the index at which to resume.
     fn expand(self, world: &[u32], print: u64, from: &mut usize, out: &mut Children) -> Result<(), Missing> {
         if *from == 0 {
             self.table.actions(world, self.faults_left, self.limits.duplicates, &mut out.actions)?;
@@ -176,7 +178,7 @@ impl Knowledge<'_> {
                 *next = next.wrapping_sub(self.table.find_dead(world, action, faults > 0, &mut out.dead)?);
             }
             *from += 1;
-            // A copy of a message that has no effect now can have one later, but then it need not arrive now.
+            // Skip no-op deliveries. A duplicate might have an effect later, but delaying the message covers that case.
             if outcome != Outcome::Idle {
                 out.unbuilt.push(Child { action, faults, outcome, place: begin..out.dead.len() });
             }
@@ -186,7 +188,7 @@ impl Knowledge<'_> {
         Ok(())
     }
 
-    /// Builds the successors of a world that were not visited.
+    /// Builds the successors of `world` that have not been visited yet.
     fn build_new(self, world: &[u32], out: &mut Children) {
         let print =
             |child: &Child| if let Outcome::World(print) = child.outcome { Some(print) } else { None };
@@ -206,7 +208,7 @@ impl Knowledge<'_> {
         }
     }
 
-    /// Expands some worlds of a block, without those for which the table lacks something.
+    /// Expands a range of the states in a block, skipping those that cause a step table miss.
     fn expand_share(self, block: &Block, indices: Range<usize>) -> Share {
         let mut share = Share { children: Children::default(), worlds: Vec::new() };
         for index in indices {
@@ -224,28 +226,28 @@ impl Knowledge<'_> {
     }
 }
 
-/// A search under way.
+/// The state of a running search.
 struct Searching<'a, M: Model> {
     explorer: &'a mut Explorer<M>,
     limits: Limits,
     seen: Seen,
-    /// The parent of each world and the action that led from it.
+    /// Each global state's parent, and the action that leads from the parent to it.
     parents: Vec<(u32, Action)>,
-    /// The worlds that need more faults than the present ones, by their number of faults, with their fingerprints.
+    /// States deferred to later fault levels, with their fingerprints, indexed by fault count.
     later: Vec<(Frontier, Seen)>,
-    /// The fingerprints of local states that were inspected.
+    /// The fingerprints of the local state combinations that have already been inspected.
     inspected: FxHashSet<u64>,
     levels: Vec<FaultLevel>,
-    /// The first schedule that breaks a rule by one more fault. It counts if no schedule without that fault does.
+    /// The first counterexample that needs one more fault. It is reported only if the current level has none.
     costlier_breach: Option<Counterexample>,
     goes_on: &'a mut dyn FnMut(Progress) -> bool,
-    /// The number of calls of the model since `goes_on` was asked.
+    /// The number of calls into the model since `goes_on` was last polled.
     calls: usize,
 }
 
 impl<M: Model> Explorer<M> {
-    /// Visits every world, those with the fewest faults first. `goes_on` is asked again and again, and ends the search
-    /// by returning false.
+    /// Visits every reachable state in order of increasing fault count. `goes_on` is polled periodically, and can stop
+    /// the search by returning false.
     pub fn search(&mut self, limits: Limits, goes_on: &mut dyn FnMut(Progress) -> bool) -> Search {
         loop {
             let mut later: Vec<(Frontier, Seen)> = (0..=limits.faults).map(|_| Default::default()).collect();
@@ -275,7 +277,7 @@ impl<M: Model> Explorer<M> {
 }
 
 impl<M: Model> Searching<'_, M> {
-    /// Visits all worlds. Returns false if a dropped message was not dead, so that the search must begin again.
+    /// Visits all reachable states. Returns false if a message was wrongly dropped as dead, so the search must restart.
     fn run(&mut self) -> Result<bool, End> {
         let mut checked_steps = 0;
         for faults in 0..=self.limits.faults {
@@ -298,7 +300,7 @@ impl<M: Model> Searching<'_, M> {
         Ok(self.explorer.check_dead_messages())
     }
 
-    /// Visits the worlds at one distance from the last fault. Returns those that need one step more.
+    /// Visits one breadth-first layer of states, and returns the next layer.
     fn visit(&mut self, frontier: &Frontier) -> Result<Frontier, End> {
         let is_first = self.level().widths.is_empty();
         self.level().widths.push(0);
@@ -331,8 +333,8 @@ impl<M: Model> Searching<'_, M> {
         self.levels.last_mut().expect("a search has begun with some number of faults")
     }
 
-    /// Reads the next worlds and numbers them. Returns false at the end. The first worlds with one more fault may have
-    /// been visited with fewer.
+    /// Reads the next block of states and assigns their ids. Returns false at the end of the frontier. States in the
+    /// first layer of a fault level may already have been visited with fewer faults.
     fn read_block(
         &mut self,
         frontier: &Frontier,
@@ -350,8 +352,8 @@ impl<M: Model> Searching<'_, M> {
             if is_first && !self.seen.insert(print) {
                 continue;
             }
-            let number = u32::try_from(self.parents.len()).expect("the number of worlds is bounded");
-            assert!(number < NO_PARENT, "the number of worlds is bounded");
+            let number = u32::try_from(self.parents.len()).expect("the number of states is bounded");
+            assert!(number < NO_PARENT, "the number of states is bounded");
             if self.parents.len() == self.parents.capacity() {
                 self.parents.reserve_exact((self.parents.len() / 8).max(BLOCK));
             }
@@ -364,7 +366,7 @@ impl<M: Model> Searching<'_, M> {
         !block.worlds.is_empty()
     }
 
-    /// Lets the model judge the states of all parties together, once for each combination.
+    /// Runs the model's global checks once for each distinct combination of node states.
     fn inspect(&mut self, block: &Block) -> Result<(), End> {
         if !self.explorer.model.inspects() && !self.limits.judges_hangs {
             return Ok(());
@@ -384,7 +386,7 @@ impl<M: Model> Searching<'_, M> {
         Ok(())
     }
 
-    /// Adds the successors of all worlds in a block, in the same order for any number of threads.
+    /// Adds the successors of all states in a block, in an order that does not depend on the thread count.
     fn expand(&mut self, block: &Block, next: &mut Frontier) -> Result<(), End> {
         let worlds_per_share =
             block.worlds.len().div_ceil(self.limits.threads.get()).max(WORLDS_PER_SHARE_MIN);
@@ -431,7 +433,7 @@ impl<M: Model> Searching<'_, M> {
         }
     }
 
-    /// Expands a block in several threads. They only read numbers; the code of the parties runs on this thread.
+    /// Expands a block in parallel. Worker threads only read interned ids; node code always runs on the calling thread.
     fn expand_shares(&self, block: &Block, worlds_per_share: usize) -> Vec<Share> {
         let (knowledge, count) = (self.knowledge(), block.worlds.len());
         std::thread::scope(|scope| {
@@ -445,7 +447,7 @@ impl<M: Model> Searching<'_, M> {
         })
     }
 
-    /// Expands one world, and runs the code of the parties where the table lacks something.
+    /// Expands one global state, running node code to fill in missing step table entries.
     fn expand_learning(&mut self, world: &[u32], print: u64, out: &mut Children) -> Result<(), End> {
         out.children.clear();
         out.numbers.clear();
@@ -458,7 +460,8 @@ impl<M: Model> Searching<'_, M> {
         Ok(())
     }
 
-    /// Adds the new ones among the successors of a world. Returns the cheapest action that breaks a rule, with its faults.
+    /// Enqueues a state's unvisited successors. Returns the violating action with the lowest fault cost, if any, and
+    /// that cost.
     fn add(
         &mut self,
         parent: u32,
@@ -485,7 +488,7 @@ impl<M: Model> Searching<'_, M> {
         breaches.map(|child| (child.faults, child.action)).min()
     }
 
-    /// Returns the actions that lead to a world.
+    /// Returns the actions that lead from the initial state to the state with id `number`.
     fn path(&self, number: u32) -> Vec<Action> {
         let mut actions = Vec::new();
         let (mut parent, mut action) = self.parents[number as usize];

@@ -1,12 +1,12 @@
-//! The set of worlds that were visited: one fingerprint of 8 bytes for each.
+//! The visited set, which stores an 8-byte fingerprint per global state.
 //!
-//! The table is open, and a fingerprint stands near the place that its highest bits name. Fingerprints are therefore
-//! nearly sorted, and the table grows in one pass over its memory.
+//! The table uses open addressing, indexed by a fingerprint's high bits. Fingerprints are therefore nearly sorted, so
+//! resizing takes one sequential pass over memory.
 
 /// A set of fingerprints.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
-    /// 0 stands for an empty place.
+    /// The hash table slots. Zero marks an empty slot.
     places: Vec<u64>,
     len: usize,
 }
@@ -22,18 +22,18 @@ impl Seen {
         self.places.len() * 8
     }
 
-    /// Returns the index at which the search for a fingerprint begins.
+    /// Returns the slot at which probing for a fingerprint starts.
     fn home(&self, print: u64) -> usize {
         let scaled = u128::from(print) * self.places.len() as u128;
         usize::try_from(scaled >> 64).expect("below the length of the table")
     }
 
-    /// Loads the places of some fingerprints into the cache. The CPU then waits for the memory once, and not for each.
+    /// Prefetches the slots for several fingerprints, so that their cache misses overlap.
     pub(crate) fn prefetch(&self, prints: impl Iterator<Item = u64>) {
         std::hint::black_box(prints.fold(0, |all, print| all ^ self.places[self.home(print)]));
     }
 
-    /// Returns the index of a fingerprint, or that of the empty place where it belongs.
+    /// Returns the slot that contains a fingerprint, or the empty slot where it belongs.
     fn find(&self, print: u64) -> usize {
         let mut index = self.home(print);
         while self.places[index] != 0 && self.places[index] != print {
@@ -46,7 +46,7 @@ impl Seen {
         self.places[self.find(print.max(1))] != 0
     }
 
-    /// Adds a fingerprint. Returns false if the set had it already.
+    /// Adds a fingerprint. Returns false if it was already present.
     pub(crate) fn insert(&mut self, print: u64) -> bool {
         let print = print.max(1);
         let index = self.find(print);

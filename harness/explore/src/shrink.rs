@@ -1,11 +1,12 @@
-//! Removes the steps that a schedule does not need to break its rule.
+//! Shrinks a counterexample by removing the steps that the violation does not need.
 
 use crate::explorer::{Action, Counterexample, Explorer, rule};
 use crate::model::Model;
 use crate::trail::Trail;
 
 impl<M: Model> Explorer<M> {
-    /// Returns a schedule that breaks the same rule, and from which no single step and no duplicate can be removed.
+    /// Returns a schedule that violates the same property, and from which no single step or message duplication can be
+    /// removed.
     pub fn shrink(&mut self, found: Counterexample) -> Counterexample {
         let is_hang = self.rerun(&found.actions, false).is_ok();
         let mut improve = |best: &mut Counterexample, actions: &[Action]| {
@@ -37,7 +38,8 @@ impl<M: Model> Explorer<M> {
         }
     }
 
-    /// Runs a schedule without the actions that are not possible. The error has the actions up to a broken rule.
+    /// Replays a schedule, skipping actions that are not enabled. On a violation, the error contains the actions up to
+    /// that point.
     fn rerun(&mut self, actions: &[Action], judges_hangs: bool) -> Result<(), Counterexample> {
         let (mut trail, mut possible) = (Trail::new(self), Vec::new());
         for action in actions {

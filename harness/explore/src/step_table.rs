@@ -1,26 +1,26 @@
-//! What is known of a model, in numbers alone: its states, its messages, and the results of its steps.
+//! The memoized transition table, which represents a model's states, messages and step results as integer ids.
 //!
-//! A world is a list of numbers: the state of each party, the state of each observer, then the messages under way in
-//! ascending order. A lookup that fails returns what is missing. The table holds no state of a node, so several threads
-//! can read it while the nodes themselves stay on one.
+//! A global state is a list of ids: each node's state, each observer's state, and then the in-flight messages in
+//! ascending order. A failed lookup reports which entry is missing. The table holds no actual node state, so several
+//! threads can read it while the nodes stay on one thread.
 
 use rustc_hash::FxHashMap;
 
 use crate::interner::mix;
 use crate::model::Choice;
 
-/// An action in 32 bits: a choice of a party, or the arrival of a message.
+/// A message delivery or a node's choice (such as a timer or crash), encoded in 32 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Action(pub(crate) u32);
 
 const IS_CHOICE: u32 = 1 << 31;
 const KEEPS_COPY: u32 = 1 << 30;
-/// The largest number of different messages.
+/// The maximum number of distinct messages.
 pub(crate) const MESSAGES_MAX: u32 = KEEPS_COPY;
 
 impl Action {
     pub(crate) fn choice(party: usize, number: u16) -> Self {
-        let party = u8::try_from(party).expect("a small system has few parties");
+        let party = u8::try_from(party).expect("a small system has few nodes");
         Self(IS_CHOICE | u32::from(party) << 16 | u32::from(number))
     }
 
@@ -29,74 +29,74 @@ impl Action {
         Self(message)
     }
 
-    /// Returns the arrival of the same message, of which a copy stays under way.
+    /// Returns the variant of this delivery that leaves a duplicate of the message in flight.
     pub(crate) fn keeping_copy(self) -> Self {
         debug_assert!(self.message().is_some(), "only messages are duplicated");
         Self(self.0 | KEEPS_COPY)
     }
 
-    /// Returns the arrival of the same message without a copy.
+    /// Returns the variant of this action that does not duplicate its message.
     pub(crate) fn without_copy(self) -> Self {
         if self.message().is_some() { Self(self.0 & !KEEPS_COPY) } else { self }
     }
 
-    /// Returns true if a copy of the arriving message stays under way.
+    /// Returns true if this delivery leaves a duplicate of the message in flight.
     pub fn keeps_copy(self) -> bool {
         self.0 & IS_CHOICE == 0 && self.0 & KEEPS_COPY != 0
     }
 
-    /// Returns the number of the arriving message, or `None` for a choice.
+    /// Returns the id of the delivered message, or `None` if the action is a choice.
     pub(crate) fn message(self) -> Option<u32> {
         (self.0 & IS_CHOICE == 0).then_some(self.0 & !KEEPS_COPY)
     }
 
-    /// Returns the number of the choice. It must not be the arrival of a message.
+    /// Returns the choice id. The action must not be a message delivery.
     pub(crate) fn choice_number(self) -> u16 {
-        debug_assert!(self.0 & IS_CHOICE != 0, "a message is no choice");
+        debug_assert!(self.0 & IS_CHOICE != 0, "a message is not a choice");
         (self.0 & 0xffff) as u16
     }
 
-    /// Returns the key of the step's input: copies make no difference to the receiver.
+    /// Returns the cache key for this input. It omits the duplicate flag, which does not affect the receiver.
     fn input(self) -> u32 {
         self.without_copy().0
     }
 }
 
-/// The remembered result of a step.
+/// The memoized result of a step.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KnownStep {
     pub(crate) local: u32,
-    /// The place of the sent messages in [`StepTable::sent`].
+    /// The offset and count of the step's sent messages in [`StepTable::sent`].
     pub(crate) sent: (u32, u16),
-    /// The place of the facts in [`StepTable::reported`].
+    /// The offset and count of the step's fact lists in [`StepTable::reported`].
     pub(crate) reported: (u32, u8),
     /// True if the step changes nothing, sends nothing and reports nothing.
     pub(crate) is_idle: bool,
-    /// The change of the world's fingerprint, without observers and without the arriving message.
+    /// The delta to the global state fingerprint, excluding observers and the delivered message.
     pub(crate) difference: u64,
 }
 
-/// A fact list of one observer.
+/// An interned list of facts that a step reports to one observer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Report {
     pub(crate) observer: u8,
     pub(crate) facts: u32,
 }
 
-/// Knowledge that the table lacks.
+/// A step table entry that has not been computed yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Missing {
-    /// The step of a party in this state.
+    /// The result of applying `action` to a node in state `local`.
     Step { party: usize, local: u32, action: Action },
-    /// The reaction of an observer in this state.
+    /// An observer's next state after it sees `facts` in `state`.
     Observation { observer: u8, state: u32, facts: u32 },
-    /// The answer whether a receiver in this state ignores a message for ever.
+    /// Whether a receiver in state `local` will ignore `message` forever.
     Deadness { local: u32, message: u32 },
-    /// The fault model's answer about a choice in these states of the parties.
+    /// Whether the fault model permits `choice`, given the current node states.
     Permission { key: u64, party: usize, choice: u16 },
 }
 
-/// The state of an observer that has seen a broken rule.
+/// The sentinel state id of an observer that has detected a violation.
 pub(crate) const BROKEN: u32 = u32::MAX;
 
 /// The result of an action.
@@ -104,13 +104,13 @@ pub(crate) const BROKEN: u32 = u32::MAX;
 pub(crate) enum Outcome {
     /// Nothing changes.
     Idle,
-    /// An observer reports a broken rule.
+    /// An observer reports a violation.
     Breach,
-    /// The world with this fingerprint.
+    /// The action leads to the global state with this fingerprint.
     World(u64),
 }
 
-/// All knowledge about a model in numbers.
+/// The memoized transitions of a model, expressed in interned ids.
 #[derive(Debug, Default)]
 pub(crate) struct StepTable {
     pub(crate) parties: usize,
@@ -120,7 +120,7 @@ pub(crate) struct StepTable {
     pub(crate) message_prints: Vec<u64>,
     /// The receiver of each message.
     pub(crate) receivers: Vec<u8>,
-    /// The choices of each local state, as places in one list.
+    /// The offset and count of each local state's choices in `choices`.
     pub(crate) choice_places: Vec<(u32, u8)>,
     pub(crate) choices: Vec<Choice>,
     pub(crate) steps: FxHashMap<u64, KnownStep>,
@@ -128,33 +128,33 @@ pub(crate) struct StepTable {
     pub(crate) reported: Vec<Report>,
     pub(crate) observations: FxHashMap<u64, u32>,
     pub(crate) permissions: FxHashMap<u64, bool>,
-    /// For the state of a receiver and a message: true if the message is dropped from worlds.
+    /// Maps a (receiver state, message) pair to whether the message is considered dead and dropped.
     pub(crate) dead: FxHashMap<u64, bool>,
 }
 
-/// Joins two numbers into the key of a map.
+/// Combines two ids into one map key.
 pub(crate) fn pair(first: u32, second: u32) -> u64 {
     u64::from(first) << 32 | u64::from(second)
 }
 
-/// Splits the key of a map into its two numbers.
+/// Splits a map key back into its two ids.
 pub(crate) fn unpair(key: u64) -> (u32, u32) {
     ((key >> 32) as u32, (key & 0xffff_ffff) as u32)
 }
 
-/// Removes one copy of a message that is under way in a world.
+/// Removes one copy of an in-flight message from a global state.
 pub(crate) fn remove_message(world: &mut Vec<u32>, message: u32) {
     let index = world.iter().rposition(|one| *one == message);
-    world.remove(index.expect("the message is under way"));
+    world.remove(index.expect("the message is in flight"));
 }
 
 impl StepTable {
-    /// Returns the number of parties and observers, which is the index of a world's first message.
+    /// Returns the number of nodes and observers, which is the index of the first message in a global state.
     pub(crate) fn head(&self) -> usize {
         self.parties + self.observers
     }
 
-    /// Returns the party that an action steps.
+    /// Returns the index of the node that handles `action`.
     pub(crate) fn party(&self, action: Action) -> usize {
         match action.message() {
             Some(message) => self.receivers[message as usize].into(),
@@ -162,7 +162,7 @@ impl StepTable {
         }
     }
 
-    /// Returns the fingerprint of a world: the sum of those of its parts.
+    /// Returns the fingerprint of a global state, which is the sum of its components' fingerprints.
     pub(crate) fn fingerprint(&self, world: &[u32]) -> u64 {
         let locals = self.locals_print(world);
         let observers =
@@ -176,7 +176,7 @@ impl StepTable {
         prints.fold(0, u64::wrapping_add)
     }
 
-    /// Lists the actions that are possible in a world with at most `faults_max` faults, each with its faults.
+    /// Lists the enabled actions that cost at most `faults_max` faults, each with its fault cost.
     pub(crate) fn actions(
         &self,
         world: &[u32],
@@ -219,7 +219,7 @@ impl StepTable {
         &self.choices[first as usize..][..count.into()]
     }
 
-    /// Returns the choice that an action is for a party in this state; `None` for the arrival of a message.
+    /// Returns the choice that `action` selects for a node in state `local`, or `None` for a message delivery.
     pub(crate) fn choice(&self, local: u32, action: Action) -> Option<&Choice> {
         let is_meant =
             |choice: &&Choice| action.message().is_none() && choice.number == action.choice_number();
@@ -248,7 +248,7 @@ impl StepTable {
         })
     }
 
-    /// Returns what an action leads to in the world with this fingerprint, without building the next world.
+    /// Returns the outcome of `action` in `world`, whose fingerprint is `print`, without building the successor state.
     pub(crate) fn outcome(&self, world: &[u32], print: u64, action: Action) -> Result<Outcome, Missing> {
         let step = self.step(world, action)?;
         if step.is_idle {
@@ -270,7 +270,8 @@ impl StepTable {
         Ok(Outcome::World(next))
     }
 
-    /// Writes the world after an action to `next`. Its [`outcome`](Self::outcome) must be known to be a world.
+    /// Writes the successor state for `action` to `next`. Its [`outcome`](Self::outcome) must already be known to be a
+    /// state.
     pub(crate) fn build(&self, world: &[u32], action: Action, next: &mut Vec<u32>) {
         let step = self.step(world, action).expect("the outcome is known");
         self.apply(world, action, step, next);
@@ -280,7 +281,7 @@ impl StepTable {
         }
     }
 
-    /// Writes the world after a step to `next`, with the observers as they were.
+    /// Writes the global state after `step` to `next`, leaving the observer states unchanged.
     pub(crate) fn apply(&self, world: &[u32], action: Action, step: &KnownStep, next: &mut Vec<u32>) {
         next.clear();
         next.extend_from_slice(&world[..self.head()]);
@@ -298,6 +299,6 @@ impl StepTable {
             next.push(*message);
         }
         next.extend(sent);
-        debug_assert!(consumed.is_none(), "only a message under way arrives");
+        debug_assert!(consumed.is_none(), "only an in-flight message can be delivered");
     }
 }

@@ -1,16 +1,17 @@
-//! One schedule that is followed step by step, for random schedules and for shrinking.
+//! Executes a single schedule step by step, for random walks and shrinking.
 //!
-//! The states of observers are not remembered here, but changed in place. They rarely repeat in long schedules, and copying
-//! them would take most of the time.
+//! Observer states are updated in place instead of being interned. They rarely recur in long schedules, and copying
+//! them would dominate the running time.
 
 use crate::explorer::{Action, Counterexample, Explorer};
 use crate::model::Model;
 use crate::step_table::remove_message;
 
-/// A schedule so far, and the world to which it has led.
+/// A partially executed schedule and the global state it has reached.
 pub(crate) struct Trail<'a, M: Model> {
     pub(crate) explorer: &'a mut Explorer<M>,
-    /// The world. Its numbers of observers stay those of the first world.
+    /// The current global state. Its observer ids keep their initial values; `observers` holds the current observer
+    /// states.
     pub(crate) world: Vec<u32>,
     spare: Vec<u32>,
     observers: Vec<M::Observer>,
@@ -19,7 +20,7 @@ pub(crate) struct Trail<'a, M: Model> {
 }
 
 impl<'a, M: Model> Trail<'a, M> {
-    /// Begins a schedule in the first world.
+    /// Starts an empty schedule in the initial state.
     pub(crate) fn new(explorer: &'a mut Explorer<M>) -> Self {
         let world = explorer.start.clone();
         let observers = &world[explorer.table.parties..explorer.table.head()];
@@ -27,12 +28,12 @@ impl<'a, M: Model> Trail<'a, M> {
         Self { explorer, world, spare: Vec::new(), observers, actions: Vec::new() }
     }
 
-    /// Lists the possible actions with at most so many faults, each with its faults.
+    /// Lists the enabled actions that cost at most `faults_max` faults, each with its fault cost.
     pub(crate) fn possible(&mut self, faults_max: u8, actions: &mut Vec<(Action, u8)>) {
         self.explorer.actions(&self.world, faults_max, false, actions);
     }
 
-    /// Takes a possible action. The error is the schedule, if it now breaks a rule.
+    /// Executes an enabled action. If it causes a violation, returns the schedule so far as the error.
     pub(crate) fn take(&mut self, action: Action) -> Result<(), Counterexample> {
         let step = self.explorer.step(&self.world, action);
         let explorer = &*self.explorer;
@@ -55,12 +56,12 @@ impl<'a, M: Model> Trail<'a, M> {
         Ok(())
     }
 
-    /// Loses a message under way. That needs no action: the schedule never mentions the message.
+    /// Drops an in-flight message. No action is recorded, because the schedule simply never delivers the message.
     pub(crate) fn lose(&mut self, message: u32) {
         remove_message(&mut self.world, message);
     }
 
-    /// Checks that every client gets its answer if no more faults happen.
+    /// Checks that every client gets a reply if no more faults occur.
     pub(crate) fn check_recovery(&self) -> Result<(), Counterexample> {
         self.explorer
             .model

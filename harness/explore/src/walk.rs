@@ -1,24 +1,25 @@
-//! Random schedules: one action after the other, with a fault now and then.
+//! Random walks through the state space, with occasional faults.
 //!
-//! Walks reach deep worlds that a complete search never gets to, and find most mistakes within milliseconds. The seed
-//! decides everything, so a walk can be repeated.
+//! Walks reach deep states that an exhaustive search never gets to, and find most bugs within milliseconds. A walk is
+//! fully determined by its seed, so it is reproducible.
 //!
-//! If all actions are equally likely, no server falls far behind, and many mistakes need one that does. So most walks give
-//! the servers priorities, after PCT (Burckhardt et al., *A Randomized Scheduler with Probabilistic Guarantees of Finding
-//! Bugs*, 2010): at a few random steps, the server that has just acted drops to the lowest one. Messages between it and the
-//! other servers then wait, and the timers of the highest one fire most often. Each walk also draws which faults it has.
+//! With uniformly random actions no server falls far behind, but many bugs need a lagging server. Most walks therefore
+//! assign server priorities, following PCT (Burckhardt et al., *A Randomized Scheduler with Probabilistic Guarantees of
+//! Finding Bugs*, 2010): at a few random steps, the server that just acted drops to the lowest priority. Messages
+//! between it and the other servers are then delayed, and the highest-priority server's timers fire most often. Each
+//! walk also randomly selects which fault types it uses.
 
 use crate::explorer::{Action, Counterexample, Explorer};
 use crate::interner::mix;
 use crate::model::Model;
 use crate::trail::Trail;
 
-/// The shape of a random schedule.
+/// The limits for a random walk.
 #[derive(Clone, Copy, Debug)]
 pub struct WalkLimits {
-    /// The largest number of actions.
+    /// The maximum number of actions.
     pub length: usize,
-    /// The largest number of faults that choices count as. Losses and duplicates come on top.
+    /// The fault budget for choices such as timers and crashes. Lost and duplicated messages do not count against it.
     pub faults: u8,
     /// True if messages may arrive twice.
     pub duplicates: bool,
@@ -29,11 +30,11 @@ pub struct WalkLimits {
 pub struct Walk {
     /// The number of steps.
     pub steps: usize,
-    /// The schedule, if it breaks a rule.
+    /// The counterexample, if the walk found a violation.
     pub breach: Option<Counterexample>,
 }
 
-/// Random numbers that follow from a seed.
+/// A seeded pseudorandom number generator.
 struct Draw(u64);
 
 impl Draw {
@@ -44,7 +45,7 @@ impl Draw {
         usize::try_from(scaled >> 64).expect("below the bound")
     }
 
-    /// Returns true once in so many times, on average; never if it is 0.
+    /// Returns true with probability 1 / `times`, or never if `times` is 0.
     fn one_in(&mut self, times: usize) -> bool {
         times > 0 && self.below(times) == 0
     }
@@ -54,19 +55,19 @@ impl Draw {
     }
 }
 
-/// The frequencies of events in one walk. Each is the mean number of steps between two such events; 0 stands for never.
+/// The event frequencies for one walk, each given as the mean number of steps between events. Zero means never.
 struct Style {
     fault: usize,
     loss: usize,
     duplicate: usize,
     change_of_priority: usize,
-    /// The weight of a crash among the faults; that of a timer is [`WEIGHT`].
+    /// The sampling weight of a crash relative to other faults. A timer has weight [`WEIGHT`].
     crash_weight: usize,
-    /// True if clients begin operations as rarely as faults happen, so that some are left for the end.
+    /// True if clients invoke operations as rarely as faults occur, which saves some operations for late in the walk.
     has_slow_clients: bool,
 }
 
-/// The weight of an ordinary action in a random choice.
+/// The sampling weight of an ordinary action.
 const WEIGHT: usize = 8;
 
 impl Style {
@@ -82,19 +83,18 @@ impl Style {
     }
 }
 
-/// A random schedule under way.
+/// The state of a random walk in progress.
 struct Walking<'a, M: Model> {
     trail: Trail<'a, M>,
     draw: Draw,
     style: Style,
-    /// The servers with the lowest and with the highest priority, after the first change.
+    /// The lowest-priority and highest-priority servers, or `None` before the first priority change.
     priorities: Option<(usize, usize)>,
     steps: usize,
 }
 
 impl<M: Model> Explorer<M> {
-    /// Runs the random schedule of a seed. At its end, the model judges whether every client gets an answer if no more
-    /// faults happen.
+    /// Runs the random walk for `seed`, then checks that every client gets a reply if no more faults occur.
     pub fn walk(&mut self, seed: u64, limits: WalkLimits) -> Walk {
         let mut draw = Draw(mix(seed));
         let style = Style::new(&mut draw);
@@ -130,7 +130,7 @@ impl<M: Model> Walking<'_, M> {
         self.trail.check_recovery()
     }
 
-    /// Returns true if a message waits, because it is between the server with the lowest priority and another one.
+    /// Returns true if a message is delayed because it travels between the lowest-priority server and another server.
     fn waits(&self, message: u32) -> bool {
         let Some((lowest, _)) = self.priorities else { return false };
         let (model, message) = (&self.trail.explorer.model, &self.trail.explorer.messages[message]);
@@ -138,7 +138,7 @@ impl<M: Model> Walking<'_, M> {
         ends.contains(&lowest) && ends.iter().all(|end| *end < model.servers())
     }
 
-    /// Loses all, some or none of the messages that wait.
+    /// Randomly drops all, some or none of the delayed messages.
     fn lose_waiting(&mut self) {
         let loss = self.draw.pick(&[1, 2, 0]);
         for index in (self.trail.explorer.table.head()..self.trail.world.len()).rev() {
@@ -149,7 +149,8 @@ impl<M: Model> Walking<'_, M> {
         }
     }
 
-    /// Returns the weight of an action among the rare actions, or among the usual ones.
+    /// Returns an action's sampling weight among the rare actions if `among_rare` is set, or else among the ordinary
+    /// ones.
     fn weight(&self, (action, faults): (Action, u8), among_rare: bool) -> usize {
         if let Some(message) = action.message() {
             return if among_rare || self.waits(message) { 0 } else { WEIGHT };
@@ -166,7 +167,7 @@ impl<M: Model> Walking<'_, M> {
         }
     }
 
-    /// Chooses an action: mostly a message that arrives, and at times a fault. Returns `None` if nothing can happen.
+    /// Chooses an action: usually a message delivery, occasionally a fault. Returns `None` if no action is enabled.
     fn choose(&mut self, actions: &[(Action, u8)]) -> Option<(Action, u8)> {
         let is_rare = self.draw.one_in(self.style.fault);
         for among_rare in [is_rare, !is_rare] {

@@ -1,4 +1,5 @@
-//! Random protocols, searched with all reductions and by brute force. Both must reach the same states of the parties.
+//! Searches random protocols both with all reductions and by brute force, and checks that both reach the same node
+//! states.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,16 +9,17 @@ use foldhash::quality::FixedState;
 use squall_explore::{Choice, End, Explorer, Input, Limits, Model, Start, Step};
 
 const PARTIES: u64 = 3;
-/// The state in which a party ignores everything.
+/// The terminal state, in which a node ignores all input.
 const LAST_STATE: u64 = 3;
 
 /// The receiver and the kind of a message.
 type Message = (u64, u64);
 
-/// A protocol whose steps follow from a seed. States only grow, and a reply has a higher kind than its cause, so it ends.
+/// A protocol generated from a seed. It terminates because states only increase and each reply has a higher kind than
+/// the message that caused it.
 struct RandomProtocol {
     seed: u64,
-    /// The number of reports that breaks the rule.
+    /// The number of reported facts at which the observer signals a violation.
     reports_max: u8,
     reached: RefCell<BTreeSet<Vec<u64>>>,
 }
@@ -94,7 +96,7 @@ impl Model for RandomProtocol {
     }
 }
 
-/// Returns the states of the parties that schedules reach, and for each number of reports the fewest faults that it needs.
+/// Returns the reachable node states, and the minimum number of faults needed for each count of reported facts.
 fn brute_force(protocol: &RandomProtocol, faults_max: u8) -> (BTreeSet<Vec<u64>>, BTreeMap<usize, u8>) {
     let Start { locals, messages, .. } = protocol.start();
     let (mut waiting, mut seen) = (vec![(0, locals, messages, 0)], BTreeSet::new());

@@ -1,7 +1,7 @@
-//! Single-decree Paxos, as the example of the model checker stateright defines it, with its numbers of worlds.
+//! Checks state counts against the single-decree Paxos example from the stateright model checker.
 //!
-//! Three servers, and clients that write once and then read once. A world includes the whole history of the clients, as
-//! it does there, so the counts must agree to the last one.
+//! There are three servers, and each client writes once and then reads once. As in stateright, a global state includes
+//! the full client history, so the counts must match exactly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZero;
@@ -11,7 +11,7 @@ use squall_explore::{Choice, End, Explorer, Input, Limits, Model, Search, Start,
 const SERVERS: usize = 3;
 
 type Ballot = (u32, usize);
-/// The number of a request, its client, and the value to write.
+/// A request number, the client that sent it, and the value to write.
 type Proposal = (usize, usize, char);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -56,7 +56,8 @@ enum Fact {
     Returned(Option<char>),
 }
 
-/// The operations of each client: the numbers of operations that each other client had completed before, and the result.
+/// Each client's operations. An entry records how many operations every other client had already completed, and the
+/// result.
 type History = BTreeMap<usize, Vec<(BTreeMap<usize, usize>, Option<Option<char>>)>>;
 
 struct Paxos {

@@ -1,4 +1,4 @@
-//! The checks of Maelstrom's workloads: the model of the checker, committed offsets, and the share of successful requests.
+//! Checks for Maelstrom workloads: the checker model, committed offsets and availability.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,12 +17,12 @@ use super::test::FINAL;
 use super::{MISMATCH, MaelstromOp, MaelstromSpec, MaelstromTest, MaelstromWorkload, kafka};
 use crate::workload::{Encoded, Workload};
 
-/// The number of requests of one function from which a run is vacuous if none of them succeeds.
+/// A run is vacuous if an operation type is attempted at least this many times and never succeeds.
 const ATTEMPTS_MIN: usize = 10;
 
 type MaelstromHistory = History<MaelstromOp, Json>;
 
-/// Returns the checks of a test.
+/// Returns all checks that apply to `test`.
 pub(super) fn all(test: &MaelstromTest) -> Vec<Box<dyn Check<MaelstromSpec>>> {
     let (workload, pace) = (test.workload(), test.pace());
     let has_levels = matches!(workload, MaelstromWorkload::TxnRwRegister | MaelstromWorkload::TxnListAppend);
@@ -38,21 +38,23 @@ pub(super) fn all(test: &MaelstromTest) -> Vec<Box<dyn Check<MaelstromSpec>>> {
     checks.into_iter().map(|check| -> Box<dyn Check<MaelstromSpec>> { Box::new(check) }).collect()
 }
 
-/// A check of the history of a test.
+/// A check applied to the history of a Maelstrom test.
 #[derive(Clone, Copy, Debug)]
 enum MaelstromCheck {
-    /// The model that judges such recordings.
+    /// Checks the history against one of the checker's models.
     Model(MaelstromWorkload, Model, IsolationLevel),
-    /// The final reads of a set or a counter show all updates.
+    /// Checks that the final reads of a set or counter include all updates.
     Convergence { workload: MaelstromWorkload, is_paced: bool },
-    /// Consumers get records, and skip none at committed offsets.
+    /// Checks that consumers receive records, and skip none when they resume from committed offsets.
     Consumers,
-    /// Requests of every function succeed, and this share of all.
+    /// Checks that every operation type succeeds at least once and, optionally, that this fraction of all requests
+    /// succeeds.
     Availability(Option<f64>),
 }
 
 impl MaelstromCheck {
-    /// Returns the outcome of the check: invalid with a violation, else vacuous with a reason, else valid.
+    /// Builds the outcome: invalid if there is a `violation`, otherwise vacuous if `vacuous` gives a reason, otherwise
+    /// valid.
     fn outcome(self, violation: Option<Violation>, vacuous: Option<String>) -> CheckOutcome {
         let reason = vacuous.filter(|_| violation.is_none());
         let verdict = match (&violation, &reason) {
@@ -81,7 +83,7 @@ impl Check<MaelstromSpec> for MaelstromCheck {
                 let options = JudgeOptions { model: Some(model), level, ..JudgeOptions::default() };
                 match judge("history.jsonl", text.as_bytes(), &options, bounds) {
                     Ok((_, judged)) => judged.outcome,
-                    // A node has answered with something that is no result of the operation.
+                    // A node's response is not a valid result for the operation.
                     Err(error) => {
                         self.outcome(Some(Violation::new("protocol", "malformed", error.to_string())), None)
                     }
@@ -101,7 +103,7 @@ impl Check<MaelstromSpec> for MaelstromCheck {
     }
 }
 
-/// Returns the violation if less than a share of the requests succeeded.
+/// Returns a violation if the fraction of successful requests is below `least`.
 fn unavailable(history: &MaelstromHistory, least: f64) -> Option<Violation> {
     let failed = || history.iter().filter(|(_, operation)| operation.ret().is_none_or(|ret| ret == MISMATCH));
     let ((id, first), all) = (failed().next()?, history.operations().len());
@@ -118,7 +120,8 @@ fn unavailable(history: &MaelstromHistory, least: f64) -> Option<Violation> {
     Some(Violation { operations: vec![id], ..Violation::new("requests", "unavailable", text) })
 }
 
-/// Names a function that was requested often and never succeeded. A compare-and-set may fail rightly every time.
+/// Reports an operation type that was attempted often but never succeeded. Compare-and-set is exempt, because it may
+/// legitimately always fail.
 fn never_successful(history: &MaelstromHistory) -> Option<String> {
     let mut functions: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
     for operation in history.operations().iter().filter(|operation| operation.op.function != "cas") {
@@ -129,7 +132,7 @@ fn never_successful(history: &MaelstromHistory) -> Option<String> {
     let (function, (attempts, _)) = functions
         .into_iter()
         .find(|(_, (attempts, has_succeeded))| *attempts >= ATTEMPTS_MIN && !has_succeeded)?;
-    Some(format!("none of {attempts} requests `{function}` succeeded"))
+    Some(format!("none of the {attempts} `{function}` requests succeeded"))
 }
 
 /// Writes the history in JSON Lines.
@@ -154,8 +157,8 @@ fn json_lines(workload: MaelstromWorkload, history: &MaelstromHistory) -> String
     events.into_iter().map(|(_, event)| format!("{event}\n")).collect()
 }
 
-/// Converts the history to that of a set or a counter, and checks that it converges. At Maelstrom's pace, only marked reads are
-/// final, and a read may show an element twice.
+/// Converts the history to a set or counter history and checks that it converges. If `is_paced` is true, only marked
+/// reads count as final, and a read may contain duplicate elements.
 fn check_convergence(
     workload: MaelstromWorkload,
     is_paced: bool,
@@ -186,7 +189,8 @@ fn check_convergence(
     Set::convergence().check(&Set, &history, bounds)
 }
 
-/// Converts the operations of a history to those of another object. They keep their ids; those that are not judged fail.
+/// Converts a history to another model's operation types, preserving ids. Operations that `is_judged` excludes are
+/// marked as failed.
 fn converted<A, R>(
     history: &MaelstromHistory,
     is_judged: impl Fn(&MaelstromOp) -> bool,

@@ -1,7 +1,7 @@
-//! The consumers of the workload `kafka`, and the checks of their offsets.
+//! Consumer logic and offset checks for the `kafka` workload.
 //!
-//! A poll names the next offset of several logs, a commit the last offset that the client has polled from each, and an assign
-//! continues at the committed offsets. Their arguments and results are maps by key, as in Maelstrom's messages.
+//! A poll specifies the next offset for several logs, a commit specifies the last offset polled from each, and an
+//! assign resumes from the committed offsets. Arguments and results are maps keyed by log, as in Maelstrom's messages.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use super::{MaelstromOp, MaelstromStep, MaelstromWorkload, Observations};
 use crate::decide::Draw;
 use crate::script::weighted;
 
-/// The largest number of keys in a request of a script, and in a final one.
+/// The maximum number of keys per scripted request, and per final read.
 const KEYS_MAX: usize = 4;
 const FINAL_KEYS_MAX: usize = 8;
 
-/// Draws a step.
+/// Generates a random script step.
 pub(super) fn draw(draw: &mut Draw) -> MaelstromStep {
     let slot = MaelstromWorkload::Kafka.key_table().slot(draw);
     match weighted(draw, &[(45, "send"), (35, "poll"), (12, "commit"), (8, "assign")]) {
@@ -36,8 +36,8 @@ pub(super) fn assign(keys: impl Iterator<Item = u64>) -> MaelstromOp {
     MaelstromOp::new("assign", None, keys.map(|key| key.to_string()).collect())
 }
 
-/// Returns the operation of a consumer's step, on its key and the newest others that the client knows. A client that has polled
-/// nothing has nothing to commit, and polls.
+/// Builds the operation for a consumer step, covering `key` and the newest other keys that the client knows. A commit
+/// becomes a poll if the client has not polled anything yet.
 pub(super) fn operation(step: &MaelstromStep, key: u64, seen: &Observations) -> MaelstromOp {
     let others = seen.positions.keys().rev().copied().filter(|other| *other != key);
     let keys: Vec<u64> = [key].into_iter().chain(others).take(KEYS_MAX).collect();
@@ -49,7 +49,7 @@ pub(super) fn operation(step: &MaelstromStep, key: u64, seen: &Observations) -> 
     }
 }
 
-/// Iterates over a map by key.
+/// Iterates over the entries of a JSON object, parsing its keys as numbers.
 fn entries(map: &Json) -> impl Iterator<Item = (u64, &Json)> {
     map.as_object().into_iter().flatten().filter_map(|(key, value)| Some((key.parse().ok()?, value)))
 }
@@ -59,7 +59,7 @@ fn offsets(records: &Json) -> impl Iterator<Item = u64> {
     records.as_array().into_iter().flatten().filter_map(|record| record[0].as_u64())
 }
 
-/// Moves the positions of a client by the result of an operation.
+/// Updates a client's offsets from an operation's result.
 pub(super) fn remember(seen: &mut Observations, op: &MaelstromOp, ret: &Json) {
     if op.function == "assign" {
         let keys = op.value.as_array().into_iter().flatten().filter_map(Json::as_str);
@@ -76,7 +76,7 @@ pub(super) fn remember(seen: &mut Observations, op: &MaelstromOp, ret: &Json) {
     }
 }
 
-/// Returns the final reads: for a few logs at a time an assign, which lets the consumer begin anew, and a poll from the start.
+/// Returns the final reads. For each batch of logs, an assign resets the consumer and a poll reads from the beginning.
 pub(super) fn final_reads(issued: &[MaelstromOp]) -> Vec<MaelstromOp> {
     let mut keys: Vec<u64> = issued.iter().filter_map(|op| op.key).collect();
     keys.sort_unstable();
@@ -86,7 +86,7 @@ pub(super) fn final_reads(issued: &[MaelstromOp]) -> Vec<MaelstromOp> {
     keys.chunks(FINAL_KEYS_MAX).flat_map(reads).collect()
 }
 
-/// Returns the poll that continues behind this one; `None` if it had nothing new.
+/// Returns the follow-up to the poll `op`, or `None` if it returned no new records.
 pub(super) fn next_poll(op: &MaelstromOp, ret: &Json) -> Option<MaelstromOp> {
     let next = |(key, from): (u64, &Json)| {
         let last = offsets(&ret[key.to_string()]).max().filter(|last| Some(*last) >= from.as_u64())?;
@@ -116,8 +116,8 @@ pub(super) fn is_nothing_polled(history: &History<MaelstromOp, Json>) -> bool {
 /// commit {"k": 2}      assign ["k"] -> {"k": 4}      the record at offset 3 is never processed
 /// ```
 ///
-/// After commits up to an offset, the answer is at most the next offset. Before the first commit, it is at most the offset of the
-/// first record. Lower answers are allowed: records are then processed twice.
+/// A listed offset may be at most one past the highest offset committed. Before the first commit, it may be at most the
+/// first record's offset. Lower offsets are allowed, since they only cause records to be processed twice.
 pub(super) fn wrong_committed_offset(history: &History<MaelstromOp, Json>) -> Option<Violation> {
     let mut commits: BTreeMap<u64, Vec<(u64, u64, OpId)>> = BTreeMap::new();
     for (id, commit) in

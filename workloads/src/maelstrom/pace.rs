@@ -1,7 +1,7 @@
-//! The settings of Maelstrom's command line, and the scripts that issue requests at its rate.
+//! Maelstrom's command-line settings, and scripts that issue requests at the configured rate.
 //!
-//! In these scripts the slot of a step is its key. A key is replaced after a number of writes, not after a time, so that requests
-//! meet on keys at any rate.
+//! In these scripts, a step's slot is the key itself. Keys are rotated after a number of writes instead of after a
+//! fixed time, so that there is key contention at any request rate.
 
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -13,28 +13,29 @@ use crate::decide::{Decide, Draw};
 use crate::network_shape::{Latency, Topology};
 use crate::workload::{ClientScript, ScriptedStep};
 
-/// The largest number of parts in a transaction.
+/// The maximum number of micro-operations per transaction.
 pub(super) const PARTS_MAX: u32 = 64;
-/// The number of keys that transactions and logs use at a time, unless the user names it.
+/// The default number of active keys for transaction and log workloads.
 const KEYS: u32 = 10;
-/// The number of clients for each register in use, unless the user names the number of keys.
+/// The number of clients per active register, used when the key count is not specified.
 const CLIENTS_PER_REGISTER: u32 = 10;
-/// The time of a request that is answered at once, in milliseconds. Pauses are shorter by it.
+/// The round-trip time of an immediately served request, in milliseconds. It is subtracted from the pauses between
+/// requests.
 const ROUND_TRIP_MS: u64 = 2;
 
-/// The settings of a test that was requested in Maelstrom's words. Each has the name of its flag there.
+/// Settings for a test configured with Maelstrom's command-line options. Fields are named after Maelstrom's flags.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Pace {
-    /// The number of requests per second, of all clients together.
+    /// The total number of requests per second across all clients.
     pub rate: f64,
-    /// The number in the name of the first node: 0 or 1.
+    /// The number at which node names start: 0 or 1.
     pub first_node: u64,
     /// The latency between nodes, and to services.
     pub latency: Latency,
-    /// The neighbours that the workload `broadcast` suggests.
+    /// The topology that the `broadcast` workload suggests to the nodes.
     pub topology: Topology,
-    /// The mean time between the beginning and the end of a partition, and until the next, in seconds.
+    /// The mean duration of a partition, and of the gap between partitions, in seconds.
     pub nemesis_interval_s: f64,
     /// True if the run records what nodes write to their standard error.
     pub logs_errors: bool,
@@ -70,7 +71,7 @@ impl Default for Pace {
     }
 }
 
-/// Parses a number within a range. The error says what is expected.
+/// Parses a number within `range`. The error message describes the expected input.
 fn number<T: FromStr + PartialOrd + std::fmt::Display>(
     text: &str,
     range: RangeInclusive<T>,
@@ -80,7 +81,7 @@ fn number<T: FromStr + PartialOrd + std::fmt::Display>(
 }
 
 impl Pace {
-    /// Changes one setting. The error says what is expected.
+    /// Changes the setting called `name`. The error message describes the expected input.
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {
             "rate" => self.rate = number(value, 0.0..=100_000.0)?,
@@ -109,12 +110,13 @@ impl Pace {
             "key-count" => self.key_count = Some(number(value, 1..=10_000)?),
             "max-txn-length" => self.max_txn_length = number(value, 1..=PARTS_MAX)?,
             "max-writes-per-key" => self.max_writes_per_key = number(value, 1..=u32::MAX)?,
-            _ => return Err("this version of Squall does not know this setting of the workload".into()),
+            _ => return Err("this version of Squall does not support this workload setting".into()),
         }
         Ok(())
     }
 
-    /// Draws the scripts of all clients. Each request follows the one before it by up to twice the mean time, on any client.
+    /// Generates all client scripts. Each request goes to an arbitrary client, after a random gap of up to twice the
+    /// mean interval.
     #[expect(clippy::cast_possible_truncation, reason = "times are bounded by the duration")]
     pub fn scripts(
         &self,
@@ -167,7 +169,7 @@ impl Pace {
     }
 }
 
-/// The keys in use, each with its number of writes.
+/// The active keys, each with its write count.
 struct KeysInUse {
     keys: Vec<(u32, u32)>,
     next: u32,
@@ -179,7 +181,7 @@ impl KeysInUse {
         Self { keys: (0..count).map(|key| (key, 0)).collect(), next: count, writes_max }
     }
 
-    /// Draws a key. Each is twice as probable as the next, as in Maelstrom, so that some are contended.
+    /// Picks a random key. As in Maelstrom, each key is twice as likely as the next, which creates contention.
     fn draw(&mut self, writes: bool, draw: &mut Draw) -> u32 {
         let place = draw.u64().trailing_zeros() as usize % self.keys.len();
         let (key, written) = &mut self.keys[place];

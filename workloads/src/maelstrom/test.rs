@@ -1,7 +1,8 @@
-//! A workload of Maelstrom with its settings. On the command line, they follow its name: `broadcast:revision=2,rate=100`.
+//! A Maelstrom workload with its settings, written on the command line as `broadcast:revision=2,rate=100`.
 //!
-//! A plan stores the settings, so a run replays and shrinks without its flags. A name alone is revision 1 of the requests. Any
-//! setting beside the revision selects Maelstrom's own pace, waiting times and strictness.
+//! The plan stores the settings, so a run can be replayed and shrunk without its original flags. A bare name selects
+//! revision 1 of the request format. Any setting other than the revision enables Maelstrom's own request rate, wait
+//! times and strictness.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -18,19 +19,20 @@ use crate::decide::Decide;
 use crate::script::drawn_scripts;
 use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
-/// The revision of the current requests.
+/// The current revision of the request format.
 const REVISION: u32 = 2;
-/// The time that updates have to reach all nodes before the final reads, in simulated milliseconds.
+/// How long to wait for updates to reach all nodes before the final reads, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 10_000;
-/// The extra time for `init` and `topology`, and for final polls, which may return one record each, in simulated milliseconds.
+/// Extra time allowed for `init` and `topology`, and for the final polls (which may return only one record each), in
+/// simulated milliseconds.
 const START_EXTRA_MS: u64 = 15_000;
 const FINAL_POLLS_EXTRA_MS: u64 = 280_000;
-/// The function of the operation that succeeds when all nodes are prepared. No program sees it.
+/// The name of an internal operation that succeeds once all nodes are initialized. It is never sent to a node.
 pub const READY: &str = "ready";
 /// The argument that marks a final read.
 pub(super) const FINAL: &str = "final";
 
-/// One of Maelstrom's workloads, with the requests that Maelstrom sends.
+/// A Maelstrom workload with its settings, which issues the same requests as Maelstrom.
 #[derive(Clone, Debug)]
 pub struct MaelstromTest {
     name: Arc<str>,
@@ -41,14 +43,14 @@ pub struct MaelstromTest {
 }
 
 impl MaelstromTest {
-    /// Creates a test of a workload.
+    /// Creates a test for `workload` with default settings.
     pub fn new(workload: MaelstromWorkload) -> Self {
         let name = format!("{}:revision={REVISION}", workload.name()).into();
         let settings = WorkloadSettings { revision: Some(REVISION), ..WorkloadSettings::default() }.into();
         Self { name, settings, workload, is_first_revision: false, pace: None }
     }
 
-    /// Creates a test with the requests that a [`MaelstromWorkload`] issues by itself.
+    /// Creates a test that issues revision 1 requests, like a bare [`MaelstromWorkload`].
     #[doc(hidden)]
     pub fn first_revision(workload: MaelstromWorkload) -> Self {
         Self {
@@ -60,11 +62,11 @@ impl MaelstromTest {
         }
     }
 
-    /// Returns this test at Maelstrom's pace, with one setting changed.
+    /// Changes one setting, and switches the test to Maelstrom's request rate and timing.
     ///
     /// # Errors
     ///
-    /// What is expected instead of the value.
+    /// Returns a message that describes the expected value.
     #[doc(hidden)]
     pub fn with(mut self, setting: &str, value: &str) -> Result<Self, String> {
         let mut pace = self.pace().cloned().unwrap_or_default();
@@ -74,11 +76,11 @@ impl MaelstromTest {
         Ok(Self { name, pace: Some(pace.into()), ..self })
     }
 
-    /// Returns the test that a plan chooses.
+    /// Creates the test that a plan's workload selection describes.
     ///
     /// # Errors
     ///
-    /// The name or the setting that no test has.
+    /// Returns an error if the workload name or a setting is invalid.
     #[doc(hidden)]
     pub fn from_choice(choice: &WorkloadChoice) -> Result<Self, String> {
         let WorkloadChoice { name, settings } = choice;
@@ -94,7 +96,7 @@ impl MaelstromTest {
         }
         settings.options.iter().try_fold(Self::new(workload), |test, (name, value)| {
             test.with(name, value)
-                .map_err(|error| format!("the workload has the setting \"{name}={value}\": {error}"))
+                .map_err(|error| format!("invalid workload setting \"{name}={value}\": {error}"))
         })
     }
 
@@ -103,19 +105,19 @@ impl MaelstromTest {
         self.workload
     }
 
-    /// Returns true if the test issues the requests of revision 1.
+    /// Returns true if the test uses revision 1 of the request format.
     #[doc(hidden)]
     pub fn is_first_revision(&self) -> bool {
         self.is_first_revision
     }
 
-    /// Returns the settings of a test at Maelstrom's pace.
+    /// Returns the Maelstrom command-line settings, if the test was configured with any.
     #[doc(hidden)]
     pub fn pace(&self) -> Option<&Pace> {
         self.pace.as_deref()
     }
 
-    /// Returns true if consumers of logs name several keys in a request.
+    /// Returns true if the test uses Kafka consumers whose requests span several keys.
     pub(super) fn has_consumers(&self) -> bool {
         self.workload == MaelstromWorkload::Kafka && !self.is_first_revision
     }
@@ -184,7 +186,7 @@ impl Workload for MaelstromTest {
         let parts = if self.pace.is_some() { PARTS_MAX.into() } else { PARTS };
         let mut op = self.workload.operation_on(step, issuer.seen, &key, parts);
         if op.function == "cas" && op.value[0].is_null() && !self.is_first_revision {
-            // Maelstrom sends only numbers. No step writes this one.
+            // Maelstrom sends only numbers, so use 0, which no step writes.
             op.value[0] = json!(0);
         }
         op

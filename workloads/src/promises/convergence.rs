@@ -1,6 +1,7 @@
-//! The workload `convergence`: all servers end with the same value for each key, and show no value that was never written.
+//! The `convergence` workload: all servers must eventually agree on each key's value, and never return a value that was
+//! not written.
 //!
-//! Reads may be old, and any write may win or be lost.
+//! Reads may be stale, and any write may win or be lost.
 
 use super::Answer;
 use super::rules::{Broken, KeyHistory, KeyRules, broken};

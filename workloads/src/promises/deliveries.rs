@@ -1,10 +1,11 @@
-//! The workload `queue` of servers: a message is delivered until it is acknowledged, and never after that is confirmed.
+//! The `queue` workload for servers: a message must be redelivered until it is acknowledged, and never after the server
+//! confirms the acknowledgement.
 //!
 //! ```text
 //! enqueue x 7      dequeue x without an acknowledgement -> 7      (10 s)      dequeue x -> nothing       illegal: 7 is lost
 //! ```
 //!
-//! The order of messages is free. At the end, clients empty each queue.
+//! Messages may be delivered in any order. At the end of the run, clients drain each queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use squall_checker::{Completion, Value};
 use super::rules::{Broken, KeyHistory, KeyRules, Recorded, broken};
 use super::{Answer, Occasion, Request};
 
-/// The time in which a server must offer a message again that was not acknowledged, in milliseconds.
+/// The deadline for a server to redeliver an unacknowledged message, in milliseconds.
 pub(super) const REDELIVERY_MS: u64 = 10_000;
 
 const ACKNOWLEDGING: Request = Request::Dequeue { acknowledges: true };
@@ -48,13 +49,13 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), Broken> {
     check_losses(history, &acknowledged)
 }
 
-/// Checks that each message has come to a client that acknowledges, if the queue was empty in the end.
+/// If the queue ended up empty, checks that every enqueued message was delivered to an acknowledging client.
 fn check_losses(history: &KeyHistory<'_>, acknowledged: &BTreeSet<&Value>) -> Result<(), Broken> {
     let Some(((empty, _), Answer::Nothing)) = history.final_reads().last() else { return Ok(()) };
     let enqueued =
         history.answered().filter_map(|((id, enqueue), _)| Some((id, enqueue.op.request.stored()?)));
     let missing: Vec<_> = enqueued.filter(|(_, message)| !acknowledged.contains(message)).collect();
-    // Each of these may have taken a message. After a final one, there is no time to deliver it again.
+    // Each such dequeue may have consumed a message. After a failed final dequeue, there is no time for redelivery.
     let may_have_taken = |(_, dequeue): &&Recorded<'_>| match dequeue.completion {
         Completion::Ok(_) => false,
         Completion::Fail => matches!(dequeue.op.occasion, Occasion::Final { .. }),
@@ -66,7 +67,8 @@ fn check_losses(history: &KeyHistory<'_>, acknowledged: &BTreeSet<&Value>) -> Re
     let text = match unknown {
         0 => format!("{message} was enqueued and no client acknowledged it, but {key} is empty"),
         _ => format!(
-            "{key} is empty and lacks {} messages, among them {message}; dequeues without an answer explain at most {unknown}",
+            "{key} is empty but {} messages are missing, including {message}; dequeues without a \
+             response explain at most {unknown}",
             missing.len()
         ),
     };

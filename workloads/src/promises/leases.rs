@@ -1,11 +1,11 @@
-//! The workload `lease`: a lock has one holder, for as long as the server has granted it, and its tokens rise.
+//! The `lease` workload: a lock has a single holder for the granted duration, and its fencing tokens increase.
 //!
 //! ```text
 //! 100 ms: renew x of 7 for 2 s -> true      900 ms: acquire x for 8 -> token 5       illegal: 7 still holds it
 //! ```
 //!
-//! A grant counts from the time of its request, as a careful client counts. An answer has come no later than the next request of any
-//! client, so every claim about times errs in favour of the server.
+//! A lease is measured from the time it was requested, as a careful client would measure it. A response's arrival time
+//! is bounded by the next request from any client, so all timing estimates favour the server.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,9 @@ use squall_checker::OpId;
 use super::rules::{Broken, KeyHistory, KeyRules, broken, first_fall};
 use super::{Answer, Occasion, Request};
 
-/// The length of a lease. It is the least that etcd grants.
+/// The lease duration, which is the minimum that etcd grants.
 pub(super) const LEASE_SECONDS: u64 = 2;
-/// The part of it on which a client relies, in milliseconds. The rest is for the drift and the resolution of clocks.
+/// How much of the lease a client relies on, in milliseconds. The rest is a margin for clock drift and resolution.
 const RELIED_MS: u64 = LEASE_SECONDS * 800;
 
 pub(super) const RULES: KeyRules = KeyRules {
@@ -26,7 +26,7 @@ pub(super) const RULES: KeyRules = KeyRules {
     untold: "no lease was granted",
 };
 
-/// A successful request for a lease or for its renewal.
+/// A successful lease acquisition or renewal.
 #[derive(Clone, Copy)]
 struct Grant {
     id: OpId,
@@ -43,13 +43,13 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), Broken> {
     let tokens: Vec<_> = history.answered().filter_map(token).collect();
     let Some([(earlier, before), (later, token)]) = first_fall(&tokens) else { return Ok(()) };
     let message = format!(
-        "a new holder of {} got the token {token}, after an earlier one had got {before}",
+        "a new holder of {} got token {token}, after an earlier holder got {before}",
         history.key
     );
     broken("token-fell", &[earlier, later], message)
 }
 
-/// Goes through the answers in their order, with the grant on which a client may rely at that moment.
+/// Checks the responses in order against the lease that a client is entitled to rely on at each point.
 fn check_holders(history: &KeyHistory<'_>) -> Result<(), Broken> {
     let (key, mut releases) = (history.key, BTreeMap::new());
     for (_, operation) in &history.operations {
@@ -74,7 +74,7 @@ fn check_holders(history: &KeyHistory<'_>) -> Result<(), Broken> {
                 && releases.get(&grant.holder).is_none_or(|release| *release > returned)
         };
         current = current.filter(holds);
-        // An answer that comes after the end of its lease grants nothing.
+        // A response that arrives after its lease has expired grants nothing.
         let granted = Some(Grant { id, holder, asked_ms: at_ms })
             .filter(|grant| *answer != Answer::Denied && holds(grant));
         if let Some(held) = current {
@@ -105,7 +105,8 @@ fn check_holders(history: &KeyHistory<'_>) -> Result<(), Broken> {
     Ok(())
 }
 
-/// Returns the latest time at which the event with this stamp can have happened; `None` if no step of a script follows it.
+/// Returns an upper bound on the time of the event at history position `stamp`, or `None` if no scripted step follows
+/// it.
 fn latest_ms(history: &KeyHistory<'_>, stamp: u64) -> Option<u64> {
     let all = history.whole.operations();
     match all.get(all.partition_point(|operation| operation.invoked <= stamp))?.op.occasion {

@@ -1,6 +1,8 @@
-//! Workloads for what servers promise beyond reads and writes: versions, watches, leases, deliveries and convergence.
+//! Workloads for server guarantees beyond reads and writes: versions, watches, leases, message delivery and
+//! convergence.
 //!
-//! All have the same [`Request`]s and [`Answer`]s, so the code that runs them is compiled once. Each has a file with its rules.
+//! They all share the [`Request`] and [`Answer`] types, so the code that runs them is compiled only once. Each
+//! workload's rules are in a separate file.
 
 mod convergence;
 mod deliveries;
@@ -28,10 +30,10 @@ pub use versions::VersionedStore;
 
 /// The number of keys that clients use at a time.
 const KEYS: u32 = 2;
-/// The first number of the values and holders that are no part of a history.
+/// Values and holder ids from this number up are reserved for operations that are not recorded in the history.
 const UNRECORDED: i64 = 1_000_000_000;
 
-/// A promise of a server, as a workload.
+/// A workload that tests one server guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Promise {
@@ -42,7 +44,7 @@ pub enum Promise {
     Convergence,
 }
 
-/// A step of a script.
+/// A script step in a server guarantee workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PromiseStep {
@@ -51,7 +53,7 @@ pub struct PromiseStep {
     slot: u32,
 }
 
-/// What a client is to do. Its request also depends on what the client has seen.
+/// The kind of action that a step performs. The actual request also depends on what the client has seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Intent {
@@ -59,14 +61,14 @@ enum Intent {
     Get,
     Remove,
     Watch,
-    /// Renews the client's lease, or acquires one.
+    /// Renews the client's lease, or acquires one if it has none.
     Hold,
-    /// Releases the client's lease, or acquires one.
+    /// Releases the client's lease, or acquires one if it has none.
     Release,
     Enqueue,
-    /// Takes a message, and acknowledges it.
+    /// Dequeues a message and acknowledges it.
     Dequeue,
-    /// Takes a message, and does not acknowledge it.
+    /// Dequeues a message without acknowledging it.
     Abandon,
     Write,
     Read,
@@ -75,9 +77,9 @@ enum Intent {
 /// What a client knows about each key.
 #[derive(Debug, Default)]
 pub struct Seen {
-    /// The revision after which its next watch resumes.
+    /// For each key, the revision after which the client's next watch resumes.
     revisions: BTreeMap<Arc<str>, i64>,
-    /// The name under which it holds the lease.
+    /// For each key, the holder id under which the client holds the lease.
     holders: BTreeMap<Arc<str>, i64>,
 }
 
@@ -94,14 +96,14 @@ impl Promise {
         }
     }
 
-    /// Says what clients do, and what must hold.
+    /// Returns a one-line description of the workload's operations and the property it checks.
     pub fn summary(self) -> &'static str {
         match self {
             Self::Versions => "put, get and remove keys; linearizable with their versions",
             Self::Watch => "put and watch keys; events are ordered, complete and resumable",
-            Self::Lease => "acquire, renew and release locks; one holder, and tokens rise",
+            Self::Lease => "acquire, renew and release locks; one holder, and tokens increase",
             Self::Queue => "enqueue, receive and acknowledge messages; none is lost",
-            Self::Convergence => "write and read keys; all servers agree in the end",
+            Self::Convergence => "write and read keys; all servers eventually agree",
         }
     }
 
@@ -109,12 +111,13 @@ impl Promise {
         Self::ALL.into_iter().find(|promise| promise.name() == name)
     }
 
-    /// Returns a write outside the history, to find out whether the servers take writes. `nth` makes it unique.
+    /// Returns a probe write that is not recorded in the history, to test whether the servers accept writes. `nth`
+    /// makes it unique.
     pub fn unrecorded_write(self, nth: i64) -> PromiseOp {
         PromiseOp { request: self.write(UNRECORDED + nth), ..self.ping() }
     }
 
-    /// Returns the steps with their weights.
+    /// Returns the workload's step kinds with their sampling weights.
     fn mix(self) -> &'static [(u64, Intent)] {
         match self {
             Self::Versions => &[(45, Intent::Put), (45, Intent::Get), (10, Intent::Remove)],
@@ -125,13 +128,14 @@ impl Promise {
         }
     }
 
-    /// Returns the key in a slot. Keys that are overwritten are replaced now and then, so that their last values stay to be read.
+    /// Returns the key for `slot`. Workloads that overwrite keys rotate them periodically, so that old keys keep their
+    /// last values for later reads.
     fn key(self, slot: u32, now_ms: u64) -> Arc<str> {
         let is_overwritten = matches!(self, Self::Versions | Self::Convergence);
         Keys::new(KEYS).name(slot, if is_overwritten { now_ms } else { 0 })
     }
 
-    /// Returns a request that changes a key, with a number that no other request has.
+    /// Returns this workload's write request, using `unique` as its value or holder id.
     fn write(self, unique: i64) -> Request {
         match self {
             Self::Versions | Self::Watch => Request::Put { value: unique },
@@ -141,7 +145,7 @@ impl Promise {
         }
     }
 
-    /// Returns a request that shows the state of a key.
+    /// Returns this workload's request for observing a key's state.
     fn read(self) -> Request {
         match self {
             Self::Versions => Request::Get,
@@ -181,7 +185,7 @@ impl Workload for Promise {
         let intents: Vec<Intent> = self.mix().iter().map(|(_, intent)| *intent).collect();
         if !intents.contains(&step.intent) {
             return Err(format!(
-                "the workload {} has only the steps {}",
+                "the {} workload supports only the steps {}",
                 self.name(),
                 serde_json::json!(intents)
             ));
@@ -225,7 +229,7 @@ impl Workload for Promise {
     }
 
     fn recovery(&self, now_ms: u64, next_id: &mut dyn FnMut() -> u32) -> Vec<PromiseOp> {
-        // A write to a key that is still in use would hide what the faults have done to it.
+        // Overwriting a key that is still in use would hide the effects of the faults on it.
         let later_ms = now_ms + crate::script::KEY_LIFE_MS;
         let write = |slot| PromiseOp {
             key: self.key(slot, later_ms),

@@ -1,4 +1,4 @@
-//! The requests of these workloads and their answers, as types and as the JSON that clients and histories have.
+//! Request and response types for the server guarantee workloads, and their JSON encoding for clients and histories.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use squall_checker::Value;
 
 use super::leases::LEASE_SECONDS;
 
-/// A request about a key.
+/// A request together with the key it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PromiseOp {
     pub key: Arc<str>,
@@ -16,18 +16,19 @@ pub struct PromiseOp {
     pub occasion: Occasion,
 }
 
-/// The reason for which an operation is issued.
+/// Why an operation was issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Occasion {
-    /// It is a step of a script, at this time since the clients began.
+    /// A script step, issued `at_ms` milliseconds after the clients started.
     Scripted { at_ms: u64 },
-    /// It finds out whether the servers work.
+    /// A probe that tests whether the servers are available.
     Probe,
-    /// It is a final read. The bound on those that continue it ends the run of a server that always has more.
+    /// A final read. `further_max` limits its follow-up reads, so that the run ends even if a server keeps returning
+    /// data.
     Final { further_max: usize },
 }
 
-/// A function of a client, with its arguments besides the key. Values, holders and messages are unique in a run.
+/// A client request and its arguments, excluding the key. Values, holder ids and messages are unique within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     Put { value: i64 },
@@ -43,14 +44,14 @@ pub enum Request {
     Read,
 }
 
-/// The result of a request. What a server has stored may be any [`Value`], so that corruption is a finding.
+/// The result of a request. Stored data can be any [`Value`], so that corrupt data is reported as a violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// The request has no result.
+    /// The request succeeded and returns no value.
     Done,
     /// The key is absent, or the queue is empty.
     Nothing,
-    /// A put has made this version.
+    /// The version that a put created.
     Version(i64),
     Entry {
         value: Value,
@@ -59,17 +60,17 @@ pub enum Answer {
     Removed {
         existed: bool,
     },
-    /// Revisions with their values.
+    /// The events delivered by a watch, as (revision, value) pairs.
     Events(Vec<(i64, Value)>),
-    /// The server has dropped the events up to this revision.
+    /// The server has compacted away the events up to this revision.
     Compacted(i64),
-    /// A lease has begun or is renewed. The token is for fencing.
+    /// A lease was acquired or renewed, optionally with a fencing token.
     Granted {
         token: Option<i64>,
     },
-    /// Another holder has the lease, or this one has it no longer.
+    /// Another client holds the lease, or the requester has lost it.
     Denied,
-    /// `is_confirmed` is true if the server has confirmed the acknowledgement.
+    /// A message was dequeued. `is_confirmed` is true if the server confirmed its acknowledgement.
     Delivered {
         message: Value,
         is_confirmed: bool,
@@ -94,7 +95,7 @@ impl Request {
         }
     }
 
-    /// Returns the argument, a list of them if there are several, or null.
+    /// Returns the arguments as JSON: null for none, a single value for one, or an array for several.
     pub fn arguments(self) -> Json {
         match self {
             Self::Put { value } | Self::Write { value } => json!(value),
@@ -107,12 +108,12 @@ impl Request {
         }
     }
 
-    /// Returns true if the request changes nothing.
+    /// Returns true if the request is read-only.
     pub fn is_read(self) -> bool {
         matches!(self, Self::Get | Self::Watch { .. } | Self::Read)
     }
 
-    /// Returns true if the answer says more than [`Answer::Done`].
+    /// Returns true if the request returns a value instead of just [`Answer::Done`].
     pub fn has_result(self) -> bool {
         !matches!(self, Self::Release { .. } | Self::Enqueue { .. } | Self::Write { .. })
     }
@@ -129,7 +130,7 @@ impl Request {
 }
 
 impl Answer {
-    /// Returns the answer as a client writes it; `None` if it has no result.
+    /// Returns the response in the JSON form that clients output, or `None` if it carries no value.
     pub fn to_json(&self) -> Option<Json> {
         Some(match self {
             Self::Done => return None,

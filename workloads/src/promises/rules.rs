@@ -1,4 +1,4 @@
-//! A check that applies the rules of a promise to the operations of each key.
+//! A check that applies a guarantee's rules to each key's operations separately.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -10,19 +10,19 @@ use super::{Answer, Occasion, PromiseOp, VersionedStore};
 
 pub(super) type Recorded<'h> = Indexed<'h, PromiseOp, Answer>;
 
-/// The rules of a promise.
+/// The per-key rules that define a server guarantee.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyRules {
     /// The name of the check.
     pub(super) name: &'static str,
     pub(super) judge: fn(&KeyHistory<'_>) -> Result<(), Broken>,
-    /// Returns true for an answer without which a run shows nothing about the promise.
+    /// Returns true for a response that exercises the guarantee. A run without any such response is vacuous.
     pub(super) is_telling: fn(&Answer) -> bool,
-    /// The reason why a run without such an answer is vacuous.
+    /// The reason to report when a run is vacuous because no response satisfies `is_telling`.
     pub(super) untold: &'static str,
 }
 
-/// A broken rule, with the operations that prove it.
+/// A rule violation, with the operations that prove it.
 #[derive(Debug)]
 pub(super) struct Broken {
     kind: &'static str,
@@ -30,7 +30,7 @@ pub(super) struct Broken {
     operations: Vec<OpId>,
 }
 
-/// Returns the error of a broken rule.
+/// Returns an `Err` that describes a rule violation.
 pub(super) fn broken<T>(kind: &'static str, operations: &[OpId], message: String) -> Result<T, Broken> {
     let mut operations = operations.to_vec();
     operations.sort();
@@ -38,28 +38,28 @@ pub(super) fn broken<T>(kind: &'static str, operations: &[OpId], message: String
     Err(Broken { kind, message, operations })
 }
 
-/// The operations of one key, in the order of their invocations.
+/// The operations on one key, in invocation order.
 pub(super) struct KeyHistory<'h> {
     pub(super) key: &'h str,
     pub(super) operations: Vec<Recorded<'h>>,
-    /// The operations of all keys.
+    /// The full history, across all keys.
     pub(super) whole: &'h History<PromiseOp, Answer>,
-    /// The operation that stores each value.
+    /// Maps each value to the operation that wrote it.
     writes: BTreeMap<Value, Recorded<'h>>,
 }
 
 impl<'h> KeyHistory<'h> {
-    /// Lists the operations that have an answer, with it.
+    /// Iterates over the operations that got a response, each paired with that response.
     pub(super) fn answered(&self) -> impl Iterator<Item = (Recorded<'h>, &'h Answer)> {
         self.operations.iter().filter_map(|recorded| Some((*recorded, recorded.1.ret()?)))
     }
 
-    /// Lists those of them that are final reads.
+    /// Iterates over the final reads that got a response.
     pub(super) fn final_reads(&self) -> impl Iterator<Item = (Recorded<'h>, &'h Answer)> {
         self.answered().filter(|((_, read), _)| matches!(read.op.occasion, Occasion::Final { .. }))
     }
 
-    /// Checks that a value which an operation has returned can have been stored by then.
+    /// Checks that `value` could have been written by the time `reader` returned it.
     pub(super) fn check_origin(&self, (id, reader): Recorded<'h>, value: &Value) -> Result<(), Broken> {
         let shown = || format!("a {} of {} returned {value}", reader.op.request.function(), self.key);
         match self.writes.get(value).filter(|(_, write)| !reader.precedes(write)) {
@@ -74,8 +74,8 @@ impl<'h> KeyHistory<'h> {
     }
 }
 
-/// Returns two operations whose numbers do not rise, although the first had returned before the second began. `numbered` is in the
-/// order of the invocations.
+/// Finds two operations whose numbers do not increase, although the first returned before the second began. `numbered`
+/// must be in invocation order.
 pub(super) fn first_fall(numbered: &[(Recorded<'_>, i64)]) -> Option<[(OpId, i64); 2]> {
     let mut by_return = numbered.to_vec();
     by_return.sort_by_key(|((_, operation), _)| operation.returned);
@@ -120,7 +120,8 @@ impl Check<VersionedStore> for KeyRules {
         let (verdict, reason) = if !violations.is_empty() {
             (Verdict::Invalid, None)
         } else if whole.iter().any(|(_, read)| read.op.occasion == Occasion::Final { further_max: 0 }) {
-            let reason = "the final reads were stopped, because the servers always had more; see whether the client acknowledges";
+            let reason = "the final reads were stopped because the servers kept returning data; check that the \
+             client sends acknowledgements";
             (Verdict::Unknown, Some(reason.into()))
         } else if whole.iter().filter_map(|(_, operation)| operation.ret()).any(self.is_telling) {
             (Verdict::Valid, None)

@@ -1,4 +1,5 @@
-//! The borders of the rules: histories that are just legal, and just illegal. `tests/server_promises.rs` has servers with bugs.
+//! Boundary tests for the rules, with histories that are barely legal or barely illegal. `tests/servers/guarantees.rs`
+//! tests buggy servers.
 
 use squall_checker::history::{Event, EventKind};
 use squall_checker::{Bounds, Completion, History, ProcessId};
@@ -6,13 +7,13 @@ use squall_checker::{Bounds, Completion, History, ProcessId};
 use super::Request::{Acquire, Dequeue, Enqueue, Get, Put, Release, Remove, Renew, Watch};
 use super::*;
 
-/// The time that stands for a final read.
+/// A sentinel timestamp that marks a final read.
 const END: u64 = u64::MAX;
 
-/// A time, a request, and its answer unless it is indeterminate.
+/// A timestamp, a request, and its response (`None` if indeterminate).
 type Line = (u64, Request, Option<Answer>);
 
-/// Returns the kind of the first violation in a history without overlaps, or else its verdict.
+/// Checks a sequential history, and returns the kind of its first violation, or the verdict if there is none.
 fn judged(promise: Promise, lines: &[Line]) -> String {
     let events = (0..).zip(lines).flat_map(|(process, (at_ms, request, answer))| {
         let occasion = if *at_ms == END {

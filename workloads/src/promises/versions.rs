@@ -1,10 +1,10 @@
-//! The workload `versions`: puts, gets and removals are linearizable, and so are the versions that they return.
+//! The `versions` workload: puts, gets and removals are linearizable, and so are the versions that they return.
 //!
 //! ```text
 //! put x 7 -> version 4      get x -> 7 at version 5       illegal: the put was applied twice
 //! ```
 //!
-//! Each put raises the version of its key, by any amount. After a removal, versions may begin again.
+//! Each put increases its key's version by an arbitrary amount. Versions may restart after a removal.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -14,7 +14,8 @@ use squall_checker::{Operation, Spec, Value};
 
 use super::{Answer, PromiseOp, Request};
 
-/// The specification of keys with versions. It allows the requests of the other promises anything: they have rules of their own.
+/// The sequential specification of a versioned key-value store. It accepts any result for the other workloads'
+/// requests, which have their own rules.
 #[derive(Clone, Copy, Debug)]
 pub struct VersionedStore;
 
@@ -22,7 +23,7 @@ pub struct VersionedStore;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
     value: i64,
-    /// The version, or its lower bound if no answer has shown it.
+    /// The key's version, or a lower bound if no response has revealed it yet.
     version: i64,
     is_shown: bool,
 }
@@ -88,13 +89,13 @@ impl Spec for VersionedStore {
 }
 
 impl Pruning<Self> for VersionedStore {
-    /// A get that finds a value is no such operation, because it may settle the version.
+    /// A get that finds a value does not count as read-only, because it may pin down the version in the model state.
     fn is_read_only(&self, op: &PromiseOp, answer: Option<&Answer>) -> bool {
         op.request == Request::Get && !matches!(answer, Some(Answer::Entry { .. }))
     }
 
-    /// Marks the indeterminate puts whose values no get has returned. Such a put can only explain that a removal found the key, so
-    /// the earliest stay, one for each of those removals.
+    /// Marks indeterminate puts whose values were never read, so they can be pruned. Such a put matters only if it
+    /// explains why a removal found the key, so the earliest ones are kept, one per such removal.
     fn unobserved(&self, operations: &[&Operation<PromiseOp, Answer>]) -> Vec<bool> {
         let answers = || operations.iter().filter_map(|operation| operation.ret());
         let value_of = |answer: &Answer| {

@@ -1,10 +1,12 @@
-//! The workload `watch`: a watch delivers the puts of its key in order, leaves none out, and resumes on any server.
+//! The `watch` workload: a watch must deliver its key's puts in order and without gaps, and must be resumable on any
+//! server.
 //!
 //! ```text
 //! put x 7 -> revision 4      put x 8 -> revision 6      watch x after 3 -> [6, 8]       illegal: revision 4 is left out
 //! ```
 //!
-//! A watch may lag by any time while clients write. In the end, some watch must have delivered each acknowledged put.
+//! A watch may lag arbitrarily while clients write. By the end of the run, every acknowledged put must have been
+//! delivered by some watch.
 
 use std::collections::BTreeMap;
 
@@ -23,10 +25,10 @@ pub(super) const RULES: KeyRules = KeyRules {
     untold: "no watch delivered an event",
 };
 
-/// The value of each revision, with the first operation that has shown it.
+/// Maps each revision to its value and the first operation that reported it.
 type Revisions = BTreeMap<i64, (Value, OpId)>;
 
-/// Returns the revision after which the next watch begins; `None` if this one has made no progress.
+/// Returns the revision after which the next watch should resume, or `None` if this watch made no progress.
 pub(super) fn resumes_after(answer: &Answer) -> Option<i64> {
     match answer {
         Answer::Events(events) => Some(events.last()?.0),
@@ -47,7 +49,7 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), Broken> {
         .collect();
     if let Some([(earlier, before), (later, revision)]) = first_fall(&puts) {
         let message =
-            format!("a put of {} got revision {revision}, after another had got {before}", history.key);
+            format!("a put of {} got revision {revision}, after an earlier put got {before}", history.key);
         return broken("revision-fell", &[earlier, later], message);
     }
     for ((id, watch), answer) in history.answered() {
@@ -58,7 +60,7 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), Broken> {
     check_end(history, &revisions)
 }
 
-/// Collects what puts and watches say about the revisions. Each has one value, and each value has one revision.
+/// Collects the revisions reported by puts and watches, and checks that revisions and values map one-to-one.
 fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, Broken> {
     let (key, mut revisions, mut of_values) = (history.key, Revisions::new(), BTreeMap::new());
     for ((id, operation), answer) in history.answered() {
@@ -80,7 +82,7 @@ fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, Broken> {
             let (known, first) = of_values.entry(value.clone()).or_insert((*revision, id));
             if known != revision {
                 let message =
-                    format!("the one put of {value} to {key} has the revisions {known} and {revision}");
+                    format!("a single put of {value} to {key} has two revisions, {known} and {revision}");
                 return broken("duplicated", &[*first, id], message);
             }
         }
@@ -88,7 +90,7 @@ fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, Broken> {
     Ok(revisions)
 }
 
-/// Checks that the events of a watch are exactly the next revisions.
+/// Checks that a watch delivered exactly the revisions that follow `after`, in order.
 fn check_events(
     key: &str,
     watch: OpId,
@@ -105,7 +107,8 @@ fn check_events(
     for (last, next) in steps() {
         if let Some((skipped, (value, shown))) = revisions.range(last + 1..next).next() {
             let message = format!(
-                "a watch of {key} went from revision {last} to {next}, and left out the put of {value} at revision {skipped}"
+                "a watch of {key} went from revision {last} to {next}, and skipped the put of {value} \
+                 at revision {skipped}"
             );
             return broken("missed-event", &[*shown, watch], message);
         }
@@ -113,7 +116,7 @@ fn check_events(
     Ok(())
 }
 
-/// Checks that the final watches have reached the last revision, if all of them have run to their end.
+/// Checks that the final watches reached the latest revision, provided that they all ran to completion.
 fn check_end(history: &KeyHistory<'_>, revisions: &Revisions) -> Result<(), Broken> {
     let Some(((watch, _), last)) = history.final_reads().last() else { return Ok(()) };
     if resumes_after(last).is_some() {

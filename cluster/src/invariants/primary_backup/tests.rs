@@ -1,4 +1,4 @@
-//! Each test shows a short sequence of events that breaks an invariant. A correct sequence passes.
+//! Tests that the monitor accepts a correct event sequence and rejects short sequences that violate an invariant.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -33,7 +33,7 @@ fn installed(node: NodeId, num: u64, opnum: u64) -> (NodeId, ViewEvent) {
     (node, ViewEvent::Installed { num, opnum, version: 0, state: opnum * 100 })
 }
 
-/// Server A leads alone, then with backup B, and both have executed one operation.
+/// Returns events in which A is primary, first alone and then with backup B, and both execute one operation.
 fn in_step() -> Script {
     let started = |node| (node, ViewEvent::Started { boot: 1 });
     let mut script: Script = [A, B, C].map(started).into();
@@ -51,8 +51,8 @@ fn in_step() -> Script {
     script
 }
 
-/// Returns the invariant that the last event breaks, after the events of [`in_step`]. The earlier events must break
-/// none.
+/// Replays [`in_step`] followed by `more`, and returns the invariant that the last event violates. Earlier events must
+/// not violate any.
 fn verdict(more: &[(NodeId, ViewEvent)]) -> Option<&'static str> {
     let mut views = ViewMonitor::default();
     let script = [&in_step()[..], more].concat();
@@ -83,7 +83,7 @@ fn a_correct_failover_breaks_no_invariant() {
 #[test]
 fn each_rule_for_the_next_view_is_checked() {
     assert_eq!(verdict(&[chosen(3, (C, 1), None)]), Some("P1"));
-    assert_eq!(verdict(&[chosen(3, (B, 2), None)]), Some("P1"), "another life is another server");
+    assert_eq!(verdict(&[chosen(3, (B, 2), None)]), Some("P1"), "another incarnation is another server");
     assert_eq!(verdict(&[chosen(3, (B, 1), None), chosen(4, (B, 1), Some((C, 1)))]), Some("P2"));
     assert_eq!(verdict(&[chosen(4, (B, 1), None)]), Some("P3"));
     assert_eq!(verdict(&[chosen(3, (A, 1), Some((B, 1)))]), Some("P3"));
@@ -96,7 +96,7 @@ fn each_rule_for_the_next_view_is_checked() {
         acknowledged(A, 3, 1),
         chosen(4, (A, 1), Some((B, 1))),
     ];
-    assert_eq!(verdict(&renamed), Some("P3"), "an earlier life");
+    assert_eq!(verdict(&renamed), Some("P3"), "an earlier incarnation");
 }
 
 #[test]

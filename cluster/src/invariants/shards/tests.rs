@@ -1,4 +1,4 @@
-//! Each test shows the shortest sequence of events that breaks an invariant.
+//! Tests the shard monitor with the shortest event sequence that violates each invariant.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -16,7 +16,7 @@ const SHARD: ShardId = ShardId(0);
 const ID: TransactionId = TransactionId { client: ClientId(7), seq: 1 };
 const ATTEMPT: Attempt = Attempt { num: 1, slot: Slot(5) };
 
-/// A monitor, and the last slot of each group.
+/// Test fixture: a monitor and the last applied slot of each group.
 #[derive(Clone, Default)]
 struct Script {
     monitor: ShardMonitor,
@@ -24,7 +24,7 @@ struct Script {
 }
 
 impl Script {
-    /// Applies events in the next slot of a group, and returns the invariant that they break.
+    /// Applies `events` in the group's next slot, and returns the violated invariant, if any.
     fn tell(&mut self, group: GroupId, events: Vec<ShardEvent>) -> Option<&'static str> {
         let slot = &mut self.slots[group.0 as usize];
         *slot += 1;
@@ -45,7 +45,7 @@ impl Script {
         self.tell(GroupId::CONTROLLER, vec![event])
     }
 
-    /// The first group serves the shard from configuration 1 on.
+    /// Creates a fixture in which the first group serves the shard as of configuration 1.
     fn serving() -> Self {
         let mut script = Self::default();
         assert_eq!(script.tell(ONE, vec![ShardEvent::Served { num: 1, shard: SHARD }]), None);

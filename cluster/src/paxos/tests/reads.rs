@@ -1,8 +1,8 @@
-//! Tests of reads that bypass the log: which replica may answer them, and until when.
+//! Tests for reads that bypass the log: which replica may serve them, and for how long.
 
 use super::*;
 
-/// The time of the election by the leader's clock.
+/// The election time on the leader's clock.
 const START: u64 = 1_000_000;
 
 impl Script {
@@ -34,7 +34,7 @@ fn reads_go_through_the_log_by_default() {
 fn read_waits_for_a_round_that_began_after_it() {
     let mut script = Script::reading(ReadPath::ReadIndex, &[]);
     let (first, step) = script.read();
-    assert_eq!((first, step.sent), (ReadPermit::AfterRound(2), vec![]), "the first round is still under way");
+    assert_eq!((first, step.sent), (ReadPermit::AfterRound(2), vec![]), "the first round is still in flight");
     let step = script.hear(TWO, heartbeat_ack(0, 1, 0));
     assert_eq!(step.sent.len(), 2, "then the second begins at once");
     assert_eq!(script.read().0, ReadPermit::AfterRound(3));
@@ -89,8 +89,8 @@ fn lease_counts_from_the_sending_of_what_was_answered() {
     assert_eq!(buggy.read_at(START + 234_999), ReadPermit::Now);
 }
 
-/// Leases rest on this: a reply to a heartbeat promises not to elect another leader for the shortest election timeout,
-/// and a restart does not end that promise.
+/// Leases depend on this: by replying to a heartbeat, a follower agrees not to elect another leader for the minimum
+/// election timeout, even if it restarts.
 #[test]
 fn promised_time_outlives_a_restart() {
     let mut script = Script::with(3, &[]);

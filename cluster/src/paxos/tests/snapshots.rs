@@ -1,4 +1,4 @@
-//! Tests of log compaction and of snapshot transfers.
+//! Tests for log compaction and of snapshot transfers.
 
 use super::*;
 
@@ -116,7 +116,7 @@ fn a_peer_that_needs_discarded_slots_gets_the_snapshot_in_pages() {
     assert!(matches!(&above.sent[0].1, PaxosMessage::Promise { page, .. } if page.commit == Slot(2)));
 }
 
-/// A newer snapshot does not replace one in transfer. Otherwise a slow peer would start over again and again.
+/// A newer snapshot does not replace one that is being transferred, or a slow peer would keep starting over.
 #[test]
 fn transfer_goes_on_after_another_compaction() {
     let mut script = Script::follower();
@@ -210,7 +210,7 @@ fn candidate_installs_and_asks_for_what_is_above() {
     assert_eq!(script.propose(8).sent[0].1, accept(b, 7, 8, 5));
 }
 
-/// The slots up to the snapshot were chosen without this leader, perhaps with other entries than its own.
+/// The snapshot's slots were decided without this leader, so they may hold entries other than its proposals.
 #[test]
 fn leader_that_installs_above_its_proposals_is_superseded() {
     let mut script = Script::leader();

@@ -1,8 +1,8 @@
-//! Random schedules of the view service and its servers: messages arrive out of order, twice or never, timers fire at
-//! any time, and nodes crash and restart.
+//! Runs the view service and its servers under random schedules: messages are reordered, duplicated or lost, timers
+//! fire at any time, and nodes crash and restart.
 //!
-//! No event may break an invariant. If the view service notices each crash before the next one, the cluster must
-//! settle afterwards and contain every answered operation exactly once.
+//! No event may violate an invariant. If the view service detects each crash before the next one, the cluster must then
+//! converge and contain every acknowledged operation exactly once.
 
 use alloc::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ impl Random {
     }
 }
 
-/// The numbers of answers, crashes and views in a schedule.
+/// Counts of the replies, crashes and views in one schedule.
 #[derive(Clone, Copy, Debug, Default)]
 struct Figures {
     answers: usize,
@@ -32,7 +32,7 @@ struct Figures {
 }
 
 const SERVERS: [NodeId; 3] = [A, B, C];
-/// The largest number of messages in transit. Further ones are lost.
+/// The maximum number of in-flight messages. Any excess is dropped.
 const IN_TRANSIT_MAX: usize = 60;
 
 fn one_step(
@@ -139,12 +139,13 @@ fn random_walks_keep_every_invariant() {
     }
 }
 
-/// The same schedules find the planted bugs of servers and view service.
+/// Random schedules find the planted bugs in the servers and the view service.
 #[test]
 fn random_walks_find_planted_bugs() {
     let mut missed = Vec::new();
     for bug in Bug::ALL.iter().copied().filter(|bug| bug.layer() == crate::bugs::Layer::Views) {
-        // The first two bugs are visible only to clients; the last one needs later pings than these schedules have.
+        // The first two bugs are visible only to clients. The last needs longer ping delays than these schedules
+        // produce.
         if matches!(bug, Bug::ReadNotForwarded | Bug::ViewCachedForEver | Bug::OldBootTaken) {
             continue;
         }

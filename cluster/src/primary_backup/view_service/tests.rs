@@ -1,4 +1,4 @@
-//! Tests of the view service alone: one test for each rule, and the invariants of views under random pings.
+//! Unit tests for each rule of the view service, and property tests for the view invariants under random pings.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -13,7 +13,7 @@ const A: NodeId = NodeId(2);
 const B: NodeId = NodeId(3);
 const C: NodeId = NodeId(4);
 
-/// The view service with its disk. Records are durable at once, unless the test holds them back.
+/// Test fixture: a view service and its disk. Records are durable immediately unless the test delays them.
 struct Script {
     config: ViewConfig,
     node: ViewService,
@@ -66,7 +66,7 @@ impl Script {
         self.step(Input::Timer(ViewTimer::Interval));
     }
 
-    /// Runs an interval in which the servers `alive` ping and acknowledge their view.
+    /// Runs one interval in which the servers in `alive` ping and acknowledge their view.
     fn interval(&mut self, alive: &[Member]) {
         for server in alive {
             let view = self.node.view.filter(|view| view.primary == *server).map_or(0, |view| view.num);
@@ -166,7 +166,7 @@ fn old_pings_change_nothing() {
     buggy.send_ping(member(A, 1), 3);
     buggy.send_ping(member(B, 1), 0);
     buggy.tick();
-    assert_eq!(buggy.roles().2, Some(member(B, 1)), "the bug names a life that is over");
+    assert_eq!(buggy.roles().2, Some(member(B, 1)), "the bug selects a dead incarnation");
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn an_unacknowledged_view_does_not_change() {
         let mut script = Script::settled(bugs);
         script.intervals(2, &[member(B, 1), member(C, 1)]);
         assert_eq!(script.roles().0, 3);
-        // B is primary now, and silent too, before it has acknowledged the view.
+        // B is now primary, but also goes silent before acknowledging the view.
         for _ in 0..4 {
             script.send_ping(member(C, 1), 0);
             script.tick();
@@ -193,7 +193,7 @@ fn an_acknowledgement_of_another_view_does_not_count() {
     script.send_ping(member(C, 1), 3);
     assert!(!script.node.is_acknowledged, "that is not the primary");
     script.send_ping(member(B, 2), 3);
-    assert!(!script.node.is_acknowledged, "that is another life");
+    assert!(!script.node.is_acknowledged, "that is another incarnation");
 }
 
 #[test]
@@ -296,12 +296,12 @@ fn messages_to_the_view_service_are_bounded() {
 /// A step of a random schedule.
 #[derive(Clone, Debug)]
 enum Move {
-    /// A server pings with its current boot number and acknowledges the last view it received, or not.
+    /// A server pings with its current boot number, optionally acknowledging the last view it received.
     Ping {
         server: usize,
         acknowledges: bool,
     },
-    /// A late ping of an earlier incarnation or view arrives.
+    /// A delayed ping from an earlier incarnation or view arrives.
     Old {
         server: usize,
         boots_ago: u64,
@@ -370,14 +370,14 @@ fn breach_of(bugs: &[Bug], schedule: &[Move]) -> Option<&'static str> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(600))]
 
-    /// Views follow each other correctly under any order of messages and restarts.
+    /// View changes preserve the invariants under any order of messages and restarts.
     #[test]
     fn views_keep_their_invariants(schedule in prop::collection::vec(moves(), 0..150)) {
         prop_assert_eq!(breach_of(&[], &schedule), None);
     }
 }
 
-/// The same schedules break each invariant if the matching bug is planted.
+/// Random schedules violate each invariant when the corresponding planted bug is enabled.
 #[test]
 fn random_schedules_find_the_planted_bugs() {
     use proptest::strategy::ValueTree;

@@ -1,8 +1,7 @@
-//! Judges the history of the built-in cluster's clients, with the part of a run before the search.
+//! Checks the built-in cluster's client history for linearizability, including the operations from before the search.
 //!
-//! A long run has many operations without an answer, and all their orders would be too many. Linearizability can be judged
-//! for each key by itself, so keys are judged together only if an operation joins them. Keys that the search does not touch
-//! are left out.
+//! A long run has too many pending operations to try all their orderings. Linearizability can be checked per key, so
+//! keys are checked together only if some operation spans them. Keys that the search does not touch are skipped.
 
 use squall_cluster::client::ClientAnswer;
 use squall_cluster::key_value::{Key, Operation, Reply, Store};
@@ -12,7 +11,7 @@ use squall_cluster::vec_map::{VecMap, VecSet};
 
 use crate::allowed::{Allowed, Object};
 
-/// The largest number of operations on the same keys that may lack an answer at one time. All their orders are tried.
+/// The maximum number of concurrently pending operations on one group of keys. Every ordering of them is tried.
 pub const OPEN_OPERATIONS_MAX: usize = 8;
 
 impl Object for Store {
@@ -24,13 +23,13 @@ impl Object for Store {
     }
 }
 
-/// The futures that the history allows, for each group of keys.
+/// An incremental linearizability checker for each group of related keys.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct History(Vec<(VecSet<Key>, Allowed<Store>)>);
 
 impl History {
-    /// Judges the events so far, for a search in which the clients go on with these scripts. The error says why no search can
-    /// begin here.
+    /// Checks the history so far, in preparation for a search in which the clients run `scripts`. The error explains
+    /// why a search cannot start from this state.
     pub(super) fn new(events: &[(NodeId, ClientEvent)], scripts: &[Vec<Operation>]) -> Result<Self, String> {
         fn invoked(event: &ClientEvent) -> Option<&Operation> {
             if let ClientEvent::Invoked(operation) = event { Some(operation) } else { None }
@@ -60,7 +59,7 @@ impl History {
         Ok(history)
     }
 
-    /// Checks that few operations are open, also if each of these scripts adds one.
+    /// Checks that the number of pending operations stays within the limit, even if each script adds one.
     fn check_size(&self, scripts: &[Vec<Operation>]) -> Result<(), String> {
         for (keys, allowed) in &self.0 {
             let touches = |script: &&Vec<Operation>| {
@@ -98,13 +97,13 @@ impl History {
                 allowed.abandon(client.0);
                 true
             }
-            // A read without an answer says nothing, and has no effect.
+            // A read that gets no reply has no effect and reveals nothing.
             ClientAnswer::Indeterminate | ClientAnswer::Failed => allowed.fail(client.0),
         };
         if is_explained {
             Ok(())
         } else {
-            Err(format!("not linearizable: no order of the operations explains the answer to {client}"))
+            Err(format!("not linearizable: no order of the operations explains the reply to {client}"))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The built-in cluster as a system to explore: its servers and clients, its monitors, and the clients' history.
+//! Adapts the built-in cluster to the model checker: its servers, clients, monitors and client history.
 
 mod history;
 
@@ -21,39 +21,39 @@ use crate::hosted::{Fact, FactOf, FaultKinds, Hosted, Story, System, TimerPurpos
 use crate::search::{Limits, Progress, Search};
 use crate::walk::{Walk, WalkLimits};
 
-/// The moment at which all schedules of a built-in cluster begin, and the operations that its clients go on with.
+/// The initial state for model checking the built-in cluster, and the operations its clients run from there.
 #[derive(Clone, Debug)]
 pub struct ClusterStart {
     situation: Situation,
     scripts: Vec<Vec<Operation>>,
     history: History,
-    /// True if the messages that are under way at this moment are lost.
+    /// True if the messages in flight in the initial state are dropped.
     loses_messages: bool,
 }
 
-/// The settings for the schedules of a built-in cluster.
+/// Model checking settings for the built-in cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterSettings {
     /// The faults that schedules may contain.
     pub faults: FaultKinds,
-    /// An event that counts as a broken rule, so that the shortest way to it is found.
+    /// An event to treat as a violation, so that the search finds the shortest schedule that reaches it.
     pub goal: Option<Goal>,
-    /// True if states of servers that differ only in what no later step reads count as equal. Otherwise the search is
-    /// larger, and its verdict must be the same.
+    /// Whether to merge server states that differ only in data that no later step reads. Disabling this enlarges the
+    /// search but must not change the verdict.
     pub merges_states: bool,
 }
 
-/// An event of a server that a search looks for.
+/// A server event that a search tries to reach.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Goal {
     /// The kind of the event, such as `snapshot-installed`.
     pub event: String,
-    /// The server that must report it, or `None` for any.
+    /// The server that must emit the event, or `None` for any server.
     pub node: Option<NodeId>,
 }
 
 impl Goal {
-    /// The name of the rule that an event breaks if it is the goal.
+    /// The property name under which reaching the goal is reported.
     pub const RULE: &str = "goal";
 
     fn is_reached(&self, node: NodeId, event: &Event) -> bool {
@@ -74,13 +74,13 @@ impl<S: Explored<Message = Message, Event = Event> + ServerView> BuiltInServer f
 /// An observer of the built-in cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Watcher {
-    /// Judges the clients' history.
+    /// Checks the client history for linearizability.
     History(History),
-    /// Judges the events of the servers.
+    /// Checks server events against the protocol invariants.
     Monitors(Box<Monitors>),
 }
 
-/// The observers of the built-in cluster, in the order of [`System::observers`].
+/// The indexes of the built-in cluster's observers in [`System::observers`].
 const HISTORY: usize = 0;
 const MONITORS: usize = 1;
 
@@ -104,7 +104,7 @@ impl<S: BuiltInServer> System for BuiltIn<S> {
 
     fn client(&self, client: usize, connection: u32) -> ClientConfig {
         let first = self.start.situation.clients[client].config.clone();
-        // The connections go on counting from the one that the client had at the start.
+        // Connection numbers continue from the one the client had in the initial state.
         let client = ClientId(first.client.0 + client_identity(first.bugs, 0, connection).0);
         ClientConfig { client, ..first }
     }
@@ -171,14 +171,14 @@ impl<S: BuiltInServer> System for BuiltIn<S> {
         match fact {
             Fact::Event(event) => describe_event(node, event),
             Fact::Answered(ClientAnswer::Reply(reply)) => Some(match reply {
-                Reply::Done => format!("{node} is answered: done"),
-                Reply::Value(None) => format!("{node} is answered: nothing there"),
-                Reply::Value(Some(value)) => format!("{node} is answered: {value:?}"),
-                other => format!("{node} is answered: {other:?}"),
+                Reply::Done => format!("{node} gets the reply: done"),
+                Reply::Value(None) => format!("{node} gets the reply: not found"),
+                Reply::Value(Some(value)) => format!("{node} gets the reply: {value:?}"),
+                other => format!("{node} gets the reply: {other:?}"),
             }),
             Fact::Answered(ClientAnswer::Indeterminate) => Some(format!("{node} gives up")),
-            Fact::Answered(ClientAnswer::Failed) => Some(format!("{node} reports that nothing was done")),
-            Fact::Panicked(message) => Some(format!("{node} stops: {message}")),
+            Fact::Answered(ClientAnswer::Failed) => Some(format!("{node} reports that the operation had no effect")),
+            Fact::Panicked(message) => Some(format!("{node} panics: {message}")),
             Fact::Invoked(_) | Fact::LostRecords => None,
         }
     }
@@ -189,11 +189,11 @@ impl<S: BuiltInServer> System for BuiltIn<S> {
 
     fn may_stop(&self, servers: &[Option<&S>], server: usize, loses_disk: bool) -> bool {
         let survives_loss = match self.mode {
-            // A single server refuses all requests without its disk.
+            // A single server rejects all requests after losing its disk.
             Mode::Single | Mode::Sharded => false,
-            // The view service is the only one with a disk.
+            // Only the view service stores anything on disk.
             Mode::PrimaryBackup => server > 0,
-            // Those that lost their disks never vote again, so they must stay a minority.
+            // Replicas that lost their disks never vote again, so they must remain a minority.
             Mode::Paxos => {
                 let has_lost = |index: usize| servers[index].is_none_or(|node| node.role() == "learner");
                 let lost = (0..servers.len()).filter(|index| *index == server || has_lost(*index)).count();
@@ -204,10 +204,10 @@ impl<S: BuiltInServer> System for BuiltIn<S> {
     }
 }
 
-/// Describes the events that change who leads and what is decided.
+/// Describes leadership changes and consensus decisions. Returns `None` for other events.
 fn describe_event(node: NodeId, event: &Event) -> Option<String> {
     match event {
-        Event::Candidate { ballot } => Some(format!("{node} stands for election in ballot {ballot}")),
+        Event::Candidate { ballot } => Some(format!("{node} starts an election in ballot {ballot}")),
         Event::Leader { ballot, .. } => Some(format!("{node} leads in ballot {ballot}")),
         Event::StepDown { ballot, .. } => Some(format!("{node} gives up ballot {ballot}")),
         Event::Chosen { slot, .. } => Some(format!("a majority has accepted slot {}", slot.0)),
@@ -219,12 +219,13 @@ fn describe_event(node: NodeId, event: &Event) -> Option<String> {
     }
 }
 
-/// An observation about a built-in cluster.
+/// An observation reported by a step of the built-in cluster.
 pub type ClusterFact = Fact<Event, Operation, ClientAnswer>;
 
-/// An explorer of a built-in cluster, whatever its mode.
+/// A type-erased model checker for the built-in cluster in any mode.
 ///
-/// The code of explorers is compiled once, in this crate, and not again in each crate that explores.
+/// Type erasure ensures that the generic explorer code is compiled once, in this crate, instead of in every dependent
+/// crate.
 pub trait ClusterExplorer {
     /// See [`Explorer::walk`].
     fn walk(&mut self, seed: u64, limits: WalkLimits) -> Walk;
@@ -279,12 +280,12 @@ impl<S: BuiltInServer> ClusterExplorer for Explorer<Hosted<BuiltIn<S>>> {
 }
 
 impl ClusterStart {
-    /// Lets schedules begin in a situation, with or without the messages that are under way in it. `scripts` has the further
-    /// operations of each client.
+    /// Uses `situation` as the initial state, optionally dropping its in-flight messages. `scripts` lists the
+    /// operations that each client runs next.
     ///
     /// # Errors
     ///
-    /// The reason why the history so far cannot be judged, in words.
+    /// Returns a message that explains why the history so far cannot be checked.
     pub fn new(
         situation: Situation,
         scripts: Vec<Vec<Operation>>,
@@ -294,7 +295,7 @@ impl ClusterStart {
         Ok(Self { situation, scripts, history, loses_messages })
     }
 
-    /// Creates an explorer whose schedules begin here.
+    /// Creates an explorer that starts from this state.
     pub fn explorer(&self, settings: &ClusterSettings) -> Box<dyn ClusterExplorer> {
         match &self.situation.servers {
             RunningServers::Single(servers) => self.explorer_of(Mode::Single, servers, settings),

@@ -1,8 +1,8 @@
-//! Servers and clients as a model: the very nodes that the simulators run, with their disks and armed timers.
+//! A model made of servers and clients: the same nodes that the simulators run, with their disks and armed timers.
 //!
-//! Some events of a real cluster need no action here. A lost message is one that never arrives. A crash before the sync
-//! of a disk equals inputs that never came, because nothing leaves a node before its records are durable. A server that is
-//! down equals messages that wait. So one action for a crash and the restart after it is enough.
+//! Some real-world events need no explicit action. A lost message is one that is never delivered. A crash before an
+//! fsync is equivalent to the inputs never arriving, because a node releases no output until its records are durable.
+//! Downtime is equivalent to delayed messages. A single crash-and-restart action is therefore enough.
 
 mod party;
 mod recovery;
@@ -26,14 +26,14 @@ use party::{Event, PartyInput};
 pub use story::{ArmedTimer, Cause, SentMessage, Story, StoryStep};
 pub use system::{FactOf, MessageOf, RecordOf, System, TimerOf, TimerPurpose};
 
-/// The faults that schedules may contain, besides lost and repeated messages.
+/// The faults that schedules may contain, in addition to lost and duplicated messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultKinds {
-    /// Servers crash and restart.
+    /// Whether servers may crash and restart.
     pub crashes: bool,
-    /// Servers crash and restart with an empty or damaged disk.
+    /// Whether servers may restart with a wiped or corrupt disk.
     pub disk_losses: bool,
-    /// The number of connections that a client may use. It gives up on an operation between two of them.
+    /// The maximum number of connections per client. A client reconnects each time it abandons an operation.
     pub connections: u32,
 }
 
@@ -43,31 +43,31 @@ impl Default for FaultKinds {
     }
 }
 
-/// The numbers of the choices that are no timers.
+/// Choice ids for inputs other than timers.
 const CRASH: u16 = 1_000;
 const LOSE_DISK: u16 = 1_001;
 const DAMAGE_DISK: u16 = 1_002;
 const INVOKE: u16 = 1_003;
 
-/// A system whose servers and clients can be explored.
+/// Adapts a [`System`] of servers and clients into a model that can be explored.
 #[derive(Debug)]
 pub struct Hosted<T: System> {
     system: T,
     faults: FaultKinds,
-    /// True if states that differ only in what no later step reads count as equal.
+    /// Whether to merge states that differ only in data that no later step reads.
     merges_states: bool,
     start: World<T>,
-    /// The messages that were sent before the first world and never arrive. They count when later ones are numbered.
+    /// Messages sent before the initial state that are never delivered. They still count when numbering later messages.
     lost: Vec<Envelope<MessageOf<T>>>,
 }
 
-/// The states of all parties and observers, and the messages under way.
+/// A global state: all node and observer states, plus the in-flight messages.
 #[derive(Debug)]
 struct World<T: System> {
     locals: Vec<Local<T::Server, T::Client>>,
     messages: Vec<Envelope<MessageOf<T>>>,
     observers: Vec<T::Observer>,
-    /// The armed timers of servers with their ranges, as far as they are known.
+    /// The servers' armed timers and their duration ranges, where known.
     armed: VecMap<(usize, TimerOf<T>), RangeInclusive<Micros>>,
 }
 
@@ -80,8 +80,9 @@ impl<T: System> Clone for World<T> {
 }
 
 impl<T: System> Hosted<T> {
-    /// Starts the servers and lets time pass without faults until the system is ready for clients. Schedules begin
-    /// there. If the system breaks a rule before that or never becomes ready, they begin with the first start.
+    /// Boots the servers and runs them without faults until the system is ready for clients, then uses that as the
+    /// initial state. If the system violates a property first or never becomes ready, the freshly booted state is used
+    /// instead.
     pub fn new(system: T, faults: FaultKinds, disks: Vec<Vec<RecordOf<T>>>) -> Self {
         let mut hosted = Self::without_parties(system, faults, true);
         let booted = hosted.boot_all(disks);
@@ -95,7 +96,8 @@ impl<T: System> Hosted<T> {
         Self { system, faults, merges_states, start, lost: Vec::new() }
     }
 
-    /// Lets schedules begin with servers and clients that are running. A client with an armed timer waits for an answer.
+    /// Uses already running servers and clients as the initial state. A client with an armed timer is assumed to be
+    /// awaiting a reply.
     #[cfg(feature = "built-in")]
     pub(crate) fn resume(
         system: T,
@@ -130,7 +132,8 @@ impl<T: System> Hosted<T> {
         hosted
     }
 
-    /// Sets the messages that were sent before the first world. They are under way, or lost.
+    /// Sets the messages sent before the initial state. They are dropped if `are_lost` is true, and in flight
+    /// otherwise.
     #[cfg(feature = "built-in")]
     pub(crate) fn with_messages(mut self, messages: Vec<Envelope<MessageOf<T>>>, are_lost: bool) -> Self {
         *if are_lost { &mut self.lost } else { &mut self.start.messages } = messages;
@@ -142,9 +145,9 @@ impl<T: System> Hosted<T> {
         &self.system
     }
 
-    /// Returns the address of a party.
+    /// Returns the address of the node with index `party`.
     pub fn address(&self, party: usize) -> NodeId {
-        let number = u32::try_from(party).expect("a small system has few parties");
+        let number = u32::try_from(party).expect("a small system has few nodes");
         match party.checked_sub(self.servers()) {
             None => NodeId(number + 1),
             Some(client) => NodeId(NodeId::FIRST_CLIENT + u32::try_from(client).expect("few clients")),
@@ -162,7 +165,7 @@ impl<T: System> Hosted<T> {
         let mut world = self.start.clone();
         for (server, records) in disks.into_iter().enumerate() {
             let event = self.boot(server, Disk::new(records), 1);
-            // A rule that is broken by the first start is found again when the server restarts.
+            // A violation during the first boot is detected again when the server restarts.
             let _ = self.observe_all(&mut world.observers, server, event.facts);
             world.locals.push(event.local);
             world.messages.extend(event.sent);
@@ -185,7 +188,7 @@ impl<T: System> Hosted<T> {
         facts.iter().try_for_each(|fact| self.observe(&mut observers[self.observer(fact)], party, fact))
     }
 
-    /// Returns the servers among the states of all parties. A server that has panicked is absent.
+    /// Extracts the server states from `locals`. A server that has panicked is `None`.
     fn nodes<'a>(
         &self,
         locals: impl IntoIterator<Item = &'a Local<T::Server, T::Client>>,
@@ -197,7 +200,7 @@ impl<T: System> Hosted<T> {
         locals.into_iter().take(self.servers()).map(node).collect()
     }
 
-    /// Returns the timer that a choice stands for, if it is one.
+    /// Returns the timer that `choice` fires, or `None` if it is not a timer choice.
     pub fn timer(&self, local: &Local<T::Server, T::Client>, choice: u16) -> Option<TimerOf<T>> {
         let index = usize::from(choice);
         match local {
@@ -272,7 +275,7 @@ impl<T: System> Model for Hosted<T> {
         match local {
             Local::Server { timers, disk, .. } => self.server_choices(timers, disk),
             Local::Client { timers, begun, connection, is_waiting, .. } => {
-                // A client without a script belongs to the system, and never gives up.
+                // A client without a script is part of the system, and never abandons an operation.
                 let script = self.system.scripts().get(party - self.servers());
                 let may_connect = script.is_some() && connection + 1 < self.faults.connections;
                 let timer = |(number, timer): (u16, &<T::Client as Node>::Timer)| {

@@ -1,4 +1,4 @@
-//! One party with its surroundings, and what a step does to them.
+//! The state of one node, including its disk and timers, and how a step changes it.
 
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,7 +16,7 @@ use crate::model::Model;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Disk<R> {
     pub(super) records: Vec<R>,
-    /// True if there is a further record, which cannot be read.
+    /// True if the disk also contains an unreadable record.
     pub(super) is_damaged: bool,
 }
 
@@ -26,41 +26,41 @@ impl<R> Disk<R> {
     }
 }
 
-/// The state of a server or client, with everything that its host keeps for it.
+/// The local state of a server or client, including host-managed state such as timers and the disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Local<S: ComparableNode, C: ComparableNode> {
     /// A server.
     Server {
-        /// The state of its software.
+        /// The server's state machine.
         node: S,
-        /// The records on its disk.
+        /// The server's on-disk records.
         disk: Disk<S::Record>,
-        /// The timers that will fire.
+        /// The armed timers.
         timers: VecSet<S::Timer>,
-        /// The number of its starts, if the software depends on it.
+        /// The server's boot count, tracked only if the state machine depends on it.
         incarnation: u64,
     },
     /// A client.
     Client {
-        /// The state of its software.
+        /// The client's state machine.
         node: C,
-        /// The timers that will fire.
+        /// The armed timers.
         timers: VecSet<C::Timer>,
-        /// The number of operations that it has begun.
+        /// The number of operations that the client has invoked.
         begun: u8,
-        /// The number of its connections before this one.
+        /// The zero-based number of the client's current connection.
         connection: u32,
-        /// True if it waits for an answer.
+        /// True if the client is awaiting a reply.
         is_waiting: bool,
     },
-    /// A party whose software has panicked.
+    /// A node that has panicked.
     Panicked,
 }
 
 /// The state of a disk after a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskAfterCrash {
-    /// The disk has all its records.
+    /// All records survived.
     Intact,
     /// A record on the disk cannot be read.
     Damaged,
@@ -68,31 +68,31 @@ pub enum DiskAfterCrash {
     Empty,
 }
 
-/// An observation about a step.
+/// An observable event that a step reports to the observers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Fact<E, I, A> {
     /// A server reports an event.
     Event(E),
-    /// A client begins an operation.
+    /// A client invokes an operation.
     Invoked(I),
-    /// A client gets an answer.
+    /// A client receives a response.
     Answered(A),
-    /// A server is about to start with an empty or damaged disk.
+    /// A server is about to restart with a wiped or corrupt disk.
     LostRecords,
-    /// The software of a party has panicked.
+    /// A node panicked with this message.
     Panicked(String),
 }
 
-/// A timer of a server or client.
+/// A server or client timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PartyTimer<S, C> {
-    /// A timer of a server.
+    /// A server timer.
     Server(S),
-    /// A timer of a client.
+    /// A client timer.
     Client(C),
 }
 
-/// An input of a party or its host.
+/// An input to a node or its host.
 pub(super) enum PartyInput<'a, T: System + ?Sized> {
     Message(&'a Envelope<MessageOf<T>>),
     Timer(TimerOf<T>),
@@ -100,10 +100,10 @@ pub(super) enum PartyInput<'a, T: System + ?Sized> {
     Crash(DiskAfterCrash),
 }
 
-/// A timer that a step armed, with its range, or cancelled.
+/// A timer change made by a step: the duration range if the timer was armed, or `None` if it was cancelled.
 pub(super) type Arming<T> = (TimerOf<T>, Option<RangeInclusive<Micros>>);
 
-/// The result of a step with the changes of timers.
+/// The result of a step, including its timer changes.
 pub(super) struct Event<T: System + ?Sized> {
     pub(super) local: Local<T::Server, T::Client>,
     pub(super) sent: Vec<Envelope<MessageOf<T>>>,
@@ -132,7 +132,7 @@ impl<T: System> Hosted<T> {
         Local::Client { node, timers: VecSet::new(), begun, connection, is_waiting: false }
     }
 
-    /// Lets a party handle one input at a time `now` of its clock.
+    /// Steps a node with one input, at time `now` on its local clock.
     pub(super) fn advance(
         &self,
         party: usize,
@@ -154,7 +154,7 @@ impl<T: System> Hosted<T> {
                         Input::Timer(timer)
                     }
                     PartyInput::Timer(PartyTimer::Client(_)) | PartyInput::Invoke => {
-                        unreachable!("a server is no client")
+                        unreachable!("a server is not a client")
                     }
                 };
                 let (config, mut effects) = (&self.system.servers()[party], Effects::new());
@@ -248,10 +248,10 @@ impl<T: System> Hosted<T> {
                 facts.push(Fact::Invoked(operation.clone()));
                 Input::Invoke(operation)
             }
-            _ => unreachable!("a client is no server"),
+            _ => unreachable!("a client is not a server"),
         };
         let Local::Client { node, timers, connection, is_waiting, begun } = &mut local else {
-            unreachable!("the party is a client")
+            unreachable!("the node is a client")
         };
         *is_waiting |= !facts.is_empty();
         let (config, mut effects) = (self.system.client(client, *connection), Effects::new());
@@ -280,7 +280,7 @@ impl<T: System> Hosted<T> {
     }
 }
 
-/// Applies the changes of a step to the set of armed timers, and lists them.
+/// Applies a step's timer changes to the set of armed timers, and returns them as a list.
 fn change_timers<X: Copy + Ord, Y>(
     changes: Vec<TimerChange<X>>,
     timers: &mut VecSet<X>,
@@ -299,7 +299,7 @@ fn change_timers<X: Copy + Ord, Y>(
     changes.into_iter().map(change).collect()
 }
 
-/// Returns the end of a party whose software has panicked.
+/// Builds the step result for a node that panicked.
 fn panicked<T: System>(panic: &(dyn std::any::Any + Send)) -> Event<T> {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");

@@ -1,5 +1,5 @@
-//! Lets a world run on in simulated time, without faults: to prepare it for clients, and to see whether clients that wait
-//! get their answers.
+//! Runs the system forward in simulated time without faults, either to warm it up or to check that waiting clients
+//! eventually get replies.
 //!
 //! Messages take a millisecond, and timers fire within their ranges, as in the simulators.
 
@@ -15,30 +15,30 @@ use super::{Hosted, World};
 use crate::interner::mix;
 use crate::model::Model;
 
-/// The time in which a message arrives.
+/// The message latency, in microseconds.
 const LATENCY: u64 = 1_000;
-/// The time in which a client must get its answer after the last fault.
+/// The deadline for a client to get its reply after the last fault.
 const PATIENCE: Micros = Micros::from_millis(3_000);
-/// The time in which a system must be ready for its first client.
+/// The deadline for a system to become ready for its first client.
 const PREPARATION: Micros = Micros::from_millis(10_000);
 
-/// An event that is due at some time.
+/// A scheduled message delivery or timer expiry.
 enum Due<T: System> {
     Message(Envelope<MessageOf<T>>),
-    /// A timer of a party, with the number of its arming.
+    /// A timer expiry: the node index, the timer, and a generation number that identifies when it was armed.
     Timer(usize, TimerOf<T>, u64),
 }
 
-/// The way in which the time of a timer is chosen from its range.
+/// How a timer's duration is chosen from its range.
 #[derive(Clone, Copy)]
 enum Spans {
-    /// The first server is the fastest, so it becomes the leader.
+    /// The first server gets the shortest timeouts, so it becomes the leader.
     InOrder,
-    /// Each time is another one.
+    /// The duration varies each time a timer is armed.
     Mixed,
 }
 
-/// A world in simulated time.
+/// A fault-free discrete-event simulation that starts from a given global state.
 struct Timeline<'a, T: System> {
     hosted: &'a Hosted<T>,
     spans: Spans,
@@ -47,7 +47,7 @@ struct Timeline<'a, T: System> {
     queue: VecMap<(Micros, u64), Due<T>>,
     /// The number of messages in the queue.
     under_way: usize,
-    /// The armed timers with the number of their latest arming and their ranges.
+    /// The armed timers, each with its latest generation number and its duration range.
     armed: VecMap<(usize, TimerOf<T>), (u64, RangeInclusive<Micros>)>,
     count: u64,
 }
@@ -64,7 +64,7 @@ impl<'a, T: System> Timeline<'a, T> {
             Self { hosted, spans, now: Micros(0), locals, queue, under_way: 0, armed, count: 0 };
         messages.into_iter().for_each(|message| timeline.send(message));
         for party in 0..timeline.locals.len() {
-            // How long the timers have run is unknown, so they have as long as an ordinary timeout left.
+            // The elapsed time of each timer is unknown, so assume that a typical timeout remains.
             let range = Micros::from_millis(60)..=Micros::from_millis(200);
             let armings: Vec<Arming<T>> = match &timeline.locals[party] {
                 Local::Server { timers, .. } => {
@@ -106,7 +106,7 @@ impl<'a, T: System> Timeline<'a, T> {
         self.armed.insert((party, timer), (self.count, range));
     }
 
-    /// Lets a party handle an input. Returns the facts of the step.
+    /// Steps a node with one input, and returns the facts that the step reports.
     fn step(&mut self, party: usize, input: PartyInput<'_, T>) -> Vec<FactOf<T>> {
         let local = std::mem::replace(&mut self.locals[party], Local::Panicked);
         let Event { local, sent, facts, armings } = self.hosted.advance(party, local, input, self.now);
@@ -116,8 +116,8 @@ impl<'a, T: System> Timeline<'a, T> {
         facts
     }
 
-    /// Lets the next event happen. Returns the party that stepped with the facts of the step, or `None` if nothing is
-    /// due until `end`.
+    /// Processes the next event. Returns the node that stepped and the facts it reported, or `None` if nothing is due
+    /// by `end`.
     fn next(&mut self, end: Micros) -> Option<(usize, Vec<FactOf<T>>)> {
         loop {
             let ((due, _), event) = self.queue.pop_first().filter(|((due, _), _)| *due <= end)?;
@@ -142,8 +142,8 @@ impl<'a, T: System> Timeline<'a, T> {
 }
 
 impl<T: System> Hosted<T> {
-    /// Lets time pass until the system is ready for clients and no message is under way. Returns `None` if it takes too
-    /// long or breaks a rule.
+    /// Runs until the system is ready for clients and no message is in flight. Returns `None` on a timeout or a
+    /// violation.
     pub(super) fn prepare(&self, mut world: World<T>) -> Option<World<T>> {
         let clients = world.locals.split_off(self.servers());
         let mut timeline = Timeline::new(self, world.locals, world.messages, Spans::InOrder);
@@ -157,7 +157,7 @@ impl<T: System> Hosted<T> {
         Some(World { messages: Vec::new(), ..world })
     }
 
-    /// Checks that every client that waits gets its answer without further faults.
+    /// Checks that every waiting client gets a reply if no more faults occur.
     pub(super) fn answers_all(&self, locals: &[&Local<T::Server, T::Client>]) -> Result<(), String> {
         let waits = |local: &Local<_, _>| matches!(local, Local::Client { is_waiting: true, .. });
         if !locals.iter().copied().any(waits) {
@@ -172,7 +172,7 @@ impl<T: System> Hosted<T> {
                 }
                 let client = self.address(client);
                 return Err(format!(
-                    "hang: {client} got no answer within three seconds after the last fault"
+                    "hang: {client} got no reply within three seconds of the last fault"
                 ));
             }
         }

@@ -1,4 +1,5 @@
-//! A schedule in words and in plain data, without the types of the system: for people, and for plans of simulated runs.
+//! Describes a schedule as text and plain data, independent of the system's types. Used for display and for building
+//! simulation plans.
 
 use std::fmt::{self, Debug, Display, Formatter};
 use std::ops::RangeInclusive;
@@ -12,7 +13,7 @@ use super::party::{DiskAfterCrash, Event, Fact, PartyInput, PartyTimer};
 use super::{Hosted, Local, System};
 use crate::explorer::{Counterexample, Explorer, rule};
 
-/// A message by its place among those of its kind on a link.
+/// Identifies a message as the nth of its kind sent on a link.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SentMessage {
     /// The kind of the message.
@@ -21,71 +22,71 @@ pub struct SentMessage {
     pub from: NodeId,
     /// The receiver.
     pub to: NodeId,
-    /// The number of such messages on this link so far, with this one.
+    /// The 1-based position of this message among those of the same kind on this link.
     pub nth: u64,
 }
 
-/// The cause of a step.
+/// The input that triggered a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// A message arrives.
     Arrival {
         /// The message.
         message: SentMessage,
-        /// True if it arrives once more later.
+        /// True if the message is duplicated and will be delivered again later.
         is_repeated: bool,
     },
     /// A timer fires.
     Timer(String),
-    /// A client begins an operation, which is given in words.
+    /// A client invokes the operation described by the string.
     Invocation(String),
     /// A server crashes and restarts.
     Crash(DiskAfterCrash),
 }
 
-/// A timer that a step armed with a range of durations, or cancelled.
+/// A timer's name, with its duration range if the step armed it, or `None` if the step cancelled it.
 pub type ArmedTimer = (String, Option<RangeInclusive<Micros>>);
 
 /// One step of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoryStep {
-    /// The server or client that steps.
+    /// The server or client that takes the step.
     pub node: NodeId,
-    /// The cause of the step.
+    /// The input that triggered the step.
     pub cause: Cause,
     /// The timers that the step armed or cancelled, in order.
     pub timers: Vec<ArmedTimer>,
-    /// The timers of the node that could fire now without any effect but messages.
+    /// The node's timers that would only send messages, with no other effect, if they fired now.
     pub idle_timers: Vec<String>,
-    /// True if the operation of a client ends with this step.
+    /// True if this step completes a client operation.
     pub ends_operation: bool,
-    /// The effects of the step, in words.
+    /// Human-readable descriptions of the step's effects.
     pub notes: Vec<String>,
 }
 
-/// A schedule that breaks a rule, step by step.
+/// A step-by-step explanation of a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Story {
-    /// The broken rule. The text before the first colon is its name.
+    /// The violation message. The text before the first colon is the property name.
     pub breach: String,
     /// The steps in order.
     pub steps: Vec<StoryStep>,
-    /// The timers of servers that were armed before the first step, with their ranges.
+    /// The server timers that were already armed before the first step, with their duration ranges.
     pub armed_before: Vec<(NodeId, String, RangeInclusive<Micros>)>,
 }
 
 impl Story {
-    /// Returns the name of the broken rule.
+    /// Returns the name of the violated property.
     pub fn rule(&self) -> &str {
         rule(&self.breach)
     }
 
-    /// Returns true if the broken rule is that every client gets an answer.
+    /// Returns true if this is a liveness violation, meaning that some client never gets a reply.
     pub fn is_hang(&self) -> bool {
         self.rule() == "hang"
     }
 
-    /// Returns what broke the rule, in words.
+    /// Returns the violation message without the property name.
     pub fn explanation(&self) -> &str {
         self.breach.split_once(": ").map_or(&*self.breach, |(_, text)| text)
     }
@@ -123,7 +124,7 @@ fn timer_name<X: Debug, Y: Debug>(timer: &PartyTimer<X, Y>) -> String {
 }
 
 impl<T: System> Hosted<T> {
-    /// Returns the timers of a server that could fire without any effect but messages, such as a leader's heartbeats.
+    /// Returns the server's timers whose only effect would be to send messages, such as a leader's heartbeat timer.
     fn idle_timers(&self, party: usize, local: &Local<T::Server, T::Client>) -> Vec<String> {
         let Local::Server { timers, .. } = local else { return Vec::new() };
         let is_idle = |timer: &PartyTimer<_, _>| {
@@ -141,7 +142,7 @@ impl<T: System> Hosted<T> {
 }
 
 impl<T: System> Explorer<Hosted<T>> {
-    /// Tells a schedule step by step.
+    /// Replays a counterexample and describes each of its steps.
     pub fn story(&self, schedule: &Counterexample) -> Story {
         let hosted = &self.model;
         let mut locals = hosted.start.locals.clone();
@@ -171,7 +172,7 @@ impl<T: System> Explorer<Hosted<T>> {
             let mut cause = match &input {
                 PartyInput::Message(envelope) => {
                     let index = under_way.iter().position(|(message, _)| message == *envelope);
-                    let index = index.expect("only a message under way arrives");
+                    let index = index.expect("only an in-flight message can be delivered");
                     let nth =
                         if action.keeps_copy() { under_way[index].1 } else { under_way.remove(index).1 };
                     let kind = hosted.system.message_kind(&envelope.message);

@@ -1,4 +1,4 @@
-//! The contract of a system whose servers and clients are [`Node`]s.
+//! The trait for model checking a system whose servers and clients are [`Node`]s.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -8,31 +8,31 @@ use squall_model::node::{ComparableNode, Node, NodeId};
 
 use super::party::{Fact, PartyTimer};
 
-/// The messages of a system.
+/// The message type of system `T`.
 pub type MessageOf<T> = <<T as System>::Server as Node>::Message;
-/// The records of a system's servers.
+/// The type of record that the servers of system `T` persist.
 pub type RecordOf<T> = <<T as System>::Server as Node>::Record;
-/// The observations of a system's steps.
+/// The type of observation that the steps of system `T` report.
 pub type FactOf<T> = Fact<
     <<T as System>::Server as Node>::Event,
     <<T as System>::Client as Node>::Invocation,
     <<T as System>::Client as Node>::Answer,
 >;
 
-/// The timers of a system's parties.
+/// A server or client timer in system `T`.
 pub type TimerOf<T> =
     PartyTimer<<<T as System>::Server as Node>::Timer, <<T as System>::Client as Node>::Timer>;
 
 /// The purpose of a client's timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimerPurpose {
-    /// The client repeats its request.
+    /// The client retries its request.
     Retry,
     /// The client gives up on its operation.
     GiveUp,
 }
 
-/// A system whose servers and clients are nodes.
+/// A system of server and client state machines that can be model checked.
 pub trait System: Debug {
     /// The state machine of a server.
     type Server: Explored<Event: Eq + Hash>;
@@ -41,41 +41,41 @@ pub trait System: Debug {
     /// The state of an observer.
     type Observer: Clone + Eq + Hash + Debug;
 
-    /// Returns the settings of all servers, whose addresses count from 1.
+    /// Returns the configurations of all servers. Server addresses start at 1.
     fn servers(&self) -> &[<Self::Server as Node>::Config];
-    /// Returns the settings of a client. It gets a new connection after it has given up on an operation.
+    /// Returns a client's configuration for the given connection. A client reconnects after abandoning an operation.
     fn client(&self, client: usize, connection: u32) -> <Self::Client as Node>::Config;
     /// Returns the operations of each client, in order.
     fn scripts(&self) -> &[Vec<<Self::Client as Node>::Invocation>];
-    /// Returns true if a client needs a new connection after this answer.
+    /// Returns true if a client must reconnect after this response.
     fn ends_connection(&self, answer: &<Self::Client as Node>::Answer) -> bool;
     /// Returns the purpose of a client's timer.
     fn purpose(&self, timer: &<Self::Client as Node>::Timer) -> TimerPurpose;
 
-    /// Returns the first state of each observer.
+    /// Returns the initial state of each observer.
     fn observers(&self) -> Vec<Self::Observer>;
-    /// Returns the observer that judges a fact.
+    /// Returns the index of the observer that checks `fact`.
     fn observer(&self, fact: &FactOf<Self>) -> usize;
-    /// Lets an observer see a fact about a server or client.
+    /// Updates an observer with a fact reported by a server or client.
     ///
     /// # Errors
     ///
-    /// The broken rule. The text before the first colon is its name.
+    /// Returns a violation message. The text before the first colon is the property name.
     fn observe(&self, state: &mut Self::Observer, node: NodeId, fact: &FactOf<Self>) -> Result<(), String>;
 
     /// Returns the name of a message's kind.
     fn message_kind(&self, message: &MessageOf<Self>) -> String {
         name_of(message).split(' ').next().unwrap_or_default().to_owned()
     }
-    /// Describes an operation in words.
+    /// Returns a human-readable description of an operation.
     fn describe_operation(&self, operation: &<Self::Client as Node>::Invocation) -> String {
         format!("{operation:?}")
     }
-    /// Describes an observation in words; `None` if a reader need not know it.
+    /// Returns a human-readable description of a fact, or `None` to omit it from the explanation.
     fn describe(&self, node: NodeId, fact: &FactOf<Self>) -> Option<String> {
         match fact {
             Fact::Answered(answer) => Some(format!("{node} gets {answer:?}")),
-            Fact::Panicked(message) => Some(format!("{node} stops: {message}")),
+            Fact::Panicked(message) => Some(format!("{node} panics: {message}")),
             Fact::Event(event) => Some(format!("{event:?}")),
             Fact::Invoked(_) | Fact::LostRecords => None,
         }
@@ -85,11 +85,12 @@ pub trait System: Debug {
     fn is_ready(&self, _servers: &[Option<&Self::Server>]) -> bool {
         true
     }
-    /// Returns true if the system promises to survive that a server stops now, and perhaps loses its disk.
+    /// Returns true if the system's fault model allows this server to crash now, optionally losing its disk.
     fn may_stop(&self, _servers: &[Option<&Self::Server>], _server: usize, _loses_disk: bool) -> bool {
         true
     }
-    /// Returns true if the system has met more faults than it promises to recover from. Its answers must still be right.
+    /// Returns true if the faults so far exceed what the system is guaranteed to recover from. Its replies must still
+    /// be correct.
     fn is_beyond_repair(&self, _servers: &[Option<&Self::Server>]) -> bool {
         false
     }
@@ -97,11 +98,11 @@ pub trait System: Debug {
     fn inspects(&self) -> bool {
         false
     }
-    /// Checks the states of all servers together.
+    /// Checks global invariants over the states of all servers.
     ///
     /// # Errors
     ///
-    /// The broken rule.
+    /// Returns a description of the violated invariant.
     fn inspect(&self, _servers: &[Option<&Self::Server>]) -> Result<(), String> {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! A client for any protocol: it asks one server, and the next one if no answer comes.
+//! A protocol-independent client that sends each request to one server, and retries with the next server on timeout.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -6,19 +6,19 @@ use std::marker::PhantomData;
 
 use squall_model::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 
-/// A message that clients and servers exchange.
+/// Trait alias for the messages that clients and servers exchange.
 pub(super) trait Content: Clone + Ord + Hash + Debug + 'static {}
 impl<M: Clone + Ord + Hash + Debug + 'static> Content for M {}
 
-/// An operation or a reply.
+/// Trait alias for operations and replies.
 pub(super) trait Data: Clone + Eq + Hash + Debug + 'static {}
 impl<D: Clone + Eq + Hash + Debug + 'static> Data for D {}
 
-/// The timer after which a client asks the next server.
+/// The timer that makes a client retry with the next server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Retry;
 
-/// The shortest and the longest time until a client asks the next server.
+/// The minimum and maximum time before a client retries with the next server.
 const RETRY_MIN: Micros = Micros::from_millis(60);
 const RETRY_MAX: Micros = Micros::from_millis(120);
 
@@ -26,7 +26,7 @@ const RETRY_MAX: Micros = Micros::from_millis(120);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CallerConfig<M, O, R> {
     pub(super) servers: u32,
-    /// The index of the server that the client asks first.
+    /// The index of the server that the client tries first.
     pub(super) home: usize,
     pub(super) request: fn(u64, &O) -> M,
     pub(super) answer: fn(&M) -> Option<(u64, R)>,
@@ -35,9 +35,9 @@ pub(super) struct CallerConfig<M, O, R> {
 /// The state of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Caller<M, O, R> {
-    /// The number of the latest operation.
+    /// The sequence number of the latest operation.
     number: u64,
-    /// The operation without an answer, and the index of the server that was asked last.
+    /// The pending operation, and the index of the last server tried.
     open: Option<(O, usize)>,
     types: PhantomData<(M, R)>,
 }

@@ -1,7 +1,7 @@
-//! Explores a protocol of a user's own, in a test.
+//! Model checks a user-defined protocol from a test.
 //!
-//! The servers are [`Node`]s, and a [`Protocol`] says how a client asks them. Rules are checked in every world, and the
-//! answers of the clients must be those of a single object.
+//! The servers are [`Node`]s, and a [`Protocol`] defines how clients talk to them. Invariants are checked in every
+//! global state, and the client history must be linearizable with respect to a single object.
 
 mod caller;
 
@@ -23,33 +23,33 @@ use crate::walk::WalkLimits;
 pub trait Protocol: Debug + 'static {
     /// The state machine of a server.
     type Server: Explored<Event: Eq + Hash>;
-    /// The object that clients believe to use, such as a register.
+    /// The sequential specification that the protocol implements, such as a register.
     type Object: Object + Default;
 
     /// Returns the settings of a server. Servers have the addresses `n1`, `n2`, and so on.
     fn configure(id: NodeId, servers: &[NodeId]) -> <Self::Server as Node>::Config;
-    /// Returns the message with which a client requests an operation. The answer must repeat `number`.
+    /// Builds the request message for an operation. The response must echo `number`.
     fn request(number: u64, operation: &OperationOf<Self>) -> <Self::Server as Node>::Message;
-    /// Returns the number and the reply in a message to a client; `None` if it is no answer.
+    /// Extracts the request number and the reply from a message to a client, or returns `None` if it is not a response.
     fn answer(message: &<Self::Server as Node>::Message) -> Option<(u64, ReplyOf<Self>)>;
-    /// Returns the records on the disk of a server before its first start.
+    /// Returns the records on a server's disk before its first boot.
     fn first_disk(_id: NodeId) -> Vec<<Self::Server as Node>::Record> {
         Vec::new()
     }
 }
 
-/// The operations of a protocol's clients.
+/// The client operation type of protocol `P`.
 pub type OperationOf<P> = <<P as Protocol>::Object as Object>::Operation;
-/// The replies to a protocol's clients.
+/// The reply type of protocol `P`.
 pub type ReplyOf<P> = <<P as Protocol>::Object as Object>::Reply;
 
-/// A condition on the states of all servers. A server that has panicked is absent.
+/// A predicate over the states of all servers. A server that has panicked is `None`.
 type Condition<S> = Box<dyn Fn(&[Option<&S>]) -> bool>;
 
 /// The condition under which a server may crash.
 type CrashCondition<S> = Box<dyn Fn(&[Option<&S>], usize) -> bool>;
 
-/// A protocol with its clients and rules.
+/// A user-defined protocol with its client scripts and the properties to check.
 struct OwnSystem<P: Protocol> {
     servers: Vec<<P::Server as Node>::Config>,
     scripts: Vec<Vec<OperationOf<P>>>,
@@ -59,7 +59,7 @@ struct OwnSystem<P: Protocol> {
     may_stop: CrashCondition<P::Server>,
 }
 
-/// An exploration of a user's protocol that is being set up. [`explore`] creates it.
+/// A builder for model checking a user-defined protocol. Created by [`explore`].
 pub struct OwnExploration<P: Protocol> {
     system: OwnSystem<P>,
     faults: u8,
@@ -67,9 +67,9 @@ pub struct OwnExploration<P: Protocol> {
     worlds_max: usize,
 }
 
-/// Begins to set up an exploration of a protocol with some servers.
+/// Returns a builder for model checking protocol `P` with the given number of servers.
 pub fn explore<P: Protocol>(servers: u32) -> OwnExploration<P> {
-    assert!(servers > 0, "a protocol has servers");
+    assert!(servers > 0, "a protocol needs at least one server");
     let ids: Vec<NodeId> = (1..=servers).map(NodeId).collect();
     let system = OwnSystem {
         servers: ids.iter().map(|id| P::configure(*id, &ids)).collect(),
@@ -83,50 +83,52 @@ pub fn explore<P: Protocol>(servers: u32) -> OwnExploration<P> {
 }
 
 impl<P: Protocol> OwnExploration<P> {
-    /// Adds a client that requests these operations, one after the other.
+    /// Adds a client that issues `operations` sequentially.
     #[must_use]
     pub fn client(mut self, operations: impl IntoIterator<Item = OperationOf<P>>) -> Self {
         self.system.scripts.push(operations.into_iter().collect());
         self
     }
 
-    /// Sets the largest number of faults in a schedule: timers that fire, repeated messages, crashes. The default is 1.
+    /// Sets the maximum number of faults per schedule. Timer expiries, duplicated messages and crashes count as faults.
+    /// The default is 1.
     #[must_use]
     pub fn faults(mut self, faults: u8) -> Self {
         self.faults = faults;
         self
     }
 
-    /// Lets no server crash.
+    /// Disables server crashes.
     #[must_use]
     pub fn without_crashes(mut self) -> Self {
         self.kinds.crashes = false;
         self
     }
 
-    /// Lets a server crash only while the condition holds, which gets the index of the server. Most protocols survive some
-    /// crashes and not others.
+    /// Allows a server to crash only while `condition` holds. The condition receives all server states and that
+    /// server's index. Use this to exclude crashes that the protocol is not designed to survive.
     #[must_use]
     pub fn may_stop(mut self, condition: impl Fn(&[Option<&P::Server>], usize) -> bool + 'static) -> Self {
         self.system.may_stop = Box::new(condition);
         self
     }
 
-    /// Begins all schedules when the condition holds for the first time, such as that there is a leader.
+    /// Starts exploring from the first state in which `condition` holds, for example once a leader is elected.
     #[must_use]
     pub fn begin_when(mut self, condition: impl Fn(&[Option<&P::Server>]) -> bool + 'static) -> Self {
         self.system.begins = Box::new(condition);
         self
     }
 
-    /// Requires a condition in every world.
+    /// Adds an invariant that must hold in every reachable state.
     #[must_use]
     pub fn always(mut self, rule: &str, condition: impl Fn(&[Option<&P::Server>]) -> bool + 'static) -> Self {
         self.system.always.push((rule.to_owned(), Box::new(condition)));
         self
     }
 
-    /// Requires that some schedule makes a condition true. Without such goals, a protocol that does nothing is correct.
+    /// Requires that `condition` holds in some reachable state. Without such goals, a protocol that does nothing would
+    /// pass.
     #[must_use]
     pub fn sometimes(
         mut self,
@@ -141,7 +143,7 @@ impl<P: Protocol> OwnExploration<P> {
     ///
     /// # Errors
     ///
-    /// A text that says what is wrong, with the steps that lead to it.
+    /// Returns a description of the problem and the steps that lead to it.
     pub fn check(self) -> Result<Search, String> {
         let Self { system, faults, kinds, worlds_max } = self;
         assert!(!system.scripts.is_empty(), "an exploration needs a client; add one with `client`");
@@ -163,11 +165,11 @@ impl<P: Protocol> OwnExploration<P> {
         check_all_schedules(Hosted::new(system, kinds, disks), faults, worlds_max, bound, missed)
     }
 
-    /// Tries every schedule, and panics if one breaks a rule.
+    /// Tries every schedule, and panics if any of them violates a property.
     ///
     /// # Panics
     ///
-    /// The message has the steps that break the rule.
+    /// Panics on a violation, with a message that lists the steps leading to it.
     pub fn assert_correct(self) {
         if let Err(problem) = self.check() {
             panic!("{problem}");
@@ -175,12 +177,12 @@ impl<P: Protocol> OwnExploration<P> {
     }
 }
 
-/// Tries some random schedules of a system, and then all. `advice` says what helps if there are too many, and `missed_goal`
-/// returns a goal that none has reached.
+/// Tries some random schedules, then searches exhaustively. `advice` supplies a hint for when the state space is too
+/// large, and `missed_goal` returns a goal that no schedule reached.
 ///
 /// # Errors
 ///
-/// A text that says what is wrong, with the steps that lead to it.
+/// Returns a description of the problem and the steps that lead to it.
 #[doc(hidden)]
 pub fn check_all_schedules<T: System>(
     system: Hosted<T>,
@@ -208,7 +210,7 @@ pub fn check_all_schedules<T: System>(
     }
 }
 
-/// Describes a schedule that breaks a rule, one step per line.
+/// Formats a counterexample, one step per line.
 fn explain<T: System>(explorer: &Explorer<Hosted<T>>, breach: &Counterexample) -> String {
     let story = explorer.story(breach);
     let steps = (1..).zip(&story.steps).map(|(number, step)| format!("\n  {number:>2}. {step}"));
@@ -271,7 +273,7 @@ impl<P: Protocol> System for OwnSystem<P> {
             Fact::Invoked(operation) => history.invoke(node.0, operation.clone()),
             Fact::Answered(reply) if !history.reply(node.0, reply) => {
                 return Err(format!(
-                    "not linearizable: no order of the operations explains the answer {reply:?} to {node}"
+                    "not linearizable: no order of the operations explains the reply {reply:?} to {node}"
                 ));
             }
             Fact::Answered(_) | Fact::Event(_) | Fact::LostRecords | Fact::Panicked(_) => {}
