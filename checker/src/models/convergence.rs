@@ -1,11 +1,11 @@
-//! Convergence: every replica shows all updates in the end.
+//! The convergence check: every replica must eventually reflect all updates.
 //!
 //! ```text
 //! add 1 at n1      add 2 at n2      (the system is quiet)      read at n1 -> 1 2      read at n2 -> 2      1 is lost
 //! ```
 //!
-//! Systems that only promise eventual consistency may answer a read with any old state while updates arrive. So the check judges
-//! the final reads alone, which begin after all updates. Leave the system enough time before them.
+//! An eventually consistent system may serve arbitrarily stale reads while updates are arriving, so only the final
+//! reads, which begin after all updates, are checked. Give the system enough time to settle before those reads.
 
 use std::borrow::Cow;
 
@@ -23,25 +23,25 @@ use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict, Violation}
 /// The name of the check.
 const NAME: &str = "convergence";
 
-/// The check that final reads show every acknowledged update, and no other than those that were requested.
+/// Checks that final reads reflect every acknowledged update, and no update that was never requested.
 #[derive(Clone, Copy, Debug)]
 struct Convergence;
 
 impl Set {
-    /// Returns the check that the sets converge: final reads show every acknowledged element.
+    /// Returns the set convergence check: final reads must contain every acknowledged element.
     pub fn convergence() -> Box<dyn Check<Self>> {
         Box::new(Convergence)
     }
 }
 
 impl Counter {
-    /// Returns the check that the counters converge: final reads show the sum of all acknowledged additions.
+    /// Returns the counter convergence check: final reads must return the sum of all acknowledged additions.
     pub fn convergence() -> Box<dyn Check<Self>> {
         Box::new(Convergence)
     }
 }
 
-/// An operation of an object, with its number in the history.
+/// An operation paired with its index in the history.
 type Numbered<'h, S> = Indexed<'h, <S as Spec>::Op, <S as Spec>::Ret>;
 
 /// An object whose updates can be applied in any order.
@@ -49,7 +49,7 @@ trait Mergeable: Spec {
     /// Returns true if an operation changes the object.
     fn is_update(op: &Self::Op) -> bool;
 
-    /// Returns the fault of a final read: its kind, its sentence, and an update that proves it.
+    /// Returns the anomaly in a final read, if any: its kind, its message and a witness update.
     fn fault(
         &self,
         updates: &[Numbered<'_, Self>],
@@ -94,7 +94,7 @@ impl<S: Mergeable> Check<S> for Convergence {
             });
         }
         let is_vacuous = partitions.iter().all(|partition| partition.verdict == Verdict::Vacuous);
-        let vacuous = is_vacuous.then_some("no read began after the last update: nothing to judge");
+        let vacuous = is_vacuous.then_some("no read began after the last update: nothing to check");
         decided_outcome(NAME, violations, partitions, vacuous)
     }
 }
@@ -174,10 +174,10 @@ impl Mergeable for Counter {
         }
         let kind = if i128::from(*sum) < *possible.start() { "lost" } else { "duplicated" };
         let expected = if possible.start() == possible.end() {
-            format!("the acknowledged additions make {acknowledged}")
+            format!("the acknowledged additions sum to {acknowledged}")
         } else {
             format!(
-                "the acknowledged additions make {acknowledged}, and with some of the indeterminate ones {} to {}",
+                "the acknowledged additions sum to {acknowledged}, or {} to {} with indeterminate ones included",
                 possible.start(),
                 possible.end()
             )

@@ -1,8 +1,8 @@
-//! Finds the earliest end among the intervals that begin late enough.
+//! Finds the earliest end among the intervals that start at or after a given time.
 
 use crate::sort::SharedSort;
 
-/// Intervals in the order of their beginnings, each with the earliest end of it and all later ones.
+/// Interval start times in ascending order, each paired with the suffix minimum of the end times.
 pub(super) struct EarliestEnd(Vec<(u64, u64)>);
 
 impl EarliestEnd {
@@ -16,7 +16,7 @@ impl EarliestEnd {
         Self(intervals)
     }
 
-    /// Returns the earliest end of the intervals that begin at a stamp or later; [`u64::MAX`] if there are none.
+    /// Returns the earliest end of any interval that starts at or after `stamp`, or [`u64::MAX`] if there is none.
     pub(super) fn since(&self, stamp: u64) -> u64 {
         let from = self.0.partition_point(|(begin, _)| *begin < stamp);
         self.0.get(from).map_or(u64::MAX, |(_, end)| *end)

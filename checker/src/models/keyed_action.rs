@@ -1,33 +1,33 @@
-//! Operations on one of several objects of a kind.
+//! Operations addressed by key to one of several objects of the same type.
 //!
-//! A key names the object. If there is only one, the key is empty and does not appear in texts.
+//! If there is only one object, its key is empty and is omitted from messages.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// An action of a client on one of several objects of the same kind, which a key names.
+/// A client action together with the key of the object that it targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct KeyedAction<A> {
-    /// The key that names the object; empty if there is only one object.
+    /// The key of the target object; empty if there is only one object.
     pub key: Arc<str>,
-    /// The action on that object, for example the insertion of an element.
+    /// The action to perform on the object, such as inserting an element.
     pub action: A,
 }
 
 impl<A> KeyedAction<A> {
-    /// Creates an action on the object that a key names.
+    /// Creates an action on the object identified by `key`.
     pub fn new(key: impl Into<Arc<str>>, action: A) -> Self {
         Self { key: key.into(), action }
     }
 
-    /// Returns the partition of the operation: its key, because objects of different keys do not affect each other.
+    /// Returns the key as the operation's partition, since objects with different keys are independent.
     pub(super) fn partition(&self) -> Option<Cow<'_, str>> {
         (!self.key.is_empty()).then_some(Cow::Borrowed(&self.key))
     }
 
-    /// Returns a verb with the key, for example `enqueue k3`.
+    /// Formats `verb` followed by the key, for example `enqueue k3`.
     pub(super) fn words(&self, verb: &str) -> String {
         if self.key.is_empty() { verb.to_owned() } else { format!("{verb} {}", self.key) }
     }

@@ -1,7 +1,8 @@
-//! Explains a long counterexample by its end: the last legal steps, and the operation that cannot follow them.
+//! Abbreviates a long counterexample to its last legal steps and the operation that cannot follow them.
 //!
-//! If every write builds on the one before it, as with versions, no reduction removes a write. The counterexample then has all
-//! writes since the start, and only the last ones tell what went wrong. Certificates keep all of them.
+//! When every write depends on the previous one, as with version numbers, no reduction can remove a write. The
+//! counterexample then contains every write since the start, although only the last few show what went wrong.
+//! Certificates still contain all of them.
 
 use crate::check::Check;
 use crate::hash::HashSet;
@@ -18,7 +19,7 @@ const STEPS_SHOWN: usize = 4;
 /// Returns the reason why an operation is not legal in a state, if the specification has one.
 type Reason<'f, S> = &'f dyn Fn(&<S as Spec>::State, &<S as Spec>::Op) -> Option<String>;
 
-/// Checks that a history is linearizable, and explains violations by their last steps.
+/// Checks a history for linearizability, abbreviating each counterexample to its last steps.
 pub(crate) fn check<S: Spec>(
     spec: &S,
     history: &History<S::Op, S::Ret>,
@@ -47,7 +48,7 @@ pub(crate) fn check<S: Spec>(
     outcome
 }
 
-/// The operations of a history without the types of its specification.
+/// A type-erased view of a history's operations.
 struct DescribedHistory<'h> {
     outline: &'h dyn Fn(OpId) -> Outline,
     /// See [`by`].
@@ -57,12 +58,12 @@ struct DescribedHistory<'h> {
     objection: Objection<'h>,
 }
 
-/// Returns the reason why an operation is not legal after an order, if the specification has one.
+/// Returns why an operation is illegal after the given steps, if the specification provides a reason.
 type Objection<'h> = &'h dyn Fn(&[LegalStep], OpId) -> Option<String>;
 
 fn explain_by_last_steps(operations: &DescribedHistory<'_>, outcome: &mut CheckOutcome) {
     for violation in outcome.violations.iter_mut().filter(|violation| violation.kind == "not-linearizable") {
-        // Without an order, several operations are those of a partition that is not explained.
+        // Several operations but no order means that the partition was reported without an explanation.
         let is_explained = violation.steps.len() > 1 || violation.operations.len() == 1;
         let Some(stuck) = stuck(operations, violation).filter(|_| is_explained) else { continue };
         if violation.longest_order.len() > STEPS_SHOWN {
@@ -75,14 +76,14 @@ fn explain_by_last_steps(operations: &DescribedHistory<'_>, outcome: &mut CheckO
     }
 }
 
-/// Returns the operation of a violation that returns first among those that its longest order lacks.
+/// Returns the earliest-returning operation in the violation that is missing from its longest legal order.
 fn stuck(operations: &DescribedHistory<'_>, violation: &Violation) -> Option<OpId> {
     let placed: HashSet<OpId> = violation.longest_order.iter().map(|step| step.operation).collect();
     let left = violation.operations.iter().filter(|id| !placed.contains(id));
     left.filter_map(|id| Some(((operations.outline)(*id).returned?, *id))).min().map(|(_, id)| id)
 }
 
-/// Replaces the argument of a violation by the end of its longest order.
+/// Replaces a violation's explanation with the last steps of its longest legal order.
 fn shorten(operations: &DescribedHistory<'_>, violation: &mut Violation, stuck: OpId) {
     let (hidden, shown) = violation.longest_order.split_at(violation.longest_order.len() - STEPS_SHOWN);
     let words = operations.by;

@@ -1,6 +1,6 @@
-//! Readings of a recording: conversions that depend on all its operations, such as whether additions return sums.
+//! Helpers for interpreting a recording as a whole, for example to decide whether its additions return sums.
 //!
-//! If a recording allows two readings, the verdict names the one that it assumes.
+//! If a recording has two possible interpretations, the verdict states which one was assumed.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome};
 use crate::verify::{NotProven, verify_all};
 
-/// The search steps per partition that the choice between two readings may take.
+/// The search step budget per partition when choosing between two interpretations of a recording.
 const CHOICE_STEPS_MAX: u64 = 1_000_000;
 
 /// Converts the recorded operations one by one.
@@ -38,8 +38,8 @@ pub(super) fn convert<O, R>(
     Ok(History::from_sorted(operations))
 }
 
-/// Returns how an operation without a result ended. Its completion repeats the invocation, or says that the operation was done
-/// (nil, true, ok) or refused (false).
+/// Parses the completion of an operation that has no result. The completion may echo the invocation, signal success
+/// (nil, true, ok), or signal rejection (false).
 pub(super) fn acknowledgement(raw: &RawOperation) -> Result<Completion<()>, InvalidOperation> {
     match raw.completed(|| raw.output())? {
         Completion::Ok(output) if is_refusal(output) => Ok(Completion::Fail),
@@ -47,7 +47,8 @@ pub(super) fn acknowledgement(raw: &RawOperation) -> Result<Completion<()>, Inva
             Ok(Completion::Ok(()))
         }
         Completion::Ok(output) => Err(InvalidOperation::completion(format!(
-            "the model cannot judge the result {output} of {}; record nil, true or false, or judge it with --model-command",
+            "the model cannot check the result {output} of {}; record nil, true or false, or check it \
+             with --model-command",
             raw.function
         ))),
         Completion::Fail => Ok(Completion::Fail),
@@ -55,7 +56,7 @@ pub(super) fn acknowledgement(raw: &RawOperation) -> Result<Completion<()>, Inva
     }
 }
 
-/// Returns true for a result that only says that the operation was done.
+/// Returns true if the result is a plain success marker, such as nil, `true` or `ok`.
 pub(super) fn is_consent(output: &Value) -> bool {
     match output {
         Value::Nil => true,
@@ -67,12 +68,12 @@ pub(super) fn is_consent(output: &Value) -> bool {
     }
 }
 
-/// Returns true for a result that says that the operation was not done.
+/// Returns true if the result is `false`, meaning that the operation was rejected.
 pub(super) fn is_refusal(output: &Value) -> bool {
     matches!(output, Value::Literal(word) if &**word == "false")
 }
 
-/// Returns true if a short check proves that a history is not linearizable.
+/// Returns true if a bounded search proves that the history is not linearizable.
 pub(super) fn is_illegal<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>) -> bool {
     let (mut search, bounds) =
         (Search::new(spec), Bounds { steps_max: CHOICE_STEPS_MAX, ..Bounds::default() });
@@ -85,7 +86,7 @@ pub(super) fn is_illegal<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>) ->
     })
 }
 
-/// Returns a history that is judged for linearizability, or for sequential consistency if that is the level.
+/// Wraps `history` to be checked for linearizability or sequential consistency, depending on `level`.
 pub(super) fn judged_at<'a, S: Spec + Debug + Send + 'static>(
     level: IsolationLevel,
     spec: S,
@@ -101,7 +102,7 @@ pub(super) fn judged_at<'a, S: Spec + Debug + Send + 'static>(
     Arc::new(TypedHistory { spec, history, checker, verifier: verify_all })
 }
 
-/// Returns a history whose verdict says what was assumed.
+/// Wraps `history` so that its verdict mentions `assumption`.
 pub(crate) fn assuming<'a>(assumption: &'static str, history: ModelHistory<'a>) -> ModelHistory<'a> {
     Arc::new(AssumingHistory { assumption, history })
 }

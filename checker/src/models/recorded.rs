@@ -1,4 +1,4 @@
-//! Reads the parts that recorded operations of several models have in common.
+//! Helpers for parsing recorded operations, shared by several models.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crate::judged_history::{Checker, TypedHistory, Verifier};
 use crate::model::ModelHistory;
 use crate::value::Value;
 
-/// Reads a history that `checker` judges. `verifier` verifies its certificates.
+/// Parses a recording into a history that is checked by `checker` and whose certificates are verified by `verifier`.
 pub(super) fn read_typed<'a, S: RecordedSpec + Debug + Send + 'static>(
     recording: &Recording<'a>,
     spec: S,
@@ -19,12 +19,12 @@ pub(super) fn read_typed<'a, S: RecordedSpec + Debug + Send + 'static>(
     Ok(Arc::new(TypedHistory { spec, history, checker, verifier }))
 }
 
-/// Returns the error for a recorded operation that the model does not have. `expected` names those that it has.
+/// Returns the error for an operation that the model does not support. `expected` lists the supported ones.
 pub(super) fn unknown_operation(raw: &RawOperation, expected: &str) -> InvalidOperation {
     InvalidOperation::invocation(format!("unknown operation `{}`; expected {expected}", raw.function))
 }
 
-/// Returns the element that a recorded insertion inserts. It must not be nil.
+/// Returns the element of a recorded insertion, or an error if it is nil.
 pub(super) fn inserted_element(raw: &RawOperation) -> Result<Value, InvalidOperation> {
     match raw.input()? {
         Value::Nil => Err(InvalidOperation::invocation(format!("{} needs an element", raw.function))),
@@ -40,12 +40,12 @@ pub(super) fn check_insertion(raw: &RawOperation, element: &Value) -> Result<(),
     }
     let function = &raw.function;
     Err(InvalidOperation::completion(format!(
-        "the {function} of {element} completes with {output}; expected the same, or nil"
+        "the {function} of {element} completes with {output}; expected the same element or nil"
     )))
 }
 
-/// Returns the list with which a recorded operation completed; nil is the empty list. `expected` begins the error for
-/// any other value.
+/// Returns a recorded operation's result as a list, treating nil as empty. Any other value is an error whose message
+/// starts with `expected`.
 pub(super) fn returned_list(raw: &RawOperation, expected: &str) -> Result<Arc<[Value]>, InvalidOperation> {
     match raw.output()? {
         Value::Nil => Ok([].into()),

@@ -1,6 +1,6 @@
-//! Turns the results of monitors into verdicts and explanations, in the same way for all models.
+//! Converts monitor results into verdicts and explanations, uniformly for all models.
 //!
-//! An explanation consists of sentences about operations, and of edges between them.
+//! An explanation consists of statements about operations and of precedence edges between them.
 
 use std::fmt::Debug;
 
@@ -11,23 +11,24 @@ use crate::sort::sorted;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::verdict::{Edge, EdgeKind, LINEARIZABLE, Violation};
 
-/// A proof that a history of the object `S` has no linearization. It names operations by their index.
+/// A proof that a history is not linearizable with respect to `S`. Operations are identified by index.
 pub(super) trait Refutation<S: Spec>: Debug {
     /// Returns the operations that prove the refutation, in any order.
     fn witness(&self) -> Vec<u32>;
 
-    /// Returns true if the operations prove the refutation. Uses nothing that the monitor computed.
+    /// Verifies the refutation against `operations`, without relying on anything that the monitor computed.
     fn holds(&self, spec: &S, operations: &[&Operation<S::Op, S::Ret>]) -> bool;
 
     /// Explains the anomaly that the refutation proves.
     fn explain(&self, explainer: &Explainer<'_, '_, S>) -> Violation;
 }
 
-/// An object whose monitor returns a linearization or a refutation. The verdict and the explanation follow from them.
+/// A model with a specialized algorithm that returns a linearization or a refutation. The verdict and explanation are
+/// derived from that result.
 pub(super) trait Linearize: Spec + Sized {
     type Refutation: Refutation<Self>;
 
-    /// Returns a linearization, or the reason why there is none. The operations are in the order of their invocations.
+    /// Returns a linearization, or the reason why none was found. `operations` are sorted by invocation time.
     fn linearize(
         &self,
         operations: &[&Operation<Self::Op, Self::Ret>],
@@ -65,31 +66,31 @@ impl<S: Linearize> Monitor<S> for S {
     }
 }
 
-/// An anomaly in words.
+/// A human-readable explanation of an anomaly.
 pub(super) struct Explanation {
-    /// The name of the anomaly in violations, for example `lost-update`.
+    /// The violation kind, for example `lost-update`.
     pub(super) kind: &'static str,
-    /// The sentence that states the anomaly.
+    /// A one-sentence summary of the anomaly.
     pub(super) message: String,
-    /// A cycle of edges, if the anomaly is one of order.
+    /// The precedence cycle, for ordering anomalies.
     pub(super) edges: Vec<Edge>,
-    /// The steps of the argument. If empty, they follow from the edges or repeat the message.
+    /// The proof steps. If empty, they are derived from the edges or the message.
     pub(super) steps: Vec<String>,
 }
 
 impl Explanation {
-    /// Creates an explanation whose argument consists of sentences. Without any, the message is the argument.
+    /// Creates an explanation from a list of proof steps. If there are none, the message serves as the proof.
     pub(super) fn from_steps(kind: &'static str, message: String, steps: Vec<String>) -> Self {
         Self { kind, message, edges: Vec::new(), steps }
     }
 
-    /// Creates an explanation whose argument follows a cycle of edges.
+    /// Creates an explanation whose proof is a precedence cycle.
     pub(super) fn from_cycle(kind: &'static str, message: String, edges: Vec<Edge>) -> Self {
         Self { kind, message, edges, steps: Vec::new() }
     }
 
-    /// Explains that an operation saw a value whose write had failed. `saw` says so, as in `read x by process 1 shows 7`.
-    /// `wrote` is the verb of the step that no other operation wrote the value; without it, the message is repeated.
+    /// Explains a read of a value whose write failed. `saw` describes the read, as in `read x by process 1 shows 7`.
+    /// `wrote` is the verb for the final step, "no other operation wrote it"; if `None`, that step repeats the message.
     pub(super) fn written_by_failed(saw: &str, writer: &str, wrote: Option<&str>) -> Self {
         let message = format!("{saw} although {writer} had failed");
         let conclusion = match wrote {
@@ -100,7 +101,7 @@ impl Explanation {
         Self::from_steps("phantom", message, vec![premise, conclusion])
     }
 
-    /// Returns the violation of `check` in the partition `key` that `operations` prove.
+    /// Converts this explanation into a violation of `check` on partition `key`, with `operations` as the witness.
     pub(super) fn violation(self, check: &str, key: Option<&str>, operations: Vec<OpId>) -> Violation {
         let Self { kind, message, edges, steps: sentences } = self;
         let mut operations = sorted(operations);
@@ -116,8 +117,7 @@ impl Explanation {
     }
 }
 
-/// The operations of one partition that is not linearizable, and the means to describe them. Methods take operations
-/// by their index.
+/// Builds explanations for a non-linearizable partition. Methods take operations by index.
 pub(super) struct Explainer<'e, 'h, S: Spec> {
     pub(super) spec: &'e S,
     pub(super) key: &'e str,
@@ -138,7 +138,7 @@ impl<'h, S: Spec> Explainer<'_, 'h, S> {
         by(self.spec, self.operation(index).1)
     }
 
-    /// Returns the edge between two operations of which the first returned before the second was invoked.
+    /// Returns a real-time edge: `from` returned before `to` was invoked.
     pub(super) fn real_time(&self, from: u32, to: u32) -> Edge {
         real_time(self.spec, self.operation(from), self.operation(to))
     }
@@ -148,13 +148,13 @@ impl<'h, S: Spec> Explainer<'_, 'h, S> {
         edge(self.id(from), self.id(to), EdgeKind::ReadsFrom, reason, Vec::new())
     }
 
-    /// Returns a precedence edge that `evidence` proves together with its two ends.
+    /// Returns a precedence edge from `from` to `to`, supported by the additional operations in `evidence`.
     pub(super) fn must_precede(&self, from: u32, to: u32, reason: String, evidence: &[u32]) -> Edge {
         let evidence = evidence.iter().map(|index| self.id(*index)).collect();
         edge(self.id(from), self.id(to), EdgeKind::MustPrecede, reason, evidence)
     }
 
-    /// Explains that an operation saw the element of an insertion that began later. `verb` says how: `shows` or `took`.
+    /// Explains an operation that observed an element before its insertion began. `verb` is `shows` or `took`.
     pub(super) fn premature(&self, insert: u32, reader: u32, verb: &str, element: &str) -> Explanation {
         let (inserts, reads) = (self.by(insert), self.by(reader));
         let message = format!("{reads} {verb} {element} although {inserts} began only afterwards");
@@ -162,7 +162,7 @@ impl<'h, S: Spec> Explainer<'_, 'h, S> {
         Explanation::from_cycle("phantom", message, vec![self.real_time(reader, insert), saw])
     }
 
-    /// Returns the violation of linearizability that `witness` proves.
+    /// Builds the linearizability violation that `witness` proves.
     pub(super) fn violation(&self, explanation: Explanation, witness: &[u32]) -> Violation {
         let operations = witness.iter().map(|index| self.id(*index)).collect();
         explanation.violation(LINEARIZABLE, (!self.key.is_empty()).then_some(self.key), operations)

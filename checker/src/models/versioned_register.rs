@@ -1,11 +1,12 @@
-//! Registers with versions, as in MIT's 6.5840: a put names the version that it replaces, and raises it by one.
+//! Versioned registers, as in MIT's 6.5840 labs: a put specifies the expected version and increments it on success.
 //!
 //! ```text
 //! put "a" at version 0 -> OK      put "b" at version 0 -> ErrVersion      get -> "a" at version 1
 //! ```
 //!
-//! An absent key has version 0. In the lab's model a put that returns `ErrMaybe` acts like any other, and only its result is
-//! unknown. If that explains no order, such puts count as indeterminate, and the verdict says so.
+//! An absent key has version 0. In the lab's model, a put that returns `ErrMaybe` executes like any other and only its
+//! result is unknown. If the history is not linearizable under that rule, such puts are treated as indeterminate and
+//! the verdict notes the assumption.
 
 use std::borrow::Cow;
 
@@ -42,9 +43,9 @@ enum VersionedRet {
     Value(Value, Option<i64>),
     /// A put succeeded. It may have returned the new version.
     Done(Option<i64>),
-    /// A put found another version.
+    /// A put failed because the version did not match.
     Mismatch,
-    /// A put found no key.
+    /// A put failed because the key does not exist.
     NoKey,
     /// A put was executed, and its result is unknown.
     Maybe,
@@ -129,10 +130,11 @@ impl Pruning<Self> for VersionedRegister {
         op.action == VersionedAction::Get || matches!(ret, Some(VersionedRet::Mismatch | VersionedRet::NoKey))
     }
 
-    /// Marks the indeterminate puts that lost the race for their version, or that an earlier one can replace. Only one put
-    /// replaces a version.
+    /// Marks indeterminate puts that the search can skip, because they lost the race for their version or an earlier
+    /// put can take their place. Only one put per version can succeed.
     fn unobserved(&self, operations: &[&Operation<VersionedOp, VersionedRet>]) -> Vec<bool> {
-        // The versions that acknowledged puts replaced, the values that followed versions, and values of unknown versions.
+        // Versions replaced by acknowledged puts, the value that followed each version, and values with no known
+        // version.
         let (mut replaced, mut followers, mut shown) =
             (HashSet::default(), HashMap::default(), HashSet::default());
         for operation in operations {
@@ -176,7 +178,7 @@ fn read<'a>(recording: &Recording<'a>, _: &JudgeOptions) -> Result<ModelHistory<
     Ok(assuming(assumption, judged_at(level, VersionedRegister, lax)))
 }
 
-/// Go has the empty text for an absent value.
+/// Maps the empty string, which Go uses for an absent value, to nil.
 fn plain(value: &Value) -> Value {
     if *value == Value::text("") { Value::Nil } else { value.clone() }
 }

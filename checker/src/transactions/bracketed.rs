@@ -1,4 +1,4 @@
-//! Checks a level that lies between two levels which are decided exactly, such as Adya's consistent view.
+//! Checks isolation levels, such as Adya's consistent view, that are bracketed between two exactly decided levels.
 
 use super::history::TransactionHistory;
 use super::{IsolationOutcome, check_level, outcome, verdict, verify};
@@ -6,14 +6,15 @@ use crate::certificate::Proof;
 use crate::isolation::{ConsistencyLevel, LevelStatus};
 use crate::verdict::{Bounds, Verdict};
 
-/// Checks a bracketed level. It holds if `stronger` does. It is violated by an anomaly that it forbids, or if its base is.
+/// Checks `level` using its neighbours. It holds if `stronger` holds. It is violated if the history has an anomaly that
+/// it forbids, or if its weaker base level is violated.
 pub(super) fn check(
     history: &TransactionHistory,
     level: ConsistencyLevel,
     stronger: ConsistencyLevel,
     bounds: &Bounds<'_>,
 ) -> IsolationOutcome {
-    // A violation of the stronger level need not be one of this level.
+    // A violation of the stronger level is not necessarily a violation of this level.
     let bounds = &Bounds { progress: None, ..bounds.clone() };
     let IsolationOutcome { outcome: above, mut levels, order } = check_level(history, stronger, bounds);
     levels.asked = level;
@@ -40,7 +41,7 @@ pub(super) fn check(
         ),
     };
     let verdict = match levels.status_of(level) {
-        // The check was stopped before it could name the anomaly.
+        // The check was stopped before it could identify the anomaly.
         LevelStatus::Violated if violations.is_empty() => (Verdict::Unknown, Some(super::STOPPED.to_owned())),
         _ => verdict(history, level, &levels, undecided),
     };

@@ -1,7 +1,7 @@
-//! Finds the strongly connected components of a dependency graph with petgraph, whose traits are implemented on the compact graph.
+//! Finds the strongly connected components of a dependency graph by implementing petgraph's traits for it.
 //!
-//! The algorithm is Kosaraju's. Petgraph also has Tarjan's, which needs no reversed edges, but that one recurses along paths, and
-//! a path may have millions of nodes. Most nodes of a history are far from any cycle, so petgraph gets only those near one.
+//! This uses Kosaraju's algorithm. Tarjan's algorithm needs no reversed graph, but petgraph implements it recursively
+//! and a path may have millions of nodes. Most nodes are far from any cycle, so they are filtered out first.
 
 use std::collections::VecDeque;
 use std::iter::{Copied, Zip};
@@ -17,8 +17,8 @@ use petgraph::visit::{
 use super::graph::DependencyGraph;
 use crate::sort::SharedSort;
 
-/// Returns the strongly connected components of more than one node, over the edges whose labels are in the mask. The nodes of a
-/// component are in ascending order, and the components are in the order of their first nodes.
+/// Returns the strongly connected components with more than one node, using only edges that match `mask`. Each
+/// component's nodes are sorted, and components are ordered by their first node.
 pub(super) fn strongly_connected(graph: &DependencyGraph, mask: u16) -> Vec<Vec<u32>> {
     let is_left_out = far_from_cycles(graph, mask);
     let nodes: Vec<u32> = (0..graph.nodes()).filter(|node| !is_left_out[*node as usize]).collect();
@@ -41,16 +41,16 @@ pub(super) fn strongly_connected(graph: &DependencyGraph, mask: u16) -> Vec<Vec<
     components
 }
 
-/// Marks nodes that lie on no cycle. Some others may lie on none either.
+/// Marks nodes that are definitely not on a cycle. Unmarked nodes may or may not be on one.
 ///
-/// The nodes are sorted topologically. Where a cycle blocks that, the first node that is left is taken anyway, and its
-/// remaining edges lead backward in the order. A node on a cycle lies between the two ends of such an edge.
+/// The nodes are sorted topologically. When a cycle blocks progress, the first remaining node is emitted anyway, and
+/// its remaining incoming edges become back edges. Every node on a cycle lies between the endpoints of a back edge.
 fn far_from_cycles(graph: &DependencyGraph, mask: u16) -> Vec<bool> {
-    // For each node, the number of its edges from nodes that have no place yet; 0 once it was taken.
+    // Each node's in-degree from nodes not yet emitted; 0 once the node itself is emitted.
     let mut waiting = graph.incoming(mask);
     let mut ready: VecDeque<u32> = (0..graph.nodes()).filter(|node| waiting[*node as usize] == 0).collect();
     let mut is_far = vec![false; waiting.len()];
-    // The number of backward edges that have begun and not ended.
+    // The number of back edges that span the current position.
     let mut backward = 0;
     for first in 0..=graph.nodes() {
         while let Some(node) = ready.pop_front() {
@@ -76,17 +76,18 @@ fn far_from_cycles(graph: &DependencyGraph, mask: u16) -> Vec<bool> {
     is_far
 }
 
-/// Some nodes of a graph with the edges whose labels are in a mask, in both directions.
+/// A view of a graph restricted to a node subset and an edge label mask, traversable in both directions.
 struct MaskedGraph<'g> {
     forward: &'g DependencyGraph,
     reversed: &'g DependencyGraph,
     mask: u16,
     nodes: &'g [u32],
-    /// For each node of the whole graph, true if it is not among `nodes`. It counts as visited, so no traversal enters it.
+    /// For each node in the full graph, whether it is excluded from `nodes`. Excluded nodes start out as visited, so
+    /// traversals skip them.
     is_left_out: &'g [bool],
 }
 
-/// The nodes to which the edges of one node lead, if their labels are in a mask.
+/// An iterator over a node's successors along edges that match a label mask.
 struct Neighbors<'g> {
     edges: Zip<Copied<Iter<'g, u32>>, Copied<Iter<'g, u16>>>,
     mask: u16,
@@ -172,7 +173,7 @@ mod tests {
     use crate::{Bounds, Completion, ProcessId, Value};
 
     thread_local! {
-        /// The number of maps of visited nodes that petgraph's traversals have asked for.
+        /// Counts the visit maps that petgraph's traversals have requested.
         pub(super) static TRAVERSALS: Cell<usize> = const { Cell::new(0) };
     }
 
@@ -188,7 +189,7 @@ mod tests {
             history.push(&transaction).unwrap();
         }
         let history = history.build().unwrap();
-        // A commit order decides the first level, and the graph of all dependencies the second.
+        // The first level is checked with a commit order, the second with the full dependency graph.
         for level in [IsolationLevel::ReadCommitted, IsolationLevel::StrictSerializable] {
             TRAVERSALS.set(0);
             let violations = check(&history, level, &Bounds::default()).outcome.violations;

@@ -1,4 +1,4 @@
-//! The dependencies that the inference found: the edges of the graph, before any cycle is searched for.
+//! The output of dependency inference: the graph edges that cycle detection runs on.
 
 use super::graph::EdgeList;
 use super::history::TransactionHistory;
@@ -6,26 +6,26 @@ use super::read_anomalies::ReadAnomalies;
 use super::write_index::WriteIndex;
 use crate::history::OpId;
 
-/// The inferred dependencies of a history, with the anomalies found on the way.
+/// A history's inferred dependencies, and the anomalies found during inference.
 #[derive(Debug)]
 pub(super) struct Dependencies<'h> {
-    /// For each transaction, true if it certainly took effect: it committed, or a read observed its write.
+    /// For each transaction, whether it definitely took effect: it committed, or a read observed its write.
     pub(super) took_effect: Vec<bool>,
-    /// The number of nodes of the graph: transactions first, then helper nodes.
+    /// The graph's node count. Transactions are numbered first, then helper nodes.
     pub(super) nodes: u32,
     pub(super) edges: EdgeList,
-    /// The anomalies that single reads prove.
+    /// The anomalies found in individual reads.
     pub(super) anomalies: ReadAnomalies<'h>,
-    /// The reason why the order of some versions is unknown, in words.
+    /// A human-readable reason why the version order is only partially known, if so.
     pub(super) unknown_order: Option<String>,
-    /// The key and the transaction of each write that took effect, but whose place in the version order is open.
+    /// The `(key, transaction)` of each write that took effect but has an unknown position in the version order.
     pub(super) unordered_writes: Vec<(u32, u32)>,
     /// The index of all writes, once the inference is done.
     pub(super) writes: Option<WriteIndex>,
 }
 
 impl<'h> Dependencies<'h> {
-    /// Returns the dependencies of a history whose reads were not examined yet: none.
+    /// Creates an empty dependency set for `history`.
     pub(super) fn new(history: &'h TransactionHistory) -> Self {
         let nodes = history.count();
         Self {
@@ -39,13 +39,13 @@ impl<'h> Dependencies<'h> {
         }
     }
 
-    /// Adds a helper node and returns its number.
+    /// Adds a helper node to the graph and returns its index.
     pub(super) fn add_helper(&mut self) -> u32 {
         self.nodes += 1;
         self.nodes - 1
     }
 
-    /// Returns the transactions among these nodes that took effect, in the same order.
+    /// Filters `nodes` down to the transactions that took effect, preserving order.
     pub(super) fn effective_transactions(&self, nodes: &[u32]) -> Vec<OpId> {
         let took_effect = |node: &&u32| self.took_effect.get(**node as usize) == Some(&true);
         nodes.iter().filter(took_effect).copied().map(OpId).collect()

@@ -1,7 +1,7 @@
-//! Explains in words why one transaction must precede another, and names the transactions that prove it.
+//! Explains why one transaction must precede another, citing the transactions that prove it.
 //!
-//! Each reason is derived from the history again, not taken from the inference. It rests on the two transactions, one
-//! key, and at most one further read, so that a reader can check it by looking at these alone.
+//! Each explanation is rederived from the history rather than taken from the inference. It involves only the two
+//! transactions, one key and at most one other read, so a user can verify it by hand.
 
 use super::explain_register_edges;
 use super::external_reads::ExternalReads;
@@ -21,24 +21,24 @@ pub(super) struct ExternalRead<'h> {
     pub(super) reader: u32,
     /// The state of the key before the reader's own writes.
     pub(super) external: &'h [u32],
-    /// The longest list that the reader observed, its own elements included.
+    /// The longest list that the reader observed, including its own appends.
     pub(super) observed: &'h [u32],
 }
 
-/// The reason for an edge in words, and the transactions that prove it beside the two that it connects.
+/// The explanation of an edge, and the supporting transactions other than its two endpoints.
 pub(super) type EdgeReason = (String, Vec<u32>);
 
-/// Finds the reasons for edges between transactions.
+/// Builds explanations for dependency edges between transactions.
 pub(super) struct EdgeExplainer<'h> {
     pub(super) history: &'h TransactionHistory,
-    /// The reads of each key that the explained transactions use, in the order of their readers.
+    /// The reads of each key accessed by the transactions being explained, sorted by reader.
     reads: HashMap<u32, Vec<ExternalRead<'h>>>,
     writes: WriteIndex,
     stop: &'h StopSignal<'h>,
 }
 
 impl<'h> EdgeExplainer<'h> {
-    /// Collects the reads of all keys that these transactions use.
+    /// Creates an explainer that indexes the reads of every key accessed by `transactions`.
     pub(super) fn new(
         history: &'h TransactionHistory,
         transactions: &[u32],
@@ -68,7 +68,7 @@ impl<'h> EdgeExplainer<'h> {
         Self { history, reads, writes, stop }
     }
 
-    /// Returns true if the values contain this one, or if the check was stopped.
+    /// Returns true if `values` contains `value`, or if the check was stopped.
     pub(super) fn contains(&self, values: &[u32], value: u32) -> bool {
         self.stop.is_set_after(1 + values.len()) || values.contains(&value)
     }
@@ -78,13 +78,13 @@ impl<'h> EdgeExplainer<'h> {
         self.reads.get(&key).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns what a transaction observed of a key.
+    /// Returns transaction `id`'s read of `key`, if any.
     pub(super) fn read(&self, id: u32, key: u32) -> Option<ExternalRead<'h>> {
         let reads = self.reads(key);
         reads.binary_search_by_key(&id, |read| read.reader).ok().map(|at| reads[at])
     }
 
-    /// Returns the transaction that wrote a value to a key, if it did not abort and no other one wrote the same value.
+    /// Returns the transaction that wrote `value` to `key`, if it is unique and did not abort.
     pub(super) fn writer(&self, key: u32, value: u32) -> Option<u32> {
         match self.writes.writer(key, value) {
             ValueWriter::Step(step) => Some(self.writes.transaction(step)),
@@ -97,14 +97,14 @@ impl<'h> EdgeExplainer<'h> {
         self.history.write_steps(id, key).map(|step| self.history.written_value(step)).collect()
     }
 
-    /// Returns the keys that a transaction reads or writes, in the order of their first steps.
+    /// Returns the keys that a transaction reads or writes, in order of first access.
     pub(super) fn keys(&self, id: u32) -> Vec<u32> {
         let mut seen = HashSet::default();
         self.history.steps(id).iter().map(|step| step.key).filter(|key| seen.insert(*key)).collect()
     }
 
-    /// Converts an edge of the dependency graph to one of a violation, with the reads and writes that prove it. `None`
-    /// if the check was stopped.
+    /// Converts a dependency graph edge into a violation edge, citing the reads and writes that prove it. Returns
+    /// `None` if the check was stopped.
     pub(super) fn explain(&self, transaction_edge: TransactionEdge) -> Option<Edge> {
         let TransactionEdge { from, to, label } = transaction_edge;
         let kind = match label {
@@ -151,8 +151,8 @@ impl<'h> EdgeExplainer<'h> {
         Some((format!("T{from} {verb} {value} to {name}, and T{to} {read}"), Vec::new()))
     }
 
-    /// Explains an anti-dependency of lists: `from` observed a list without an element that `to` appended. Under
-    /// snapshot isolation that is a write dependency too, if `from` appended to that list.
+    /// Explains a list anti-dependency: `from` read a list without an element that `to` appended. Under snapshot
+    /// isolation, this is also a write dependency if `from` appended to that list.
     fn missed_append(&self, key: u32, edge: TransactionEdge) -> Option<EdgeReason> {
         let TransactionEdge { from, to, label } = edge;
         let read = self.read(from, key)?;
@@ -166,13 +166,15 @@ impl<'h> EdgeExplainer<'h> {
             let own = self.history.value(*self.written(from, key).first()?);
             let read = describe_read(self.history, key, read.external);
             format!(
-                "T{from} {read} and appended {own} to just that, without the {missing} that T{to} appended"
+                "T{from} {read} and appended {own} to exactly that list, without the {missing} that \
+                 T{to} appended"
             )
         };
         Some(self.with_proof_of_effect(to, reason, Vec::new()))
     }
 
-    /// Explains a write dependency of lists: a read observed an element of `from` before one of `to`, or without one.
+    /// Explains a list write dependency: some read contains an element appended by `from`, while an element appended by
+    /// `to` comes later or is absent.
     fn order_of_appends(&self, from: u32, to: u32) -> Option<EdgeReason> {
         let (mut both, mut one): (Option<(usize, EdgeReason)>, Option<EdgeReason>) = (None, None);
         for key in self.keys(from) {
@@ -214,7 +216,7 @@ impl<'h> EdgeExplainer<'h> {
         both.map(|(_, reason)| reason).or_else(one)
     }
 
-    /// Adds to a reason the read that proves that an indeterminate transaction took effect.
+    /// If transaction `id` is indeterminate, extends the explanation with the read which proves that it took effect.
     pub(super) fn with_proof_of_effect(&self, id: u32, reason: String, mut evidence: Vec<u32>) -> EdgeReason {
         if self.history.is_committed(id) {
             return (reason, evidence);
@@ -240,8 +242,8 @@ impl<'h> EdgeExplainer<'h> {
     }
 }
 
-/// Drops the reads that are no prefix of the longest list, and all reads if that list holds an element twice. The
-/// inference ignores these reads too.
+/// Drops reads that are not a prefix of the longest read, or all reads if the longest contains a duplicate. Dependency
+/// inference ignores the same reads.
 fn retain_prefixes(reads: &mut Vec<ExternalRead<'_>>) {
     let longest =
         reads.iter().rev().max_by_key(|read| read.observed.len()).map_or(&[][..], |read| read.observed);

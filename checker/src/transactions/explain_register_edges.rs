@@ -1,13 +1,13 @@
-//! Explains in words why one write of a register must precede another, or a read must precede a write.
+//! Explains write-write and read-write dependencies on registers.
 //!
-//! Each reason is about one state of the register: the state that the first transaction read, or the one that it
-//! left. The writers of a state form a chain as long as each of them read the value that it overwrote, so that no
-//! other write can stand between them:
+//! Each explanation refers to one register state: the one that the edge's source transaction read or wrote. The writers
+//! leading to a state form a chain as long as each read the value that it overwrote, so that no other write can come
+//! between them:
 //!
 //! ```text
 //! T0: read x -> nil, write x 1
 //! T1: read x -> 1, write x 2      the chain of 2: nil, T0, T1
-//! T2: write x 3                   stands behind the whole chain
+//! T2: write x 3                   comes after the whole chain
 //! ```
 
 use super::explain_edges::{EdgeExplainer, EdgeReason};
@@ -15,7 +15,7 @@ use super::graph::label;
 use super::read_anomalies::describe_read;
 use super::shortest_cycle::TransactionEdge;
 
-/// The writers that led to a state of a register, the latest first.
+/// The read-modify-write chain that produced a register state, latest writer first.
 struct WriterChain {
     writers: Vec<u32>,
     values: Vec<u32>,
@@ -23,15 +23,15 @@ struct WriterChain {
     from_nil: bool,
 }
 
-/// The state of a register that the reason for an edge is about.
+/// The register state that an edge's explanation refers to.
 struct RegisterState {
     value: Option<u32>,
     chain: WriterChain,
-    /// The connection between the state and the first transaction, in words.
+    /// Describes how the edge's source transaction read or wrote this state.
     description: String,
 }
 
-/// Returns the reason for an edge between two transactions on registers.
+/// Explains a dependency edge between two register transactions.
 pub(super) fn reason(explainer: &EdgeExplainer<'_>, edge: TransactionEdge) -> Option<EdgeReason> {
     let is_anti_dependency = edge.label & label::ANTI_DEPENDENCY != 0;
     // A write dependency needs a key that both transactions wrote.
@@ -46,7 +46,7 @@ pub(super) fn reason(explainer: &EdgeExplainer<'_>, edge: TransactionEdge) -> Op
     Some(explainer.with_proof_of_effect(edge.to, reason, evidence))
 }
 
-/// Returns the state that the first transaction read (for an anti-dependency) or left (for a write dependency).
+/// Returns the state that the edge's source read (for an anti-dependency) or wrote (for a write dependency).
 fn state(explainer: &EdgeExplainer<'_>, key: u32, edge: TransactionEdge) -> Option<RegisterState> {
     let (history, from) = (explainer.history, edge.from);
     let read = explainer.read(from, key);
@@ -69,8 +69,8 @@ fn state(explainer: &EdgeExplainer<'_>, key: u32, edge: TransactionEdge) -> Opti
     Some(RegisterState { value: Some(own), chain, description })
 }
 
-/// Returns a reason that holds under snapshot isolation: both transactions read the same state, or the first one's
-/// state has a chain that begins with nil.
+/// Explains an edge implied by snapshot isolation: both transactions read the same state, or the source's state
+/// descends from the initial nil through a read-modify-write chain.
 fn by_snapshot(explainer: &EdgeExplainer<'_>, key: u32, edge: TransactionEdge) -> Option<EdgeReason> {
     let TransactionEdge { from, to, .. } = edge;
     let history = explainer.history;
@@ -111,8 +111,8 @@ fn by_snapshot(explainer: &EdgeExplainer<'_>, key: u32, edge: TransactionEdge) -
     Some((reason, chain.writers.into_iter().filter(|id| *id != from).collect()))
 }
 
-/// Returns a reason that holds under real-time order: a member of the state's chain finished before the second
-/// transaction began.
+/// Explains an edge implied by real-time order: a writer in the source state's read-modify-write chain finished before
+/// the target transaction began.
 fn by_real_time(explainer: &EdgeExplainer<'_>, key: u32, edge: TransactionEdge) -> Option<EdgeReason> {
     let TransactionEdge { from, to, .. } = edge;
     let history = explainer.history;
@@ -142,7 +142,7 @@ fn by_real_time(explainer: &EdgeExplainer<'_>, key: u32, edge: TransactionEdge) 
     Some((reason, evidence.collect()))
 }
 
-/// Adds the writers that led to a state to its chain, until one is unknown or the initial nil is reached.
+/// Extends `chain` backwards from `state` until it reaches an unknown writer or the initial nil.
 fn follow(explainer: &EdgeExplainer<'_>, key: u32, mut state: Option<u32>, chain: &mut WriterChain) {
     while let Some(value) = state {
         // Other transactions can observe only the last value that a transaction writes to a key.

@@ -5,10 +5,9 @@
 //! T8: append x 5, read x -> [1, 2]                              contradicts itself: its own 5 is missing
 //! ```
 //!
-//! A transaction that runs on a snapshot observes one external state per key, and its own earlier writes on top. So its
-//! first read of a key determines the external state, and all later reads of that key follow from it. Cerone, Bernardi
-//! and Gotsman (CONCUR 2015) call this the axiom INT. The work is linear in the
-//! number of steps.
+//! A transaction running on a snapshot sees one external state per key, overlaid with its own earlier writes. Its first
+//! read of a key therefore determines the external state and all later reads of that key. Cerone, Bernardi and Gotsman
+//! (CONCUR 2015) call this the INT axiom. The analysis is linear in the number of steps.
 
 use super::history::{Datatype, StepEffect, TransactionHistory};
 
@@ -16,11 +15,12 @@ use super::history::{Datatype, StepEffect, TransactionHistory};
 #[derive(Debug, Default)]
 pub(super) struct TransactionAccess<'h> {
     pub(super) key: u32,
-    /// The external state, if the transaction read it: the elements of a list; the value of a register, empty for nil.
+    /// The key's state before the transaction's own writes, if it was read: list elements, or a register value (empty
+    /// for nil).
     pub(super) external: Option<&'h [u32]>,
-    /// The longest list that the transaction observed, its own elements included. For a register the external state.
+    /// The longest list that the transaction read, including its own appends. For a register, the same as `external`.
     pub(super) observed: Option<&'h [u32]>,
-    /// The steps that write the key, in order, as positions among the steps of the whole history.
+    /// The global step indices of the transaction's writes to the key, in order.
     pub(super) writes: Vec<usize>,
     /// The values that the transaction wrote to the key, in order.
     written: Vec<u32>,
@@ -28,7 +28,7 @@ pub(super) struct TransactionAccess<'h> {
     pub(super) contradiction: Option<usize>,
 }
 
-/// Finds the external reads of one transaction after the other, and reuses its buffers.
+/// Computes external reads one transaction at a time, reusing its buffers.
 #[derive(Debug)]
 pub(super) struct ExternalReads<'h> {
     history: &'h TransactionHistory,
@@ -43,7 +43,7 @@ impl<'h> ExternalReads<'h> {
         Self { history, accesses: Vec::new(), used: 0, latest: vec![(u32::MAX, 0); history.keys.len()] }
     }
 
-    /// Returns the accesses of a transaction, one per key, in the order of their first steps.
+    /// Returns a transaction's accesses, one per key, in order of first access.
     pub(super) fn find(&mut self, transaction: u32) -> &[TransactionAccess<'h>] {
         self.used = 0;
         let history = self.history;
@@ -76,12 +76,12 @@ impl<'h> ExternalReads<'h> {
         self.latest()
     }
 
-    /// Returns the accesses that [`Self::find`] returned last.
+    /// Returns the result of the most recent call to [`Self::find`].
     pub(super) fn latest(&self) -> &[TransactionAccess<'h>] {
         &self.accesses[..self.used]
     }
 
-    /// Returns the index of the access to a key in [`Self::latest`], which belongs to this transaction.
+    /// Returns the index of `key` in [`Self::latest`]. `transaction` must be the one most recently analyzed.
     pub(super) fn index(&self, transaction: u32, key: u32) -> Option<usize> {
         let (latest, index) = self.latest[key as usize];
         (latest == transaction).then_some(index as usize)
@@ -91,7 +91,7 @@ impl<'h> ExternalReads<'h> {
         let latest = &mut self.latest[key as usize];
         if latest.0 != transaction {
             *latest =
-                (transaction, u32::try_from(self.used).expect("fewer than the steps, which 32 bits count"));
+                (transaction, u32::try_from(self.used).expect("bounded by the step count, which fits in 32 bits"));
             if self.used == self.accesses.len() {
                 self.accesses.push(TransactionAccess::default());
             }
@@ -114,8 +114,8 @@ fn external_list<'h>(access: &TransactionAccess<'h>, observed: &'h [u32]) -> Res
     }
 }
 
-/// Returns the external state that a read of a register determines; `None` if the read observed an own write.
-/// Fails if the read contradicts earlier steps.
+/// Returns the external state revealed by a register read, or `None` if it read the transaction's own write. Fails if
+/// the read contradicts earlier steps.
 fn external_register<'h>(
     access: &TransactionAccess<'h>,
     observed: &'h [u32],

@@ -1,12 +1,12 @@
-//! Dependency graphs of millions of nodes, in compressed sparse rows, and their topological order.
+//! Dependency graphs in compressed sparse row format, sized for millions of nodes, with topological sorting.
 //!
-//! The nodes are the transactions, then helper nodes. A helper node stands for "every transaction after this point",
-//! which keeps the number of edges linear: an edge from T0 into a helper node and its edges to T5 … T9 replace five
-//! edges.
+//! Transactions are numbered first, followed by helper nodes. A helper node represents "every transaction after this
+//! point", which keeps the edge count linear: if a helper node points to T5 … T9, one edge from T0 to the helper
+//! replaces five direct edges.
 
 use std::ops::Range;
 
-/// The labels of edges, one bit each, so that a mask selects several.
+/// Edge labels. Each is a single bit, so labels can be combined into masks.
 pub(super) mod label {
     /// Write dependency: the first transaction wrote a version, the second a later one.
     pub(crate) const WW: u16 = 1;
@@ -18,20 +18,20 @@ pub(super) mod label {
     pub(crate) const SESSION: u16 = 8;
     /// Real-time order: the first transaction finished before the second began.
     pub(crate) const REAL_TIME: u16 = 16;
-    /// An edge out of a helper node. It continues the edge that leads into the helper node, and has the same meaning.
+    /// An edge out of a helper node. It inherits the meaning of the edge that led into the helper node.
     pub(crate) const FROM_HELPER: u16 = 32;
     /// A write dependency that holds only if the version order follows real-time order.
     pub(crate) const WW_IF_REAL_TIME: u16 = 64;
     /// An anti-dependency that holds only if the version order follows real-time order.
     pub(crate) const RW_IF_REAL_TIME: u16 = 128;
-    /// A write dependency that holds only under snapshot isolation and stronger levels: the first transaction read the
-    /// version that it overwrote, so that no other write can stand between the two.
+    /// A write dependency that holds only under snapshot isolation or stronger: the first transaction read the version
+    /// that it overwrote, so no other write can come in between.
     pub(crate) const WW_IF_SNAPSHOTS: u16 = 256;
-    /// An edge of a commit order: a read must not miss the first transaction, and observed the second.
+    /// Commit order edge: the first transaction must be visible to a read that observed the second.
     pub(crate) const FORCED: u16 = 512;
-    /// An edge of a commit order: the process of the second transaction had observed the first.
+    /// Commit order edge: the second transaction's process had previously observed the first.
     pub(crate) const READ_BEFORE: u16 = 1024;
-    /// The labels of all anti-dependencies.
+    /// The mask of all anti-dependency labels.
     pub(crate) const ANTI_DEPENDENCY: u16 = RW | RW_IF_REAL_TIME;
 }
 
@@ -42,7 +42,7 @@ pub(super) struct EdgeList {
 }
 
 impl EdgeList {
-    /// Adds an edge, unless it leads from a node to itself.
+    /// Adds an edge, ignoring self-loops.
     pub(super) fn push(&mut self, from: u32, to: u32, label: u16) {
         debug_assert!(label.is_power_of_two(), "an edge has one label");
         if from != to {
@@ -51,7 +51,7 @@ impl EdgeList {
     }
 }
 
-/// A directed graph with labelled edges, in compressed sparse rows.
+/// A directed graph with labelled edges, in compressed sparse row format.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DependencyGraph {
     offsets: Vec<u32>,
@@ -60,7 +60,7 @@ pub(super) struct DependencyGraph {
 }
 
 impl DependencyGraph {
-    /// Builds a graph of nodes that are numbered from 0.
+    /// Builds a graph on the nodes `0..nodes`.
     pub(super) fn new(nodes: usize, edges: &EdgeList) -> Self {
         let mut offsets = vec![0u32; nodes + 1];
         for (from, ..) in &edges.edges {
@@ -81,9 +81,9 @@ impl DependencyGraph {
         Self { offsets, targets, labels }
     }
 
-    /// Returns the graph of the edges that leave some nodes and whose labels are in the mask, each in the opposite direction.
+    /// Returns the transposed graph, restricted to edges that leave `nodes` and match `mask`.
     pub(super) fn reversed(&self, nodes: &[u32], mask: u16) -> Self {
-        // The offset of a node begins at the end of its row, and moves to the start as the row is filled.
+        // Each node's offset starts at the end of its row and is decremented as the row is filled.
         let mut offsets = vec![0u32; self.offsets.len()];
         for from in nodes {
             for (to, label) in self.edges(*from) {
@@ -106,8 +106,8 @@ impl DependencyGraph {
         Self { offsets, targets, labels }
     }
 
-    /// Returns the graph of some nodes, numbered from 0, with the edges between them whose labels are in the mask. `number` returns
-    /// the new number of a node, or `None` if it is not among them.
+    /// Returns the subgraph induced by `nodes`, renumbered from 0, with only the edges that match `mask`. `number` maps
+    /// a node to its new index, or to `None` if it is excluded.
     pub(super) fn restricted(&self, nodes: &[u32], mask: u16, number: impl Fn(u32) -> Option<u32>) -> Self {
         let count_max = nodes.iter().map(|node| self.row(*node).len()).sum();
         let (mut targets, mut labels) = (Vec::with_capacity(count_max), Vec::with_capacity(count_max));
@@ -125,7 +125,7 @@ impl DependencyGraph {
         Self { offsets, targets, labels }
     }
 
-    /// Returns true if the labels of all edges are in the mask.
+    /// Returns true if every edge's label is in `mask`.
     pub(super) fn has_only(&self, mask: u16) -> bool {
         self.labels.iter().fold(0, |all, label| all | label) & !mask == 0
     }
@@ -138,23 +138,23 @@ impl DependencyGraph {
         self.offsets[node as usize] as usize..self.offsets[node as usize + 1] as usize
     }
 
-    /// Returns the nodes to which the edges of a node lead.
+    /// Returns a node's successors.
     pub(super) fn targets(&self, node: u32) -> &[u32] {
         &self.targets[self.row(node)]
     }
 
-    /// Returns the labels of the edges of a node, in the order of [`Self::targets`].
+    /// Returns the labels of a node's outgoing edges, parallel to [`Self::targets`].
     pub(super) fn labels(&self, node: u32) -> &[u16] {
         &self.labels[self.row(node)]
     }
 
-    /// Returns the edges of a node, each as its target and its label.
+    /// Iterates over a node's outgoing edges as `(target, label)` pairs.
     #[inline]
     pub(super) fn edges(&self, node: u32) -> impl Iterator<Item = (u32, u16)> + '_ {
         self.targets(node).iter().copied().zip(self.labels(node).iter().copied())
     }
 
-    /// Returns for each node the number of edges that lead to it and whose labels are in the mask.
+    /// Returns each node's in-degree, counting only edges that match `mask`.
     pub(super) fn incoming(&self, mask: u16) -> Vec<u32> {
         let mut incoming = vec![0u32; self.nodes() as usize];
         for (target, label) in self.targets.iter().zip(&self.labels) {
@@ -163,8 +163,8 @@ impl DependencyGraph {
         incoming
     }
 
-    /// Returns a topological order of the nodes, over the edges whose labels are in the mask (Kahn 1962). Nodes on
-    /// cycles, and nodes that a cycle leads to, are missing.
+    /// Sorts the nodes topologically using only edges that match `mask` (Kahn 1962). Nodes on or reachable from a cycle
+    /// are omitted.
     pub(super) fn topological_order(&self, mask: u16) -> Vec<u32> {
         let nodes = self.nodes();
         let mut incoming = self.incoming(mask);

@@ -1,8 +1,8 @@
-//! A history of transactions in a compact form: the steps of every transaction, and what its reads observed.
+//! A compact transaction history that stores each transaction's steps and read results.
 //!
-//! Keys and values are interned. Lists that reads observed lie in one arena, and a prefix of the longest list of a key
-//! takes no space of its own, so that a million transactions fit into a few hundred megabytes. A history is well-formed
-//! by construction, as [`History`](crate::History) is. Nothing in this file judges it.
+//! Keys and values are interned. Observed lists share one arena, and a prefix of a key's longest list takes no extra
+//! space, so a million transactions fit in a few hundred megabytes. Like [`History`](crate::History), the history is
+//! well-formed by construction. This module performs no consistency checks.
 
 mod builder;
 
@@ -24,7 +24,7 @@ pub use builder::TransactionHistoryBuilder;
 pub enum Datatype {
     /// Lists that grow by appends. An absent list is empty.
     ListAppend,
-    /// Registers that writes overwrite. A register is nil at first, unless the builder was given another value.
+    /// Read-write registers. A register is initially nil, unless the builder specifies another value.
     Register,
 }
 
@@ -55,17 +55,17 @@ pub enum MicroOperation {
 }
 
 impl MicroOperation {
-    /// Makes an append of `element` to the list `key`.
+    /// Creates an append of `element` to the list `key`.
     pub fn append(key: impl Into<Arc<str>>, element: impl Into<Value>) -> Self {
         Self::Append { key: key.into(), element: element.into() }
     }
 
-    /// Makes a write of `value` to the register `key`.
+    /// Creates a write of `value` to the register `key`.
     pub fn write(key: impl Into<Arc<str>>, value: impl Into<Value>) -> Self {
         Self::Write { key: key.into(), value: value.into() }
     }
 
-    /// Makes a read of `key` that observed `value`.
+    /// Creates a read of `key` that observed `value`.
     pub fn read(key: impl Into<Arc<str>>, value: impl Into<Value>) -> Self {
         Self::Read { key: key.into(), value: Some(value.into()) }
     }
@@ -89,69 +89,70 @@ impl fmt::Display for MicroOperation {
     }
 }
 
-/// A transaction with its steps and its interval from invocation to return. Intervals are closed: a transaction that
-/// begins at the stamp at which another one returned is concurrent with it.
+/// A transaction's steps and its interval from invocation to return. Intervals are closed, so two transactions are
+/// concurrent if one begins at the timestamp at which the other returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
     /// The process that issued the transaction.
     pub process: ProcessId,
-    /// The steps, in the order in which the transaction took them.
+    /// The transaction's steps, in execution order.
     pub micro_operations: Vec<MicroOperation>,
-    /// The stamp of the invocation in the history's total order of events (not a time).
+    /// The invocation's logical timestamp: its position in the history's total order of events.
     pub invoked: u64,
-    /// The stamp of the return; `None` for [`Completion::Info`].
+    /// The return's logical timestamp; `None` for [`Completion::Info`].
     pub returned: Option<u64>,
     /// The outcome: committed ([`Completion::Ok`]), aborted ([`Completion::Fail`]) or indeterminate.
     pub completion: Completion<()>,
 }
 
-/// The reason why transactions do not form a history.
+/// An error from building a transaction history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionHistoryError {
-    /// The interval of a transaction is wrong.
+    /// A transaction has an invalid time interval.
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// A step does not belong to the history's datatype.
+    /// A step does not match the history's datatype.
     #[error(
-        "transaction at {place}: `{step}` is no operation on {expected}; all transactions of a history must use either registers or lists"
+        "transaction at {place}: `{step}` is not an operation on {expected}; all transactions in a \
+         history must use either registers or lists"
     )]
     Step {
-        /// The number of the transaction, from 0, in the order in which transactions were added.
+        /// The zero-based index of the transaction, in insertion order.
         place: u64,
-        /// The step, in words.
+        /// A description of the offending step.
         step: String,
-        /// The objects of the history's datatype, in words.
+        /// A description of the history's datatype, such as "registers".
         expected: &'static str,
     },
-    /// The history has more keys, values, steps or elements than 32 bits can number.
-    #[error("more than {} keys, values, steps or elements of lists; split the history", u32::MAX - 2)]
+    /// The number of keys, values, steps or list elements does not fit in 32 bits.
+    #[error("more than {} keys, values, steps or list elements; split the history", u32::MAX - 2)]
     TooLarge,
 }
 
-/// A transaction as the history stores it. Its steps lie among those of the whole history.
+/// The internal representation of a transaction. Its steps are a range in the history's global step array.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StoredTransaction {
     pub(super) process: u64,
     pub(super) invoked: u64,
-    /// The stamp of the return; [`NEVER`] for an indeterminate transaction.
+    /// The return timestamp; [`NEVER`] for an indeterminate transaction.
     pub(super) returned: u64,
     first_step: u32,
     end_step: u32,
     completion: Completion<()>,
 }
 
-/// The number of steps above which a transaction is long: its steps on one key are looked up, not searched for.
+/// Transactions with more steps than this are indexed by key, to avoid a linear scan on each lookup.
 const LONG: usize = 32;
 
-/// The stamp of a return that did not happen.
+/// Sentinel timestamp for a transaction that never returned.
 pub(super) const NEVER: u64 = u64::MAX;
 
-/// The value of [`StoredStep::len`] in a step that writes. The written value is in `start`.
+/// Sentinel [`StoredStep::len`] for a write step. The written value is stored in `start`.
 const WRITE: u32 = u32::MAX;
-/// The value of [`StoredStep::len`] in a read that observed an unknown value.
+/// Sentinel [`StoredStep::len`] for a read with an unknown result.
 const UNKNOWN: u32 = u32::MAX - 1;
 
-/// A step in 12 bytes. [`TransactionHistory::effect`] decodes it.
+/// A transaction step encoded in 12 bytes. [`TransactionHistory::effect`] decodes it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StoredStep {
     pub(super) key: u32,
@@ -164,14 +165,14 @@ pub(super) struct StoredStep {
 pub(super) enum StepEffect<'h> {
     /// The step appends or writes this value.
     Write(u32),
-    /// The step observed the elements of a list, or the value of a register (no value if it was the initial one, and
-    /// no transaction writes that).
+    /// The step read these list elements or this register value. For a register, an empty slice denotes an initial
+    /// value that no transaction writes.
     Read(&'h [u32]),
     /// The step read an unknown value.
     UnknownRead,
 }
 
-/// A well-formed history of transactions in the order of their invocations. [`OpId`] is the index in this order.
+/// A well-formed transaction history, sorted by invocation time. An [`OpId`] is an index into this order.
 ///
 /// ```
 /// use squall_checker::transactions::{Datatype, MicroOperation, Transaction, TransactionHistory};
@@ -190,22 +191,23 @@ pub(super) enum StepEffect<'h> {
 #[derive(Clone, Debug)]
 pub struct TransactionHistory {
     datatype: Datatype,
-    /// The values of registers before the first transaction. Lists are empty.
+    /// The initial register values. Lists always start empty.
     initial: InitialValues,
-    /// For each register to which a transaction writes its initial value, the number of that value. Reads observe it as
-    /// they observe any written value.
+    /// The interned initial value of each register to which some transaction also writes that value. Reads treat it
+    /// like any other written value.
     written_initial: HashMap<u32, u32>,
-    /// False if the stamps say no more than the order of each process.
+    /// False if the timestamps only reflect per-process order rather than real time.
     has_times: bool,
     transactions: Vec<StoredTransaction>,
-    /// The steps of all transactions, one transaction after the other.
+    /// The steps of all transactions, stored contiguously per transaction.
     pub(super) steps: Vec<StoredStep>,
-    /// The positions of all steps. Those of a long transaction are sorted by key. Empty if no transaction is long.
+    /// Indices into `steps`, sorted by key within each transaction longer than `LONG`. Empty if there are none that
+    /// long.
     by_key: Vec<u32>,
-    /// The lists and values that reads observed, as numbers of values.
+    /// Storage for read results, as interned value IDs.
     arena: Vec<u32>,
     pub(super) keys: IndexSet<Arc<str>>,
-    /// The different values, by their numbers.
+    /// The distinct values, indexed by interned ID.
     pub(super) values: Vec<Value>,
 }
 
@@ -230,10 +232,10 @@ impl TransactionHistory {
         self.transactions.is_empty()
     }
 
-    /// Returns the transaction with an id.
+    /// Returns the transaction with the given ID.
     ///
     /// # Panics
-    /// If the id belongs to another history.
+    /// Panics if the ID belongs to another history.
     pub fn get(&self, id: OpId) -> Transaction {
         let stored = self.stored(id.0);
         Transaction {
@@ -245,7 +247,7 @@ impl TransactionHistory {
         }
     }
 
-    /// Returns all transactions with their ids, in the order of their invocations.
+    /// Iterates over all transactions and their IDs, in invocation order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (OpId, Transaction)> + '_ {
         (0..self.len()).map(|index| (op_id(index), self.get(op_id(index))))
     }
@@ -266,7 +268,7 @@ impl TransactionHistory {
         }
     }
 
-    /// Returns what a read of a key observed as a [`Value`].
+    /// Converts an interned read result back to a [`Value`].
     pub(super) fn observed_value(&self, key: u32, observed: &[u32]) -> Value {
         match (self.datatype, observed) {
             (Datatype::ListAppend, _) => {
@@ -277,17 +279,17 @@ impl TransactionHistory {
         }
     }
 
-    /// Returns what a read observes of a key before the first transaction.
+    /// Returns the result of reading `key` before any transaction has run.
     pub(super) fn initial_state(&self, key: u32) -> &[u32] {
         self.written_initial.get(&key).map_or(&[], std::slice::from_ref)
     }
 
-    /// Returns true if the stamps of different processes can be compared.
+    /// Returns true if timestamps are comparable across processes.
     pub(super) fn has_times(&self) -> bool {
         self.has_times
     }
 
-    /// Marks the stamps as made up, so that no check says anything about real time.
+    /// Marks the timestamps as synthetic, so that checks make no claims about real-time order.
     pub(super) fn forget_times(&mut self) {
         self.has_times = false;
     }
@@ -331,13 +333,13 @@ impl TransactionHistory {
         &self.steps[self.step_range(transaction)]
     }
 
-    /// Returns the positions of a transaction's steps among those of the whole history.
+    /// Returns the range of a transaction's steps in the global step array.
     pub(super) fn step_range(&self, transaction: u32) -> Range<usize> {
         let stored = self.stored(transaction);
         stored.first_step as usize..stored.end_step as usize
     }
 
-    /// Returns the positions at which a transaction accesses a key, as far as they are in a range, in order.
+    /// Iterates in order over the indices of a transaction's steps on `key`, restricted to the given range.
     #[inline]
     pub(super) fn steps_on(
         &self,

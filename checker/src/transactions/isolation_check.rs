@@ -1,7 +1,8 @@
-//! Checks a history against a level that needs a serial order or snapshots, and says what it finds out about other levels.
+//! Checks a history against serializability or a snapshot-based level, and reports what that implies for other levels.
 //!
-//! Cycles of dependencies refute levels, and a topological order may prove one. Searches decide what is left, the strongest
-//! level first: a strong level has more edges, so its search is shorter, and its order proves the weaker levels too.
+//! Dependency cycles refute levels, and a topological order may prove one. The remaining levels are decided by search,
+//! strongest first: a stronger level has more edges, so its search is shorter, and its order also proves the weaker
+//! levels.
 
 use std::{mem, slice};
 
@@ -21,18 +22,18 @@ use crate::isolation::{Anomaly, ConsistencyLevel, CycleScope, IsolationLevel, Le
 use crate::sort::SharedSort;
 use crate::verdict::{Bounds, StopSignal, Verdict, Violation};
 
-/// The most cycles that are reported, one for each strongly connected component.
+/// The maximum number of cycles reported. Each comes from a different strongly connected component.
 const CYCLES_MAX: usize = 16;
-/// The share of the steps for a search at another level than the requested one, if its answer helps.
+/// A search at a stronger level that would also prove the requested one gets `1 / HELPFUL_SHARE` of the step budget.
 const HELPFUL_SHARE: u64 = 16;
-/// The steps of a search whose answer only adds to the list of levels. They suffice for a few hundred transactions.
+/// The step budget for a search that only refines the report on other levels. Enough for a few hundred transactions.
 const ASIDE_STEPS_MAX: u64 = 10_000;
-/// The steps per transaction of a first attempt to place one transaction after the other.
+/// The step budget per transaction for the initial backtracking search for a serial order.
 const PLACING_STEPS: u64 = 256;
-/// The number of transactions above which that attempt is made even if all values are unique.
+/// Histories with more transactions than this try the serial order search first, even if all values are unique.
 const LONG_HISTORY: usize = 16_384;
 
-/// Checks a history against a level that is decided exactly.
+/// Checks a history against a level that has an exact decision procedure.
 pub(super) fn run(
     history: &TransactionHistory,
     level: ConsistencyLevel,
@@ -48,7 +49,7 @@ pub(super) fn run(
         .run()
 }
 
-/// A check of one history against one isolation level, in progress.
+/// The working state for checking one history against one isolation level.
 struct IsolationCheck<'h> {
     history: &'h TransactionHistory,
     level: ConsistencyLevel,
@@ -58,7 +59,7 @@ struct IsolationCheck<'h> {
     levels: LevelStatuses,
     /// The verified orders, each with the level that it proves, the strongest one first.
     orders: Vec<(ConsistencyLevel, Vec<OpId>)>,
-    /// True if the search at the weakest level that proves the requested one reached a bound.
+    /// True if the search hit a resource limit at the weakest level that would prove the requested one.
     gave_up: bool,
 }
 
@@ -99,7 +100,7 @@ impl IsolationCheck<'_> {
         self.outcome(violations)
     }
 
-    /// Lets the verifier replay an order. Marks the level as held and returns true if the order proves it.
+    /// Replays `order` in the verifier. If it proves `level`, marks the level as satisfied and returns true.
     fn prove(&mut self, level: ConsistencyLevel, order: Vec<OpId>) -> bool {
         let is_proof = verify::order_of_level(self.history, level, &order, self.bounds).is_ok();
         if is_proof {
@@ -114,7 +115,7 @@ impl IsolationCheck<'_> {
         self.orders.iter().find(|(level, _)| level.implies(self.level)).map(|(_, order)| order)
     }
 
-    /// Returns true if the requested level is undecided, or if it holds and still lacks its certificate.
+    /// Returns true if the requested level is undecided, or if it holds but still needs a certificate.
     fn is_unfinished(&self) -> bool {
         match self.levels.status_of(self.level) {
             LevelStatus::Unknown => true,
@@ -123,14 +124,14 @@ impl IsolationCheck<'_> {
         }
     }
 
-    /// Returns the weakest level whose order proves the requested one.
+    /// Returns the weakest serial or snapshot level for which a valid order also proves the requested level.
     fn weakest_proof(&self) -> ConsistencyLevel {
         let family =
             if self.needs_serial_order() { ConsistencyLevel::serial } else { ConsistencyLevel::snapshot };
         family(self.level.scope_of_proof())
     }
 
-    /// Returns the steps that a search at a level may take.
+    /// Returns the step budget for a search at `level`.
     fn steps_max(&self, level: ConsistencyLevel) -> u64 {
         let steps_max = self.bounds.steps_max;
         let is_serial = level == ConsistencyLevel::serial(level.scope());
@@ -156,7 +157,7 @@ impl IsolationCheck<'_> {
         let (history, steps_max) = (self.history, self.steps_max(level));
         let Dependencies { writes, took_effect, .. } = &self.dependencies;
         let writes = writes.as_ref().expect("the inference keeps its index");
-        // Where many writes leave the same value, most orders fit, and placing one transaction after the other is fastest.
+        // If many writes store the same value, most orders are valid and the serial order search is fastest.
         let can_place = writes.repeated().next().is_some() || history.len() > LONG_HISTORY;
         let place = |steps_max: u64| {
             if !can_place {
@@ -224,8 +225,8 @@ impl IsolationCheck<'_> {
         }
     }
 
-    /// Decides the levels that require no serial order. Such a level holds if the version order of all keys is known,
-    /// and the graph has no cycle that the level forbids. `is_open` says that read uncommitted stays undecided.
+    /// Decides the levels that need no serial order. Such a level holds if every key's version order is known and the
+    /// graph has no cycle that the level forbids. If `is_open` is true, read uncommitted is left undecided.
     fn decide_weaker_levels(&mut self, components: &ScopeComponents, is_open: bool) {
         let Dependencies { anomalies, unknown_order, .. } = &self.dependencies;
         let unreliable = [Anomaly::Internal, Anomaly::IncompatibleOrder];
@@ -249,8 +250,8 @@ impl IsolationCheck<'_> {
         }
     }
 
-    /// Returns true if no two unordered writes of one key belong to transactions on one cycle. Then every order of the
-    /// strongly connected components gives them a version order.
+    /// Returns true if no two unordered writes to the same key lie in the same strongly connected component. Any order
+    /// of the components then yields a version order.
     fn can_order_writes(&self, components: &ScopeComponents) -> bool {
         let mut component_of = vec![0usize; self.dependencies.nodes as usize];
         for (number, component) in (1..).zip(components.get(CycleScope::Dependencies)) {
@@ -274,7 +275,7 @@ impl IsolationCheck<'_> {
         if self.levels.status_of(level) != LevelStatus::Violated {
             return Vec::new();
         }
-        // A fractured read closes a cycle, which explains more.
+        // A fractured read also closes a cycle, which makes a better explanation.
         let is_reported = |anomaly: Anomaly| {
             level.forbids(anomaly) && anomaly != Anomaly::MissedWrite(IsolationLevel::ReadAtomic)
         };
@@ -321,7 +322,8 @@ impl IsolationCheck<'_> {
         let unknown = || match &self.dependencies.unknown_order {
             _ if self.stop.is_set() => STOPPED.to_owned(),
             _ if self.gave_up => format!(
-                "the search for an order of the writes reached its bound of {} steps or of memory; check a shorter history",
+                "the search for a write order reached its limit of {} steps or its memory limit; check \
+                 a shorter history",
                 self.bounds.steps_max
             ),
             Some(reason) => reason.clone(),

@@ -1,15 +1,15 @@
-//! The effect of transactions on registers: what each one observed in a register before its own writes, and what it left
-//! there.
+//! Summarizes each transaction's effect on each register: the value that it first read and the value that it last
+//! wrote.
 
 use super::external_reads::ExternalReads;
 use super::history::TransactionHistory;
 
-/// The value of a register that is nil.
+/// Sentinel value ID for a nil register.
 pub(super) const NIL: u32 = u32::MAX;
-/// The absence of a read or a write.
+/// Sentinel value ID meaning that the transaction did not read, or did not write, the key.
 pub(super) const NOTHING: u32 = u32::MAX - 1;
 
-/// The value that a transaction reads from one key, and the value that it leaves there.
+/// A transaction's external read of one key and its final write to that key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyChange {
     pub(super) key: u32,
@@ -17,11 +17,11 @@ pub(super) struct KeyChange {
     pub(super) writes: u32,
 }
 
-/// The changes of all transactions that took effect.
+/// The per-key reads and writes of all transactions that took effect.
 #[derive(Debug)]
 pub(super) struct KeyChanges {
     changes: Vec<KeyChange>,
-    /// For each transaction, the position of its first change; one more entry at the end.
+    /// Each transaction's start offset in `changes`, followed by the end offset.
     first: Vec<u32>,
 }
 
@@ -44,7 +44,7 @@ impl KeyChanges {
         Self { changes, first }
     }
 
-    /// Returns the changes of a transaction.
+    /// Returns a transaction's per-key reads and writes.
     pub(super) fn of(&self, id: u32) -> &[KeyChange] {
         let [first, end] = [id, id + 1].map(|id| self.first[id as usize] as usize);
         &self.changes[first..end]

@@ -1,15 +1,14 @@
-//! Finds what is wrong with an observed list: elements that it must not hold, or an order that contradicts the longest
-//! list of its key.
+//! Detects anomalies in a list read: illegal elements, or an order that contradicts the key's longest read.
 
 use super::read_anomalies::{ObservedRead, ReadAnomalies};
 use super::write_index::{ValueWriter, WriteIndex};
 use crate::hash::{HashMap, HashSet};
 
-/// The wrong elements that were recorded already: key, element, and true if the list holds it too often.
+/// The illegal elements already reported, as `(key, element, is_duplicate)`.
 pub(super) type RecordedElements = HashSet<(u32, u32, bool)>;
 
-/// Records every wrong element of a list, or else that the list is no prefix of the longest one of its key. An
-/// element is recorded once as wrong and once as duplicated, each time for the first read that proves it.
+/// Records every illegal element in a list read, or else that the read is not a prefix of the key's longest read. Each
+/// element is recorded at most once as illegal and once as duplicated, for the first read that proves it.
 pub(super) fn record_anomalies(
     writes: &WriteIndex,
     recorded: &mut RecordedElements,
@@ -19,11 +18,11 @@ pub(super) fn record_anomalies(
 ) {
     let (key, observed) = (read.key, read.observed);
     let is_prefix = longest.observed.starts_with(observed);
-    // The longest list shows best which elements follow a wrong one.
+    // The longest list reveals the most elements after an illegal one.
     let whole = if is_prefix { longest } else { read };
     let mut occurrences: HashMap<u32, u32> = HashMap::default();
     let mut explained = false;
-    // The position of the first element behind the current one that a committed transaction appended.
+    // The position of the next committed element after the current one.
     let mut committed = 0;
     for (position, element) in observed.iter().enumerate() {
         let count = occurrences.entry(*element).or_default();

@@ -1,7 +1,7 @@
-//! Infers the version order of append lists, and the dependencies between transactions that follow from it.
+//! Infers the version order of append-only lists, and the resulting transaction dependencies.
 //!
-//! Elements are unique, so an observed list is the whole history of its key up to that read. The longest list of a key
-//! gives its version order, and every other list must be a prefix of it (Kingsbury and Alvaro, "Elle", VLDB 2020,
+//! Elements are unique, so a list read reveals the key's entire history up to that point. The longest read of a key
+//! defines its version order, and every other read must be a prefix of it (Kingsbury and Alvaro, "Elle", VLDB 2020,
 //! section 4):
 //!
 //! ```text
@@ -11,9 +11,9 @@
 //! T3: read x -> [1, 2]      T0 → T1 (write dependency), T1 → T3 (read dependency)
 //! ```
 //!
-//! Committed appends that no read observed stand behind the longest list, in any order. A history without anomalies
-//! of single reads is serializable exactly if these edges form no cycle: in every order that keeps them, each read
-//! finds its prefix.
+//! Committed appends that no read observed come after the longest list, in any order. A history without single-read
+//! anomalies is serializable if and only if these edges are acyclic: in any topological order, each read sees exactly
+//! its prefix.
 
 use super::dependencies::Dependencies;
 use super::external_reads::{ExternalReads, TransactionAccess};
@@ -26,20 +26,20 @@ use crate::hash::HashMap;
 use crate::isolation::Anomaly;
 use crate::verdict::StopSignal;
 
-/// The absence of a step, a transaction or a position.
+/// Sentinel for "no step", "no transaction" or "no position".
 const NONE: u32 = u32::MAX;
 
-/// The longest list of a key that a read observed.
+/// The longest list read from a key.
 #[derive(Clone, Copy, Debug)]
 struct LongestRead<'h> {
     read: ObservedRead<'h>,
     /// The start of this list's appends in [`ListVersions::appends`].
     first_append: usize,
-    /// The last of these appends that took effect, or [`NONE`].
+    /// The last append in this list that took effect, or [`NONE`].
     last_append: u32,
-    /// True if the list repeats an element, or holds one that no committed transaction appended.
+    /// True if the list contains a duplicate, or an element that no committed transaction appended.
     has_wrong_elements: bool,
-    /// True if the list gives no version order, because an element of the key was appended or observed more than once.
+    /// True if no version order can be inferred, because an element was appended or observed more than once.
     ambiguous: bool,
 }
 
@@ -52,14 +52,14 @@ impl LongestRead<'_> {
 /// The appends to one key that took effect, but that no read observed.
 #[derive(Clone, Debug)]
 struct UnreadAppends {
-    /// The transactions that made these appends, in the order of their ids.
+    /// The appending transactions, sorted by ID.
     transactions: Vec<u32>,
-    /// The helper node for "after the longest list". The next node is the one for "after the first unread append".
+    /// The helper node meaning "after the longest list". Node `helper + 1` means "after the first unread append".
     helper: u32,
     first: FirstUnread,
 }
 
-/// The transaction whose unread append certainly comes first.
+/// Which transaction's unobserved append is known to come first, if any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FirstUnread {
     Unknown,
@@ -69,7 +69,7 @@ enum FirstUnread {
     Reader(u32),
 }
 
-/// The inference of the version order of lists, in progress.
+/// The working state for inferring list version orders.
 struct ListVersions<'h> {
     history: &'h TransactionHistory,
     stop: &'h StopSignal<'h>,
@@ -78,16 +78,16 @@ struct ListVersions<'h> {
     /// For each position in each longest list, the step that appended the element, or [`NONE`] if it did not take
     /// effect.
     appends: Vec<u32>,
-    /// For each of these positions, the first such step from there on.
+    /// For each position in `appends`, the first append at or after it that took effect.
     next_appends: Vec<u32>,
-    /// For each step that appends, the position of its element in the longest list, or [`NONE`].
+    /// For each append step, the position of its element in the longest list, or [`NONE`].
     positions: Vec<u32>,
     unread: HashMap<u32, UnreadAppends>,
     recorded: RecordedElements,
     dependencies: Dependencies<'h>,
 }
 
-/// Infers the dependencies of a history of lists. They are incomplete if the check was stopped.
+/// Infers the dependencies in a list-append history. The result is incomplete if the check was stopped.
 pub(super) fn infer<'h>(history: &'h TransactionHistory, stop: &'h StopSignal<'h>) -> Dependencies<'h> {
     let longest = |key| LongestRead {
         read: ObservedRead { reader: NONE, key, observed: &[] },
@@ -119,7 +119,7 @@ pub(super) fn infer<'h>(history: &'h TransactionHistory, stop: &'h StopSignal<'h
 }
 
 impl<'h> ListVersions<'h> {
-    /// Finds the longest list of each key, and the transactions that contradict themselves.
+    /// Finds each key's longest read, and records internally inconsistent transactions.
     fn find_longest_reads(&mut self) {
         let mut external_reads = ExternalReads::new(self.history);
         for id in self.history.committed() {
@@ -148,7 +148,8 @@ impl<'h> ListVersions<'h> {
         if let Some((key, element)) = repeated {
             let (key, element) = (self.history.key(key), self.history.value(element));
             self.dependencies.unknown_order = Some(format!(
-                "{element} was appended to {key} more than once, so reads of {key} do not tell the order of its versions"
+                "{element} was appended to {key} more than once, so reads of {key} do not determine \
+                 its version order"
             ));
         }
         // For each value, the last key whose longest list holds it.
@@ -217,8 +218,8 @@ impl<'h> ListVersions<'h> {
         }
     }
 
-    /// Adds an edge from each append of a longest list to the next one, and records appends of one transaction that are
-    /// out of order.
+    /// Adds a write dependency between consecutive appends in each key's longest read. Also records an anomaly if one
+    /// transaction's appends appear out of order.
     fn add_write_dependencies(&mut self) {
         for longest in self.longest.iter().filter(|longest| !longest.ambiguous) {
             if self.stop.is_set_after(longest.read.observed.len()) {
@@ -274,8 +275,8 @@ impl<'h> ListVersions<'h> {
         }
     }
 
-    /// Records a fractured read: the transaction observed the last version of one key, but missed a write of the same
-    /// writer to another key.
+    /// Detects and records a fractured read: the transaction observed another's write to one key, but missed its write
+    /// to a different key.
     fn find_fractured_read(&mut self, id: u32, reads: &ExternalReads<'h>, compared: &mut [u32]) {
         let accesses = reads.latest();
         let is_usable = |access: &&TransactionAccess<'h>| {
@@ -317,8 +318,8 @@ impl<'h> ListVersions<'h> {
         }
     }
 
-    /// Adds the edges of one read. The first `external` elements are not the transaction's own; `own_writes` are its
-    /// appends to the key.
+    /// Adds the dependency edges for one read. The first `external` elements come from other transactions; `own_writes`
+    /// are the reader's own appends to the key.
     fn add_edges_of_read(&mut self, read: ObservedRead<'h>, external: usize, own_writes: &[usize]) {
         let (history, id, key) = (self.history, read.reader, read.key);
         let longest = self.longest[key as usize];

@@ -1,6 +1,6 @@
-//! Anomalies that single reads prove without a cycle, and the sentences that explain them.
+//! Records and explains anomalies that a single read proves without a dependency cycle.
 //!
-//! At most [`REPORTED_MAX`] anomalies of one kind are explained. Which levels are violated depends on the kinds alone.
+//! At most [`REPORTED_MAX`] anomalies of each kind are explained. The violated levels depend only on which kinds occur.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +12,10 @@ use crate::phrases::brief;
 use crate::sort::sorted_unique;
 use crate::verdict::Violation;
 
-/// The most anomalies of one kind that are reported with an explanation.
+/// The maximum number of anomalies of each kind that are reported with an explanation.
 const REPORTED_MAX: usize = 8;
 
-/// A read of a committed transaction, with the elements or the value that it observed.
+/// A read in a committed transaction, and the list elements or register value that it returned.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ObservedRead<'h> {
     pub(super) reader: u32,
@@ -23,18 +23,18 @@ pub(super) struct ObservedRead<'h> {
     pub(super) observed: &'h [u32],
 }
 
-/// All anomalies of single reads in a history.
+/// The single-read anomalies found in a history.
 #[derive(Debug)]
 pub(super) struct ReadAnomalies<'h> {
     history: &'h TransactionHistory,
-    /// Every kind of anomaly that a read proves.
+    /// The kinds of anomalies found.
     pub(super) kinds: BTreeSet<Anomaly>,
     /// The anomalies that are reported, each with its explanation.
     pub(super) reported: Vec<(Anomaly, Violation)>,
 }
 
-/// Explains an anomaly, given the history, the name of the key and a description of the read. Returns the message, and
-/// the last step of the argument if there is one.
+/// A callback that explains an anomaly, given the history, the key name and a description of the read. It returns the
+/// message and an optional final proof step.
 type Explain<'e> = dyn Fn(&TransactionHistory, &str, &str) -> (String, Option<String>) + 'e;
 
 impl<'h> ReadAnomalies<'h> {
@@ -42,9 +42,8 @@ impl<'h> ReadAnomalies<'h> {
         Self { history, kinds: BTreeSet::new(), reported: Vec::new() }
     }
 
-    /// Records an anomaly. If it is reported, `explain` gets the history, the name of the key and a description of the
-    /// read. It returns the message, and the last step of the argument if there is one. The steps before that describe
-    /// `transactions`, in this order.
+    /// Records an anomaly. If it is within the reporting limit, `explain` supplies the message and an optional final
+    /// proof step. The preceding proof steps describe `transactions`, in order.
     fn record(
         &mut self,
         anomaly: Anomaly,
@@ -69,7 +68,7 @@ impl<'h> ReadAnomalies<'h> {
         self.reported.push((anomaly, violation));
     }
 
-    /// Records that a transaction contradicts itself: step `at` disagrees with its earlier steps.
+    /// Records an internal inconsistency: step `at` contradicts earlier steps in the same transaction.
     pub(super) fn internal(&mut self, id: u32, key: u32, at: usize) {
         let read = ObservedRead { reader: id, key, observed: &[] };
         self.record(Anomaly::Internal, read, &[id], &|history, name, _| {
@@ -80,7 +79,7 @@ impl<'h> ReadAnomalies<'h> {
                 steps[..position].iter().filter(is_on_key).map(ToString::to_string).collect();
             let (before, contradicts) = (brief(&before.join(", ")), brief(&steps[position].to_string()));
             let alone = format!(
-                "run by itself, T{id} would see of {name} one state from outside and its own writes on top"
+                "in isolation, T{id} would see a single state of {name} plus its own writes"
             );
             (format!("T{id} contradicts itself: after {before} came {contradicts}"), Some(alone))
         });
@@ -97,7 +96,7 @@ impl<'h> ReadAnomalies<'h> {
         });
     }
 
-    /// Records that a transaction missed a write of `other`, though it observed another write of `other`.
+    /// Records a fractured read: a transaction observed one write by `other` but missed another.
     pub(super) fn fractured(&mut self, read: ObservedRead<'_>, other: u32) {
         let id = read.reader;
         self.record(Anomaly::MissedWrite(IsolationLevel::ReadAtomic), read, &[other, id], &|_, _, read| {
@@ -108,8 +107,8 @@ impl<'h> ReadAnomalies<'h> {
         });
     }
 
-    /// Records that a read missed a write that the level lets it not miss. `transactions` are those that prove it, and `how`
-    /// ends the sentence that begins with the read.
+    /// Records that a read missed a write which `level` requires it to see. `transactions` are the witnesses, and `how`
+    /// is the clause that follows the read's description in the message.
     pub(super) fn missed(
         &mut self,
         level: IsolationLevel,
@@ -129,12 +128,12 @@ impl<'h> ReadAnomalies<'h> {
         self.record(Anomaly::PhantomElement, read, &[id], &|history, name, read| {
             let value = history.value(value);
             let unwritten =
-                format!("{value} is no value that any transaction of this history writes to {name}");
+                format!("no transaction in this history writes {value} to {name}");
             (format!("T{id} {read}, but no transaction wrote {value} to {name}"), Some(unwritten))
         });
     }
 
-    /// Records that a read observed a value of the aborted transaction `writer`.
+    /// Records an aborted read (G1a): a read observed a value written by the aborted transaction `writer`.
     pub(super) fn aborted_read(&mut self, read: ObservedRead<'_>, value: u32, writer: u32) {
         let id = read.reader;
         self.record(Anomaly::AbortedRead, read, &[writer, id], &|history, _, read| {
@@ -144,20 +143,20 @@ impl<'h> ReadAnomalies<'h> {
         });
     }
 
-    /// Records that a read observed a state from the middle of `writer`, which wrote again in the step `later`.
+    /// Records an intermediate read (G1b): a read observed a state that `writer` overwrote in its step `later`.
     pub(super) fn intermediate(&mut self, read: ObservedRead<'_>, writer: u32, later: u32) {
         let id = read.reader;
         self.record(Anomaly::IntermediateRead, read, &[writer, id], &|history, name, read| {
             let later = history.value(history.written_value(later));
             let message = format!(
-                "T{id} {read}, a state in the middle of T{writer}, which went on to write {later} to {name}"
+                "T{id} {read}, an intermediate state of T{writer}, which went on to write {later} to {name}"
             );
-            (message, Some(format!("others may see all of T{writer} or nothing of it")))
+            (message, Some(format!("other transactions must see all of T{writer} or none of it")))
         });
     }
 
-    /// Records that a list holds an element of the `aborted` transaction, and behind it one of a committed transaction.
-    /// Each pair is an element and the transaction that appended it.
+    /// Records a dirty update: a list contains an element from the `aborted` transaction, followed by a committed
+    /// element. Each pair is `(element, appending transaction)`.
     pub(super) fn dirty_update(
         &mut self,
         read: ObservedRead<'_>,
@@ -173,13 +172,12 @@ impl<'h> ReadAnomalies<'h> {
                 "T{committed} committed its append of {later} to {name} on top of the {element} of T{aborted}, which aborted: T{id} {read}"
             );
             let last =
-                format!("{element} stands before {later} in what was read, although T{aborted} aborted");
+                format!("{element} precedes {later} in the read, although T{aborted} aborted");
             (message, Some(last))
         });
     }
 
-    /// Records that a list holds an element more often than it was appended. `writer` is the only transaction that
-    /// appended it, if there is only one.
+    /// Records that a list contains an element more times than it was appended. `writer` is the appender, if unique.
     pub(super) fn duplicate(&mut self, read: ObservedRead<'_>, element: u32, writer: Option<u32>) {
         let (id, observed) = (read.reader, read.observed);
         let transactions: Vec<u32> = writer.into_iter().chain([id]).collect();
@@ -189,12 +187,12 @@ impl<'h> ReadAnomalies<'h> {
                 times => format!("{times} times"),
             };
             let element = history.value(element);
-            let only = writer.map(|writer| format!("the append by T{writer} is the only one of {element}"));
+            let only = writer.map(|writer| format!("T{writer} is the only transaction that appended {element}"));
             (format!("T{id} {read}, which shows {element} {times}, more often than it was appended"), only)
         });
     }
 
-    /// Records that neither of two observed lists is a prefix of the other. `longest` is not the shorter one.
+    /// Records that neither of two list reads is a prefix of the other. `longest` must be at least as long as `read`.
     pub(super) fn incompatible(&mut self, read: ObservedRead<'_>, longest: ObservedRead<'_>) {
         let (id, observed, other) = (read.reader, read.observed, longest.reader);
         self.record(Anomaly::IncompatibleOrder, read, &[id, other], &|history, _, one| {
@@ -207,11 +205,11 @@ impl<'h> ReadAnomalies<'h> {
                 history.value(observed[at]),
                 history.value(longest.observed[at])
             );
-            (format!("T{id} {one}, but T{other} {two}: neither list continues the other"), Some(differ))
+            (format!("T{id} {one}, but T{other} {two}: neither list is a prefix of the other"), Some(differ))
         });
     }
 
-    /// Records that neither of two observed lists is a prefix of the other, even if only committed appends count.
+    /// Records that neither of two list reads is a prefix of the other, even when ignoring uncommitted appends.
     pub(super) fn rewritten(&mut self, read: ObservedRead<'_>, longest: ObservedRead<'_>) {
         let (id, other) = (read.reader, longest.reader);
         self.record(Anomaly::RewrittenList, read, &[id, other], &|history, name, one| {
@@ -220,13 +218,12 @@ impl<'h> ReadAnomalies<'h> {
                 format!("T{id} {one}, but T{other} {two}: committed appends to {name} changed places");
             (
                 message,
-                Some("a list only ever grows at its end, apart from appends that are undone".to_owned()),
+                Some("a list only ever grows at its end, apart from appends that are rolled back".to_owned()),
             )
         });
     }
 
-    /// Records that a list does not hold the appends of transaction `id` in the order of its steps `earlier` and
-    /// `later`.
+    /// Records that a read shows transaction `id`'s append `later` without its append `earlier` before it.
     pub(super) fn out_of_order(
         &mut self,
         anomaly: Anomaly,
@@ -255,7 +252,7 @@ pub(super) fn describe_transaction(history: &TransactionHistory, id: u32) -> Str
     format!("T{id} by process {}: {}", history.stored(id).process, brief(&steps.join(", ")))
 }
 
-/// Returns the items at both ends of a long list. [`brief`] shows nothing of the others.
+/// Drops the middle of a long list, which [`brief`] would elide anyway.
 fn ends<T: Copy>(items: &[T]) -> Vec<T> {
     const END: usize = 80;
     if items.len() <= 2 * END {
@@ -265,7 +262,7 @@ fn ends<T: Copy>(items: &[T]) -> Vec<T> {
     }
 }
 
-/// Describes a read by what it observed: `read k as [1, 2]`.
+/// Describes a read and its result: `read k as [1, 2]`.
 pub(super) fn describe_read(history: &TransactionHistory, key: u32, observed: &[u32]) -> String {
     format!(
         "read {} as {}",

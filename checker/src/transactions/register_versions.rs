@@ -1,19 +1,19 @@
-//! Infers what is certain of the version order of registers, and the dependencies between transactions that follow.
+//! Infers a partial version order for registers, and the resulting transaction dependencies.
 //!
-//! Values are unique, so each read names the write that it observed. The order of the writes is only partly known:
-//! nil is first, and a transaction that read a version and then wrote stands right behind that version. Such versions
-//! form chains.
+//! Values are unique, so each read identifies the write that it observed. The write order is only partially known: nil
+//! comes first, and a read-modify-write immediately follows the version that it read. Versions linked this way form
+//! chains.
 //!
 //! ```text
 //! T0: read x -> nil, write x 1
 //! T1: read x -> 1, write x 2      chain: nil, 1, 2
-//! T2: write x 3                   chain: 3, which stands behind the chain of nil
-//! T3: write x 4                   chain: 4, before or behind 3
+//! T2: write x 3                   chain: 3, which comes after the chain of nil
+//! T3: write x 4                   chain: 4, before or after 3
 //! ```
 //!
-//! Under real-time order, a chain also stands before each write that began after a member of the chain had finished.
-//! The order of the other chains stays open; to decide whether a serial order exists is NP-complete (Papadimitriou,
-//! JACM 1979).
+//! Under real-time order, a chain also precedes every write that began after one of its members finished. Otherwise the
+//! order between chains is unknown, and deciding whether a serial order exists is NP-complete (Papadimitriou, JACM
+//! 1979).
 
 use super::dependencies::Dependencies;
 use super::external_reads::{ExternalReads, TransactionAccess};
@@ -23,7 +23,7 @@ use super::read_anomalies::ObservedRead;
 use super::write_index::{ValueWriter, WriteIndex};
 use crate::verdict::StopSignal;
 
-/// The absence of a version or a transaction.
+/// Sentinel for "no version" or "no transaction".
 const NONE: u32 = u32::MAX;
 
 /// A value that a register held between two transactions.
@@ -36,13 +36,13 @@ struct Version {
     previous: u32,
     /// The first transaction that read this version and overwrote it, or [`NONE`].
     overwriter: u32,
-    /// The version that the overwriter of this version wrote, or [`NONE`].
+    /// The version written by `overwriter`, or [`NONE`].
     next: u32,
-    /// The earliest return among the transactions that wrote or read this version.
+    /// The earliest return time of any transaction that wrote or read this version.
     returned: u64,
-    /// The first version of the chain that this version belongs to.
+    /// The first version in this version's read-modify-write chain.
     head: u32,
-    /// The last version of the chain that this version belongs to.
+    /// The last version in this version's read-modify-write chain.
     tail: u32,
 }
 
@@ -55,12 +55,12 @@ struct VersionRead {
     writes: bool,
 }
 
-/// The inference of the version order of registers, in progress.
+/// The working state for inferring register version orders.
 struct RegisterVersions<'h> {
     history: &'h TransactionHistory,
     stop: &'h StopSignal<'h>,
     writes: WriteIndex,
-    /// The initial nil of every key, at the index of the key; then the written versions.
+    /// All versions: first each key's initial version, indexed by key, then the written versions.
     versions: Vec<Version>,
     /// For each step, the version that it wrote, or [`NONE`].
     version_of_step: Vec<u32>,
@@ -68,7 +68,7 @@ struct RegisterVersions<'h> {
     dependencies: Dependencies<'h>,
 }
 
-/// Infers the dependencies of a history of registers. They are incomplete if the check was stopped.
+/// Infers the dependencies in a register history. The result is incomplete if the check was stopped.
 pub(super) fn infer<'h>(history: &'h TransactionHistory, stop: &'h StopSignal<'h>) -> Dependencies<'h> {
     let mut versions = RegisterVersions {
         history,
@@ -112,7 +112,7 @@ impl RegisterVersions<'_> {
             };
             let (key, value) = (history.key(key), history.value(value));
             self.dependencies.unknown_order = Some(format!(
-                "{value} was written to {key} {again}, so a read of it does not tell whose write it saw"
+                "{value} was written to {key} {again}, so a read of it does not identify its writer"
             ));
         }
         for (at, step) in (0u32..).zip(&history.steps) {
@@ -144,8 +144,8 @@ impl RegisterVersions<'_> {
         }
     }
 
-    /// Returns the version that a read observed. `None` if several writes may have made it, or if the read is an
-    /// anomaly, which is recorded.
+    /// Returns the version that a read observed. Returns `None` if the writer is ambiguous, or after recording an
+    /// anomaly.
     fn observed_version(&mut self, read: ObservedRead<'_>) -> Option<u32> {
         let Some(value) = read.observed.first() else { return Some(read.key) };
         let anomalies = &mut self.dependencies.anomalies;
@@ -189,12 +189,12 @@ impl RegisterVersions<'_> {
         if observed.overwriter == NONE {
             (observed.overwriter, observed.next) = (reader, next);
         } else {
-            // Two transactions overwrote the same version, and only one of them can stand right behind it.
+            // Two transactions overwrote the same version, and only one of them can immediately follow it.
             edges.push(observed.overwriter, reader, label::WW_IF_SNAPSHOTS);
         }
     }
 
-    /// Finds the first and the last version of each chain.
+    /// Computes the head and tail of each read-modify-write chain.
     fn find_chains(&mut self) {
         for head in 0..u32::try_from(self.versions.len()).expect("versions fit into 32 bits") {
             if !self.is_head(head) {
@@ -229,7 +229,7 @@ impl RegisterVersions<'_> {
         }
     }
 
-    /// Adds edges from the chain that begins with nil to all other writes of its key, through one helper node per key.
+    /// Orders each key's initial version chain before all other writes to that key, using one helper node per key.
     fn add_edges_behind_initial_chains(&mut self) {
         let keys = self.history.keys.len();
         let mut is_initial = vec![false; self.versions.len()];
@@ -274,8 +274,8 @@ impl RegisterVersions<'_> {
         }
     }
 
-    /// Adds edges that hold under real-time order: from each chain to every write of its key that began after a member
-    /// of the chain had finished.
+    /// Adds the edges implied by real-time order: from each version chain to every write to its key that began after a
+    /// member of the chain finished.
     fn add_edges_of_real_time(&mut self) {
         let helper_of_tail = self.add_timelines();
         for (tail, helper) in helper_of_tail.iter().enumerate().filter(|(_, helper)| **helper != NONE) {
@@ -293,8 +293,9 @@ impl RegisterVersions<'_> {
         }
     }
 
-    /// Adds a row of helper nodes per key, one for each chain in the order of their earliest returns, with edges to the
-    /// writes that began later. Returns the helper node of each chain's last version, and [`NONE`] for other versions.
+    /// Adds a timeline of helper nodes for each key, with one node per version chain in order of earliest return, and
+    /// edges to the writes that began later. Returns the helper node for each chain's last version, and [`NONE`] for
+    /// other versions.
     fn add_timelines(&mut self) -> Vec<u32> {
         let earliest = self.earliest_returns();
         // Chains by key and earliest return; the first writers of chains by key and invocation.
@@ -336,7 +337,7 @@ impl RegisterVersions<'_> {
         helper_of_tail
     }
 
-    /// Returns the earliest return among the members of each chain, at the index of the chain's last version.
+    /// Returns the earliest return time in each version chain, indexed by the chain's last version.
     fn earliest_returns(&self) -> Vec<u64> {
         let mut earliest = vec![NEVER; self.versions.len()];
         for version in &self.versions {

@@ -1,15 +1,16 @@
-//! Searches for a serial order of transactions on registers, whose version order is only partly known.
+//! A backtracking search for a serial order of register transactions, whose version order is only partially known.
 //!
-//! It is fast where most orders fit: for few values that were written many times, and for long histories whose transactions
-//! are nearly in order. [`super::event_search`] decides what it leaves open.
+//! The search is fast when most orders are valid: when a few values are written many times, or when a long history is
+//! nearly in order already. [`super::event_search`] handles the cases that it leaves undecided.
 //!
-//! The search appends one transaction after the other to the order. A transaction is possible once all transactions
-//! are placed that the graph puts before it, its reads observe the current state, and no other transaction still has
-//! to read a value that it overwrites (unless that value was written more than once).
+//! Transactions are appended to the order one at a time. A transaction is eligible when:
+//! - all its predecessors in the graph are placed;
+//! - its reads match the current state;
+//! - no other transaction still has to read a value that it overwrites, unless that value is written more than once.
 //!
-//! A transaction that only reads, or that reads every key that it writes, is placed as soon as it is possible; this
-//! never excludes a solution. So only blind writes are choices. The search tries the one first whose last reader
-//! began first. It is bounded in steps, and does not recurse.
+//! A transaction that is read-only, or that reads every key it writes, is placed as soon as it is eligible; this never
+//! excludes a solution. The search therefore branches only on blind writes, and first tries the one whose last reader
+//! began earliest. It is iterative and has a step limit.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -23,49 +24,50 @@ use crate::hash::HashMap;
 use crate::history::OpId;
 use crate::verdict::StopSignal;
 
-/// A change of the search's state, in the form that reverts it.
+/// An undo log entry for backtracking.
 #[derive(Debug)]
 enum Revert {
-    /// Gives a key its earlier value.
+    /// Restores a key's previous value.
     Value(u32, u32),
-    /// Adds a reader to a value of a key.
+    /// Increments the number of pending readers of a `(key, value)` pair.
     Reader(u32, u32),
-    /// To undo the step, the number of incoming edges of this transaction grows by one.
+    /// Increments the node's in-degree.
     Edge(u32),
-    /// Removes a transaction from the ready ones.
+    /// Removes a transaction from the ready set.
     Ready(u32),
     /// Removes the last transaction from the order.
     Placed(u32),
 }
 
-/// A point of the search at which several transactions were possible.
+/// A choice point at which several transactions could go next.
 struct Branch {
     untried: Vec<u32>,
-    /// The length of the log before the search placed one of these transactions.
+    /// The undo log length to backtrack to before trying another transaction.
     log_length: usize,
 }
 
-/// A search for a serial order, in progress.
+/// The state of the serial order search.
 struct SerialOrderSearch<'s> {
     stop: &'s StopSignal<'s>,
     graph: &'s DependencyGraph,
     changes: KeyChanges,
     took_effect: &'s [bool],
-    /// For each key and value, the number of readers that are not placed yet, and the latest invocation of a reader.
+    /// For each `(key, value)` pair, the number of readers not yet ordered and the latest invocation time of any
+    /// reader.
     readers: HashMap<(u32, u32), (u32, u64)>,
-    /// The keys and values that were written more than once.
+    /// The `(key, value)` pairs that were written more than once.
     repeated: BTreeSet<(u32, u32)>,
     /// The current value of each key.
     state: Vec<u32>,
-    /// For each node, the number of edges from nodes that are not placed yet.
+    /// Each node's in-degree, counting only predecessors that are not yet ordered.
     incoming: Vec<u32>,
-    /// The transactions that the graph allows next.
+    /// The transactions whose predecessors have all been ordered.
     ready: BTreeSet<u32>,
     order: Vec<u32>,
     log: Vec<Revert>,
 }
 
-/// Searches for a serial order of the transactions that took effect. The order keeps the edges of the graph.
+/// Searches for a serial order of the transactions that took effect, respecting the graph's edges.
 pub(super) fn search(
     history: &TransactionHistory,
     writes: &WriteIndex,
@@ -148,7 +150,7 @@ impl<'s> SerialOrderSearch<'s> {
         search
     }
 
-    /// Makes transactions ready that have no incoming edges left. Helper nodes release the nodes behind them.
+    /// Adds transactions with no remaining predecessors to the ready set, propagating through helper nodes.
     fn release(&mut self, mut nodes: Vec<u32>) {
         while let Some(node) = nodes.pop() {
             if let Some(took_effect) = self.took_effect.get(node as usize) {
@@ -162,7 +164,7 @@ impl<'s> SerialOrderSearch<'s> {
         }
     }
 
-    /// Removes the edges out of a node, and adds the nodes to `free` that have no incoming edges left.
+    /// Removes a node's outgoing edges, and pushes successors whose in-degree drops to zero onto `free`.
     fn remove_edges(&mut self, node: u32, free: &mut Vec<u32>) {
         for target in self.graph.targets(node) {
             let incoming = &mut self.incoming[*target as usize];
@@ -174,7 +176,7 @@ impl<'s> SerialOrderSearch<'s> {
         }
     }
 
-    /// Returns true if a transaction observes the current state, and overwrites no value that others have to read.
+    /// Returns true if a transaction's reads match the current state and it overwrites no value that others still need.
     fn is_possible(&self, id: u32) -> bool {
         self.stop.is_set_after(1 + self.changes.of(id).len());
         self.changes.of(id).iter().all(|change| {
@@ -191,7 +193,7 @@ impl<'s> SerialOrderSearch<'s> {
         })
     }
 
-    /// Returns true if a transaction has no blind writes, so that placing it at once excludes no solution.
+    /// Returns true if a transaction has no blind writes, so that scheduling it immediately cannot exclude a solution.
     fn is_forced(&self, id: u32) -> bool {
         self.changes.of(id).iter().all(|change| {
             let unique = !self.repeated.contains(&(change.key, change.reads));
@@ -199,7 +201,7 @@ impl<'s> SerialOrderSearch<'s> {
         })
     }
 
-    /// Places all transactions that need no choice. Returns the number of transactions that were examined.
+    /// Appends every transaction that can be ordered without branching. Returns the number of transactions examined.
     fn place_forced(&mut self) -> u64 {
         let mut examined = 0;
         loop {
@@ -212,7 +214,7 @@ impl<'s> SerialOrderSearch<'s> {
         }
     }
 
-    /// Returns the transactions that are possible next, the most promising one last.
+    /// Returns the transactions that can go next, with the most promising last.
     fn candidates(&self, history: &TransactionHistory) -> Vec<u32> {
         let last_reader = |id: u32| {
             let written = self.changes.of(id).iter().filter(|change| change.writes != NOTHING);
@@ -245,7 +247,7 @@ impl<'s> SerialOrderSearch<'s> {
         self.release(free);
     }
 
-    /// Reverts all changes that were logged since the log had this length.
+    /// Undoes changes until the undo log has `log_length` entries.
     fn revert_to(&mut self, log_length: usize) {
         while self.log.len() > log_length {
             match self.log.pop().expect("the log is longer") {
@@ -264,8 +266,8 @@ impl<'s> SerialOrderSearch<'s> {
     }
 }
 
-/// Returns true if a read may have observed an indeterminate transaction that is not known to have taken effect,
-/// because other transactions wrote the same value. Then a failed search proves nothing.
+/// Returns true if some indeterminate transaction may or may not have been observed, because others wrote the same
+/// value. In that case a failed search proves nothing.
 fn has_hidden_writes(history: &TransactionHistory, writes: &WriteIndex, took_effect: &[bool]) -> bool {
     let is_open = |id: &u32| !took_effect[*id as usize] && !history.is_aborted(*id);
     let mut steps = (0..history.count()).filter(is_open).flat_map(|id| history.steps(id));

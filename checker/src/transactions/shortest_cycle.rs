@@ -1,8 +1,7 @@
-//! Searches strongly connected components for a short cycle, because a short cycle is easy to read.
+//! Searches strongly connected components for a short cycle, to keep counterexamples readable.
 //!
-//! A breadth-first search from one transaction finds its shortest cycle. The searches start from the transactions
-//! with the longest edges back in time, and stop after [`EDGES_MAX`] edges, so that the result may be longer than the
-//! shortest cycle of all.
+//! A breadth-first search finds the shortest cycle through one transaction. Searches start from the transactions whose
+//! edges reach furthest back in time, and stop after [`EDGES_MAX`] edges, so the result may not be globally shortest.
 
 use std::collections::VecDeque;
 
@@ -11,10 +10,10 @@ use super::subgraph::Subgraph;
 use crate::sort::SharedSort;
 use crate::verdict::StopSignal;
 
-/// The number of edges after which no further search begins in a component. The first search has no bound.
+/// No new cycle search starts in a component once this many edges have been visited. The first search is unbounded.
 const EDGES_MAX: usize = 20_000_000;
 
-/// An edge from one transaction to another, without the helper nodes between them.
+/// An edge between two transactions, with any intermediate helper nodes collapsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TransactionEdge {
     pub(super) from: u32,
@@ -22,10 +21,10 @@ pub(super) struct TransactionEdge {
     pub(super) label: u16,
 }
 
-/// The restriction on the anti-dependencies of a cycle.
+/// A constraint on the anti-dependency edges in a cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CycleShape {
-    /// Every cycle has this shape.
+    /// Any cycle is accepted.
     Any,
     /// The first edge of the cycle is its only anti-dependency.
     OneAntiDependency,
@@ -34,8 +33,8 @@ pub(super) enum CycleShape {
 }
 
 impl CycleShape {
-    /// Returns the flag of the node behind an edge, given the flag of the node before it; `None` if the shape forbids
-    /// the edge there. The meaning of the flag depends on the shape.
+    /// Advances this shape's two-state automaton across an edge with `label`. Returns the new flag, or `None` if the
+    /// shape forbids the edge. The flag's meaning depends on the shape.
     fn step(self, flag: u32, label: u16) -> Option<u32> {
         if label == label::FROM_HELPER {
             return Some(flag);
@@ -54,22 +53,21 @@ impl CycleShape {
 /// The distance of a state that the search has not reached.
 const UNREACHED: u32 = u32::MAX;
 
-/// Breadth-first searches through one component. A state is a node with a flag, numbered `2 * node + flag`.
+/// Breadth-first cycle search within one component. A search state is a node plus a flag, encoded as `2 * node + flag`.
 struct CycleSearch<'p> {
     component: &'p Subgraph,
     transactions: u32,
     shape: CycleShape,
     stop: &'p StopSignal<'p>,
-    /// For each state of the search, the number of transactions on the shortest path from the start to it.
+    /// Each search state's distance from the start, counted in transactions.
     distances: Vec<u32>,
-    /// For each state, the state before it and the label of the edge between them.
+    /// Each search state's predecessor and the label of the connecting edge.
     parents: Vec<(u32, u16)>,
     reached: Vec<u32>,
     edges_seen: usize,
 }
 
-/// Returns the shortest cycle of this shape that the bounded searches find in the components before the check is
-/// stopped.
+/// Returns the shortest cycle of the given shape that is found before the search limit is hit or the check is stopped.
 pub(super) fn shortest_cycle(
     components: &[Subgraph],
     transactions: u32,
@@ -107,8 +105,8 @@ impl CycleSearch<'_> {
         self.component.original[node as usize] < self.transactions
     }
 
-    /// Returns the transactions to search from. Those with the longest edges back in time come first: their cycles must
-    /// return over everything between, and so are likely to be short.
+    /// Returns the start nodes for the cycle search. Transactions whose edges reach furthest back in time come first:
+    /// their cycles must return across everything in between, and so are likely to be short.
     fn starts(&self) -> Vec<u32> {
         let graph = &self.component.graph;
         let original = |node: u32| self.component.original[node as usize];
@@ -153,7 +151,7 @@ impl CycleSearch<'_> {
         for state in self.reached.drain(..) {
             self.distances[state as usize] = UNREACHED;
         }
-        // The flag with which a complete cycle arrives at its first node.
+        // The flag that a complete cycle must have on returning to its start.
         let final_flag = u32::from(self.shape == CycleShape::OneAntiDependency);
         let mut agenda = VecDeque::from([2 * start]);
         self.distances[2 * start as usize] = 0;
@@ -192,7 +190,7 @@ impl CycleSearch<'_> {
         None
     }
 
-    /// Returns the cycle that goes from `start` to the state `last`, and back over an edge with this label.
+    /// Reconstructs the cycle from `start` to the state `last`, closed by an edge with `label`.
     fn edges_to(&self, last: u32, start: u32, label: u16) -> Vec<TransactionEdge> {
         let mut path = vec![(start, label)];
         let mut state = last;
@@ -206,7 +204,7 @@ impl CycleSearch<'_> {
         let mut edges = Vec::new();
         let (mut from, mut label) = (start, label::FROM_HELPER);
         for (node, next_label) in path {
-            // The edge into a helper node has the label of the whole way through it.
+            // A path through helper nodes takes the label of its first edge.
             if next_label != label::FROM_HELPER {
                 label = next_label;
             }
@@ -219,8 +217,8 @@ impl CycleSearch<'_> {
     }
 }
 
-/// Shortens a closed walk until it visits each transaction once. A walk that visits a transaction twice consists of two
-/// closed walks, and one of them has the shape.
+/// Reduces a closed walk to a simple cycle. A walk that visits a transaction twice splits into two closed walks, one of
+/// which still matches `shape`.
 fn without_repetition(mut edges: Vec<TransactionEdge>, shape: CycleShape) -> Vec<TransactionEdge> {
     let has_shape = |edges: &[TransactionEdge]| match shape {
         CycleShape::Any | CycleShape::OneAntiDependency => true,
@@ -243,8 +241,8 @@ fn without_repetition(mut edges: Vec<TransactionEdge>, shape: CycleShape) -> Vec
     }
 }
 
-/// Returns the components of the cycles without two adjacent anti-dependencies. Node `n` of the component becomes node
-/// `2n`, and node `2n + 1` if an anti-dependency led to it.
+/// Returns the strongly connected components formed by cycles with no two adjacent anti-dependencies. Node `n` is split
+/// into `2n` and `2n + 1`, where the latter is reached through an anti-dependency.
 pub(super) fn nonadjacent_cycles(component: &Subgraph) -> Vec<Subgraph> {
     let mut edges = EdgeList::default();
     for from in 0..component.graph.nodes() {

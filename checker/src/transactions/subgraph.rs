@@ -1,29 +1,29 @@
-//! Parts of a dependency graph, and its strongly connected components, which hold all cycles.
+//! Subgraphs of a dependency graph, including its strongly connected components, which contain all cycles.
 
 use super::components::strongly_connected;
 use super::graph::DependencyGraph;
 
-/// A part of a dependency graph, with its nodes numbered from 0.
+/// A subgraph of a dependency graph, with its nodes renumbered from 0.
 #[derive(Clone, Debug)]
 pub(super) struct Subgraph {
     pub(super) graph: DependencyGraph,
-    /// For each node, its number in the whole graph, in ascending order.
+    /// Each node's index in the full graph, in ascending order.
     pub(super) original: Vec<u32>,
-    /// True if each node is known to reach all others.
+    /// True if the subgraph is known to be strongly connected.
     is_component: bool,
 }
 
 impl Subgraph {
-    /// Wraps a whole graph, so that every node keeps its number.
+    /// Wraps a whole graph without renumbering its nodes.
     pub(super) fn whole(graph: DependencyGraph) -> Self {
         let original = (0..graph.nodes()).collect();
         Self { graph, original, is_component: false }
     }
 
-    /// Returns one subgraph for each of several disjoint sets of nodes, which are in ascending order. It has the edges
-    /// between these nodes whose labels are in the mask.
+    /// Returns the subgraph induced by each of `parts`, keeping only edges that match `mask`. The parts must be
+    /// disjoint and sorted.
     pub(super) fn split(&self, parts: &[Vec<u32>], mask: u16) -> Vec<Self> {
-        // For each node, its part and its number in that part. The part of other nodes does not exist.
+        // Each node's part and its index within that part. Nodes in no part get `u32::MAX`.
         let mut places = vec![(u32::MAX, 0); self.graph.nodes() as usize];
         for (part, nodes) in (0u32..).zip(parts) {
             for (number, node) in (0u32..).zip(nodes) {
@@ -45,8 +45,8 @@ impl Subgraph {
         subgraphs
     }
 
-    /// Returns the strongly connected components of more than one node, over the edges whose labels are in the mask, in
-    /// the order of their first nodes. Every cycle lies in one of them.
+    /// Returns the strongly connected components with more than one node, using only edges that match `mask`. They are
+    /// ordered by their first node, and together contain every cycle.
     pub(super) fn components(&self, mask: u16) -> Vec<Self> {
         if self.is_component && self.graph.has_only(mask) {
             return vec![self.clone()];

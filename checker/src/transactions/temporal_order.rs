@@ -1,8 +1,8 @@
-//! Adds the edges of session order and real-time order, which hold whatever the transactions read.
+//! Adds session order and real-time order edges, which do not depend on what the transactions read.
 //!
-//! The pairs "finished before the other began" grow with the square of the history. A chain of helper nodes along the
-//! timeline replaces them: a transaction that returns leads into the next helper node, and the latest helper node leads
-//! to each transaction that is invoked. So three edges per transaction are enough.
+//! The number of real-time precedence pairs is quadratic in the history length, so they are represented by a chain of
+//! helper nodes along the timeline. A returning transaction points to the next helper node, and the latest helper node
+//! points to each newly invoked transaction. This needs only three edges per transaction.
 //!
 //! ```text
 //! T0 |--|                        T0 → h0 → T2
@@ -15,7 +15,7 @@ use super::graph::{EdgeList, label};
 use super::history::TransactionHistory;
 use crate::hash::HashMap;
 
-/// Adds the edges between the transactions that took effect. `nodes` is the number of nodes; helper nodes raise it.
+/// Adds temporal edges between the transactions that took effect, incrementing `nodes` for each new helper node.
 pub(super) fn add_edges(
     history: &TransactionHistory,
     took_effect: &[bool],
@@ -27,7 +27,7 @@ pub(super) fn add_edges(
     find_edges(history, &ids, real_time, nodes, &mut |from, to, label| edges.push(from, to, label));
 }
 
-/// Passes the edges between some transactions, which are in ascending order, to `add` with their labels.
+/// Calls `add` with each temporal edge, and its label, between the transactions in `ids`, which must be sorted.
 pub(super) fn find_edges(
     history: &TransactionHistory,
     ids: &[u32],

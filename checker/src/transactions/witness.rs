@@ -1,4 +1,4 @@
-//! Chooses the transactions of a certificate: as few as possible that have no serial order.
+//! Minimizes a certificate to a small set of transactions that has no serial order.
 
 use super::event_search::EventSearch;
 use super::history::{Datatype, StepEffect, TransactionHistory};
@@ -9,14 +9,14 @@ use crate::isolation::ConsistencyLevel;
 use crate::sort::sorted_unique;
 use crate::verdict::{StopSignal, Violation};
 
-/// The largest number of transactions from which single ones are removed.
+/// The maximum number of transactions for which minimization by removal is attempted.
 const REDUCED_MAX: usize = 1_000;
-/// The largest number of positions that are tried to see whether fewer transactions suffice.
+/// The maximum number of search states explored when testing whether a smaller set of transactions suffices.
 const POSITIONS_MAX: usize = 10_000;
 
-/// Returns transactions that have no serial order: those of an explanation, with the writers of what they read, or else
-/// what is left of all transactions after every part was removed that is not needed. A search, with its steps, does that
-/// much faster than the verifier.
+/// Returns a set of transactions with no serial order. It first tries the transactions in a violation plus the writers
+/// that they read from, and otherwise shrinks the whole history. If a search and step budget are supplied, shrinking
+/// uses the search, which is much faster than the verifier.
 pub(super) fn find(
     history: &TransactionHistory,
     level: ConsistencyLevel,
@@ -48,8 +48,8 @@ pub(super) fn find(
     kept
 }
 
-/// Adds the transactions that wrote what the given ones read. Of lists, only the first elements count in which two reads
-/// differ.
+/// Extends `ids` with the transactions that they read from. For lists, only the writers of the first elements at which
+/// two reads differ are added.
 fn with_writers(history: &TransactionHistory, ids: &[OpId]) -> Vec<OpId> {
     let steps = ids.iter().flat_map(|id| history.steps(id.0));
     let reads = steps.filter_map(|step| match history.effect(*step) {

@@ -1,8 +1,7 @@
-//! An index of all writes: which step of which transaction wrote a value to a key.
+//! An index that maps each key and value to the transaction step that wrote it.
 //!
-//! Usually one write explains an observed value, because values are unique per key. The index also knows the values
-//! that several steps wrote. A write of an aborted transaction counts only if no other transaction wrote the same
-//! value.
+//! Values are usually unique per key, so one write explains each read. The index also tracks values that were written
+//! more than once. An aborted write counts only if no other transaction wrote the same value.
 
 use std::ops::Range;
 
@@ -10,14 +9,14 @@ use super::history::{StepEffect, TransactionHistory};
 use super::write_map::WriteMap;
 use crate::hash::HashMap;
 
-/// The origin of a value that a key holds.
+/// The result of looking up which step wrote a value to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ValueWriter {
     /// Exactly one step of a committed or indeterminate transaction wrote the value.
     Step(u32),
-    /// Several steps of committed or indeterminate transactions wrote the value, or one did and it is the initial value.
+    /// The writer is ambiguous: several non-aborted steps wrote the value, or one did and it is also the initial value.
     Several,
-    /// Only aborted transactions wrote the value. This is the first step that did.
+    /// Only aborted transactions wrote the value. Holds the first such step.
     Aborted(u32),
     /// No transaction wrote the value.
     Missing,
@@ -26,13 +25,14 @@ pub(super) enum ValueWriter {
 /// An index from keys and values to the steps that wrote them.
 #[derive(Debug)]
 pub(super) struct WriteIndex {
-    /// For each step of the history, the transaction that it belongs to.
+    /// The transaction that owns each step.
     transactions: Vec<u32>,
     /// For each written value, the last step that wrote it in a committed or indeterminate transaction.
     valid: WriteMap<u32>,
     /// For each written value, the first step that wrote it in an aborted transaction.
     aborted: HashMap<u64, u32>,
-    /// The number of valid writes of a value, for values that were written more than once. An initial value counts as one.
+    /// The number of non-aborted writes of each value that was written more than once. An initial value counts as one
+    /// write.
     repeats: HashMap<u64, u32>,
 }
 
@@ -71,7 +71,7 @@ impl WriteIndex {
         index
     }
 
-    /// Adds a write of a committed or indeterminate transaction. Returns true if the key was given that value before.
+    /// Records a committed or indeterminate write. Returns true if the same value was already written to the key.
     fn insert_valid(&mut self, key: u32, value: u32, step: u32) -> bool {
         std::mem::replace(self.valid.get_or_insert(key, value, step), step) != step
     }
@@ -91,12 +91,12 @@ impl WriteIndex {
         self.aborted.get(&entry(key, value)).map(|step| self.transaction(*step))
     }
 
-    /// Returns how often a list may hold an element: as often as it was appended, and at least once.
+    /// Returns how many times an element may appear in a list: the number of its appends, but at least one.
     pub(super) fn occurrences_max(&self, key: u32, element: u32) -> u32 {
         self.repeats.get(&entry(key, element)).copied().unwrap_or(1)
     }
 
-    /// Returns the keys and values that were written more than once, in no particular order.
+    /// Iterates over the `(key, value)` pairs that were written more than once, in arbitrary order.
     pub(super) fn repeated(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
         let half = |bits: u64| u32::try_from(bits).expect("half of 64 bits");
         let halves = move |entry: &u64| (half(entry >> 32), half(entry & u64::from(u32::MAX)));
@@ -120,7 +120,7 @@ impl TransactionHistory {
         self.write_steps_within(id, key, 0..u32::MAX)
     }
 
-    /// Returns the steps in which a transaction writes to a key, as far as they are in a range, in order.
+    /// Iterates in order over a transaction's write steps on `key`, restricted to the given range.
     pub(super) fn write_steps_within(
         &self,
         id: u32,

@@ -1,24 +1,24 @@
-//! A map from a key and a value to something about their write, which rarely needs a hash.
+//! A direct-mapped table keyed by `(key, value)` that falls back to hashing only on collisions.
 //!
-//! Values are numbered in the order of time, so the writes that are looked up one after the other have slots close together. If
-//! values are unique in the whole history, each has one slot. If every key counts its own, each value has a slot for every key.
+//! Value IDs are assigned chronologically, so consecutive lookups touch nearby slots. If values are globally unique,
+//! each has one slot. If each key numbers its values independently, each value has one slot per key.
 
 use super::history::TransactionHistory;
 use crate::hash::HashMap;
 
-/// An entry for some pairs of a key and a value.
+/// A map from interned `(key, value)` pairs to `T`.
 #[derive(Debug)]
 pub(super) struct WriteMap<T> {
-    /// A power of two.
+    /// The number of slots reserved for each value. Always a power of two.
     slots_per_value: usize,
-    /// The key that took each slot, and its entry.
+    /// The key that occupies each slot, and its entry.
     slots: Vec<Option<(u32, T)>>,
-    /// The entries whose slot another key has taken, by key and value.
+    /// The overflow map for entries whose slot is occupied by another key.
     further: HashMap<(u32, u32), T>,
 }
 
 impl<T: Copy> WriteMap<T> {
-    /// Returns an empty map for the keys and values of a history. It has no more slots than that has steps or values.
+    /// Creates an empty map sized for `history`, with no more slots than the history has steps or values.
     pub(super) fn new(history: &TransactionHistory) -> Self {
         let keys_per_value = history.steps.len() / 2 / history.values.len().max(1);
         let slots_per_value = keys_per_value.min(history.keys.len()).next_power_of_two();

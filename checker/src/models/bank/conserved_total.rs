@@ -1,11 +1,10 @@
-//! The check `bank`: all reads agree on what transfers do not change (as in Jepsen's bank test).
+//! The `bank` check: all reads must agree on the accounts and their total balance (as in Jepsen's bank test).
 //!
 //! ```text
 //! read -> {1: 5, 2: 5}   transfer 2 from 1 to 2   read -> {1: 3, 2: 5}       illegal: the total is 8, not 10
 //! ```
 //!
-//! Its certificates are those of linearizability for a specification without state, by which each read is legal or
-//! not by itself.
+//! The check emits linearizability certificates for a stateless specification that validates each read in isolation.
 
 use std::borrow::Cow;
 
@@ -22,8 +21,8 @@ use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Violation};
 use crate::verify::{NotProven, verify_all};
 
-/// The check `bank`: every read shows the same total, on the same accounts, and none below zero. If the total is not
-/// known, the first read to return sets it.
+/// The `bank` check: every read must show the same accounts, the same total and no negative balance. If the total is
+/// not given, it is taken from the first read to return.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ConservedTotal;
 
@@ -43,7 +42,7 @@ impl Check<Bank> for ConservedTotal {
         let reads = balance_reads(history);
         let violations = violations(bank, &reads);
         let certificate = bounds.certificates.then(|| certificate(history, &violations));
-        let vacuous = reads.is_empty().then_some("no read completed: nothing to judge");
+        let vacuous = reads.is_empty().then_some("no read completed: nothing to check");
         let mut outcome = decided_outcome(NAME, violations, Vec::new(), vacuous);
         if !history.is_empty() {
             let (key, operations, verdict) = (String::new(), history.len(), outcome.verdict);
@@ -54,7 +53,7 @@ impl Check<Bank> for ConservedTotal {
 }
 
 impl ConservedTotal {
-    /// Verifies that the certificate of an outcome of the check `bank` proves its verdict.
+    /// Verifies that the certificate in a `bank` check outcome proves its verdict.
     ///
     /// # Errors
     /// [`NotProven`] if the certificate does not prove the verdict.
@@ -73,8 +72,7 @@ impl ConservedTotal {
     }
 }
 
-/// Returns the proof of a verdict: an illegal read of balances, or any order of the operations, in which all reads are
-/// legal.
+/// Builds the certificate: an illegal read, or an arbitrary operation order if all reads are legal.
 fn certificate(history: &History<BankAction, BankRet>, violations: &[Violation]) -> Certificate {
     let proof = match violations.first() {
         Some(violation) => {
@@ -88,7 +86,7 @@ fn certificate(history: &History<BankAction, BankRet>, violations: &[Violation])
     Certificate { partition: String::new(), proof }
 }
 
-/// The specification that certificates of [`ConservedTotal`] are verified with. Every transfer is legal.
+/// The specification used to verify [`ConservedTotal`] certificates. It accepts every transfer.
 struct ExpectedBalances {
     /// The accounts and the total that every read must show; `None` if no read returned.
     first: Option<(Vec<Value>, i128)>,
@@ -139,7 +137,7 @@ impl<'h> BalanceRead<'h> {
     }
 }
 
-/// Returns the completed reads of balances in the order of their returns.
+/// Returns the completed balance reads, sorted by return time.
 fn balance_reads(history: &History<BankAction, BankRet>) -> Vec<BalanceRead<'_>> {
     let read = |(id, operation): (OpId, _)| match BankOperation::ret(operation) {
         Some(BankRet::Balances(balances)) => Some(BalanceRead { id, operation, balances }),
@@ -150,7 +148,7 @@ fn balance_reads(history: &History<BankAction, BankRet>) -> Vec<BalanceRead<'_>>
     reads
 }
 
-/// Returns the violations that reads of balances show: at most one of each kind, by the first read that shows it.
+/// Returns the violations found in balance reads. Each kind is reported once, for the first offending read.
 fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
     let Some(first) = reads.first() else { return Vec::new() };
     let words = |read: &BalanceRead<'_>| by(bank, read.operation);
@@ -167,20 +165,20 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
     }
     if let Some(other) = reads.iter().find(|read| !read.accounts().eq(first.accounts())) {
         let message = format!("{} and {} show different accounts", words(first), words(other));
-        let steps = vec!["accounts are neither opened nor closed, so all reads show the same".to_owned()];
+        let steps = vec!["accounts are never opened or closed, so all reads must show the same accounts".to_owned()];
         add("wrong-accounts", message, steps, vec![first.id, other.id]);
     }
     let expected = bank.total.map_or_else(|| total(first.balances), i128::from);
     if let Some(wrong) = reads.iter().find(|read| total(read.balances) != expected) {
         let total = total(wrong.balances);
-        let message = format!("{} shows a total of {total}, not of {expected}", words(wrong));
-        let mut steps = vec!["a transfer leaves the total as it is, so all reads show the same".to_owned()];
+        let message = format!("{} shows a total of {total}, expected {expected}", words(wrong));
+        let mut steps = vec!["transfers preserve the total, so all reads must show the same total".to_owned()];
         let mut witness = vec![wrong.id];
         if bank.total.is_none() {
             steps.push(format!("{} shows a total of {expected}", words(first)));
             witness.push(first.id);
         } else {
-            steps.push(format!("the total was {expected} at first"));
+            steps.push(format!("the initial total was {expected}"));
         }
         steps.push(message.clone());
         add("wrong-total", message, steps, witness);

@@ -1,7 +1,7 @@
-//! Banks: money is transferred between accounts, and all balances are read at once.
+//! The bank model: clients transfer money between accounts and read all balances atomically.
 //!
-//! [`Bank`] is the specification of a linearizable bank. [`ConservedTotal`] checks less: every read shows the same
-//! total, on the same accounts, and none below zero. A bank with snapshot isolation satisfies it too.
+//! [`Bank`] specifies a linearizable bank. [`ConservedTotal`] is a weaker check that snapshot isolation also satisfies:
+//! every read must show the same accounts, the same total and no negative balance.
 
 mod conserved_total;
 mod monitor;
@@ -24,15 +24,15 @@ pub use conserved_total::ConservedTotal;
 #[doc(hidden)]
 pub use crate::released::in_models_bank::*;
 
-/// An operation of a client on a bank: a transfer between accounts, or a read of all balances.
+/// A bank operation: a transfer between accounts, or a read of all balances.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BankAction {
     /// Transfer an amount from one account to another.
     Transfer {
-        /// The account that pays.
+        /// The account to debit.
         from: Value,
-        /// The account that receives.
+        /// The account to credit.
         to: Value,
         /// The amount to transfer.
         amount: i64,
@@ -41,17 +41,17 @@ pub enum BankAction {
     Read,
 }
 
-/// The return value of a transfer between accounts, or of a read of all balances.
+/// The result of a bank operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BankRet {
     /// The transfer completed. It has no return value.
     Done,
-    /// The accounts with their balances that a read returned, in the order of the accounts.
+    /// The `(account, balance)` pairs that a read returned, sorted by account.
     Balances(Arc<[(Value, i64)]>),
 }
 
-/// The balance of an account for which a read returned nil. It is below zero, so no such read is legal.
+/// Sentinel for a balance that was read as nil. It is negative, which makes any such read illegal.
 const NO_BALANCE: i64 = i64::MIN;
 
 type BankOperation = Operation<BankAction, BankRet>;
@@ -61,16 +61,16 @@ type BankOperation = Operation<BankAction, BankRet>;
 pub struct Bank {
     /// The total of all balances, if it is known before the first read.
     pub total: Option<i64>,
-    /// True if a transfer may overdraw an account, so that its balance is below zero.
+    /// Whether a transfer may overdraw an account.
     pub allows_negative: bool,
 }
 
-/// The state of a bank whose balances at the start are unknown. The first read sets them, and all others must agree.
+/// The state of a bank with unknown initial balances. The first read determines them, and later reads must agree.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct BankState {
-    /// True after the first read. Before, the balances are only what transfers changed.
+    /// True after the first read. Until then, `balances` holds only the net change from transfers.
     pub is_known: bool,
-    /// The balance of each account of the bank.
+    /// The balance of each account.
     pub balances: BTreeMap<Value, i128>,
 }
 
@@ -92,7 +92,7 @@ impl Spec for Bank {
                 let is_new_account = next.balances.len() > state.balances.len();
                 let is_overdrawn = !self.allows_negative && next.balances[from] < 0;
                 if next.is_known && (is_new_account || is_overdrawn) {
-                    // The bank refuses the transfer. An indeterminate one then has no effect.
+                    // The bank rejects the transfer. If the transfer is indeterminate, it is a no-op.
                     return ret.is_none().then(|| state.clone());
                 }
                 Some(next)
@@ -128,7 +128,7 @@ impl Spec for Bank {
         match (state.is_known, state.balances.is_empty()) {
             (true, _) => in_braces(&state.balances),
             (false, true) => "unknown".to_owned(),
-            (false, false) => format!("unknown, but for {} that was moved", in_braces(&state.balances)),
+            (false, false) => format!("unknown, with net transfers of {}", in_braces(&state.balances)),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Reads recorded transfers and reads of balances.
+//! Parses recorded bank operations.
 
 use std::sync::Arc;
 
@@ -80,7 +80,7 @@ impl RecordedSpec for Bank {
     }
 }
 
-/// Returns true if the completion of a transfer names the same transfer, perhaps with further fields.
+/// Returns true if a transfer's completion echoes its invocation, possibly with extra fields.
 fn repeats(raw: &RawOperation, op: &BankAction) -> bool {
     raw.output.as_ref().is_some_and(|output| transfer(output).is_ok_and(|repeated| repeated == *op))
 }
@@ -105,7 +105,7 @@ fn transfer(value: &Value) -> Result<BankAction, InvalidOperation> {
 /// Converts the recorded balances of a read, for example `{1 5, 2 10}`.
 fn balances(value: &Value) -> Result<Arc<[(Value, i64)]>, InvalidOperation> {
     let wrong = || {
-        let message = format!("a read of a bank returns a map from accounts to balances, not {value}");
+        let message = format!("a bank read must return a map from accounts to balances, not {value}");
         InvalidOperation::completion(message)
     };
     let Value::List(entries) = value else { return Err(wrong()) };

@@ -1,7 +1,7 @@
-//! Counters: numbers are added, and the sum is read.
+//! The counter model: clients add numbers and read the sum.
 //!
-//! The monitor decides a history if a read is out of its bounds, or if all additions add the same number. If the
-//! numbers differ, the search must find out which additions a read follows.
+//! The monitor reaches a verdict if a read is out of bounds, or if all additions have the same amount. Otherwise the
+//! general search has to determine which additions precede each read.
 
 mod monitor;
 #[cfg(feature = "formats")]
@@ -16,7 +16,7 @@ use super::KeyedAction;
 use crate::history::Operation;
 use crate::spec::{Monitor, Pruning, Spec};
 
-/// An action on a counter: the addition of a number, or a read of the sum.
+/// A counter action: add a number or read the sum.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CounterAction {
@@ -29,7 +29,7 @@ pub enum CounterAction {
     Read,
 }
 
-/// The return value of an addition to a counter, or of a read of its sum.
+/// The result of a counter operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CounterRet {
@@ -39,7 +39,7 @@ pub enum CounterRet {
     Sum(i64),
 }
 
-/// An operation of a client: adds a number to the counter of a key, or reads its sum.
+/// A client operation on the counter stored under a key.
 pub type CounterOp = KeyedAction<CounterAction>;
 
 type CounterOperation = Operation<CounterOp, CounterRet>;
@@ -51,7 +51,7 @@ pub struct Counter;
 impl Spec for Counter {
     type Op = CounterOp;
     type Ret = CounterRet;
-    /// The sum of all additions. Its type is wide enough for every history.
+    /// The sum of all additions. The type is wide enough that no history can overflow it.
     type State = i128;
 
     fn init(&self) -> i128 {

@@ -1,12 +1,11 @@
-//! Decides counters: refutes reads out of bounds, and linearizes histories whose additions all add the same number.
+//! The counter monitor: detects out-of-bounds reads, and linearizes histories in which all additions are equal.
 //!
 //! A read returns at least the sum of the additions that returned before its invocation, and at most the sum of those
 //! that were invoked before its return. For negative amounts it is the other way round.
 //!
-//! If all additions add the same number, a read that returned `n` times that number follows exactly `n` additions.
-//! Then the linearization places the additions one by one. The next one is the addition that returned first among
-//! those invoked before the next return of a remaining read. This fails only if two reads prove that there is no
-//! linearization:
+//! If all additions have the same amount, a read of `n` times that amount follows exactly `n` additions. The monitor
+//! then places additions greedily: among those invoked before the next remaining read returns, it picks the one that
+//! returned first. This fails only if a pair of reads proves that no linearization exists:
 //!
 //! ```text
 //! read -> 2 |---|   add 1 |---|   read -> 2 |---|       too low: at least 3
@@ -22,12 +21,12 @@ use crate::models::refutation::Linearize;
 use crate::recheck::MonitorFailure;
 use crate::sort::{SharedSort, sorted};
 
-/// The number that an operation adds or returned, with the operation's interval and index.
+/// The amount added or the sum read by an operation, with the operation's time interval and index.
 #[derive(Clone, Copy)]
 struct NumberInterval {
     number: i64,
     invoked: u64,
-    /// The stamp of the return; [`u64::MAX`] if the operation is indeterminate.
+    /// The return timestamp; [`u64::MAX`] if the operation is indeterminate.
     returned: u64,
     index: u32,
 }
@@ -72,9 +71,9 @@ impl Linearize for Counter {
 }
 
 impl AdditionsAndReads {
-    /// Refutes the first read to return a sum that the additions before and during it exclude. `None` if there is none.
+    /// Returns a refutation for the first read outside the bounds set by earlier and concurrent additions, if any.
     fn read_out_of_bounds(&self) -> Option<CounterRefutation> {
-        // The sums of the positive or the negative amounts, up to each stamp.
+        // Prefix sums of the positive or the negative amounts, by timestamp.
         let sums = |stamp: fn(&NumberInterval) -> u64, is_positive: bool| {
             let additions = self.additions.iter().filter(|addition| (addition.number > 0) == is_positive);
             let mut sums = sorted(additions.map(|addition| (stamp(addition), i128::from(addition.number))));
@@ -93,7 +92,7 @@ impl AdditionsAndReads {
             [true, false].map(|is_positive| sums(|it| it.returned, is_positive));
         let [invoked_up, invoked_down] = [true, false].map(|is_positive| sums(|it| it.invoked, is_positive));
         let refute = |read: &NumberInterval| {
-            // Before the invocation; nothing returned before stamp 0.
+            // Strictly before the invocation; nothing returns before timestamp 0.
             let before =
                 |sums: &[(u64, i128)]| read.invoked.checked_sub(1).map_or(0, |stamp| until(sums, stamp));
             let least = before(&returned_up) + until(&invoked_down, read.returned);
@@ -111,7 +110,7 @@ impl AdditionsAndReads {
 
     /// Linearizes the operations on a counter if every addition adds the number `unit`.
     fn linearize(&self, unit: i64) -> Result<Vec<u32>, MonitorFailure<CounterRefutation>> {
-        // The number of additions before each read, with the read.
+        // Each read, keyed by the number of additions that precede it.
         let mut reads: Vec<(i128, u64, u64, u32)> = Vec::with_capacity(self.reads.len());
         for read in &self.reads {
             let (sum, unit) = (i128::from(read.number), i128::from(unit));
@@ -122,7 +121,7 @@ impl AdditionsAndReads {
             reads.push((sum / unit, read.invoked, read.returned, read.index));
         }
         reads.sort_shared();
-        // The first return of each read and all later ones.
+        // Suffix minima of the reads' return times.
         let mut deadlines: Vec<u64> = reads.iter().map(|read| read.2).collect();
         for at in (1..deadlines.len()).rev() {
             deadlines[at - 1] = deadlines[at - 1].min(deadlines[at]);
@@ -133,7 +132,7 @@ impl AdditionsAndReads {
         let mut additions = additions.into_iter().peekable();
         let mut pending = BinaryHeap::new();
         let mut order = Vec::with_capacity(self.additions.len() + reads.len());
-        // The placed read that was invoked last, with its invocation.
+        // The most recently invoked of the placed reads, with its invocation time.
         let mut latest: Option<(u64, u32)> = None;
         let check = |latest: Option<(u64, u32)>, returned: u64| match latest {
             Some((invoked, read)) if returned < invoked => Err(self.sums_too_close(read)),
@@ -165,8 +164,8 @@ impl AdditionsAndReads {
         Ok(order)
     }
 
-    /// Refutes the read `after` together with a read that returned before its invocation: more was added between the
-    /// two than their sums differ by.
+    /// Builds a refutation from the read `after` and a read that precedes it in real time, such that the additions
+    /// between the two exceed the difference of their results.
     fn sums_too_close(&self, after: u32) -> MonitorFailure<CounterRefutation> {
         let Some(read) = self.reads.iter().find(|read| read.index == after) else {
             return MonitorFailure::Unclear;

@@ -1,4 +1,4 @@
-//! Reads recorded operations on counters, whose additions may return the sum.
+//! Parses recorded counter operations. An addition's result follows one of three conventions:
 //!
 //! ```text
 //! add 5 -> 5      add 5 -> 5         the completions repeat the invocations
@@ -6,7 +6,7 @@
 //! add 5 -> 0      add 5 -> 5         the sum before it, as fetch-and-add returns it
 //! ```
 //!
-//! One of these holds for all additions of a recording.
+//! All additions in a recording use the same convention.
 
 use std::borrow::Cow;
 
@@ -38,12 +38,12 @@ pub(crate) const COUNTER: ModelDefinition = ModelDefinition {
 
 type CounterHistory = History<CounterOp, CounterRet>;
 
-/// The specification of a counter whose additions return the sum, or that does not start at zero.
+/// The specification of a counter whose additions return the sum, or whose initial value is nonzero.
 #[derive(Clone, Copy, Debug)]
 struct ReturningCounter {
-    /// True if an addition returns the sum before it, false if it returns the sum after it.
+    /// True if an addition returns the old sum, false if it returns the new sum.
     returns_old_sum: bool,
-    /// The sum before the first operation.
+    /// The counter's initial value.
     start: i64,
 }
 
@@ -85,7 +85,7 @@ impl Pruning<Self> for ReturningCounter {
     }
 }
 
-/// Reads a recording as that of a counter whose additions return sums, if one of them does.
+/// Parses a counter recording. If any addition returns a sum, all additions are interpreted that way.
 fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
     let start = given_start(recording, options)?;
     if !recording.operations().any(|raw| is_sum(&raw)) {
@@ -109,12 +109,12 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
     );
     let is_unlikely = is_illegal(&likely, &history);
     let spec = if is_unlikely && !is_illegal(&other, &history) { other } else { likely };
-    // A statement of SQL returns the number of rows that it changed.
+    // An SQL statement returns the number of affected rows.
     if let Some((id, _)) = sums().nth(1).filter(|_| is_unlikely && sums().all(|(_, sum)| sum == 1)) {
         let plain = convert(recording, |_, raw| Counter::read(raw))?;
         if !is_illegal(&Counter, &plain) {
             let message = "every addition returns 1, which may be the sum or a flag, and the verdict depends on it; \
-                           record a flag as true, or judge the history with --model-command";
+             record a flag as true, or check the history with --model-command";
             return Err(recording.invalid(id, &InvalidOperation::completion(message)));
         }
     }
@@ -125,7 +125,7 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
     Ok(assuming(assumption, judged_at(options.level, spec, history)))
 }
 
-/// Reads a recording in which each number that an addition returns is known to be the sum after it.
+/// Parses a recording whose additions are known to return the new sum.
 pub(crate) fn read_with_new_sums<'a>(
     recording: &Recording<'a>,
     options: &JudgeOptions,
@@ -144,22 +144,23 @@ fn with_sums(recording: &Recording<'_>) -> Result<CounterHistory, FormatError> {
     })
 }
 
-/// Returns the sum before the first operation: the given one, or zero.
+/// Returns the initial counter value from the options, or zero by default.
 fn given_start(recording: &Recording<'_>, options: &JudgeOptions) -> Result<i64, FormatError> {
     let Some(initial) = &options.initial else { return Ok(0) };
     match initial.common {
         Value::Int(start) if initial.keys.is_empty() => Ok(start),
         _ if initial.is_absent() || recording.is_empty() => Ok(0),
         _ => {
-            let message = "all counters start at the same whole number; give it as in --initial 100";
+            let message = "all counters must start at the same integer; specify it as in --initial 100";
             Err(recording.invalid(OpId(0), &InvalidOperation::invocation(message)))
         }
     }
 }
 
-/// Returns the other starts than zero that the first operation shows, if it returns a sum and a later one can confirm it.
+/// Returns the nonzero initial values implied by the first operation, provided that it returns a sum and a later
+/// operation can confirm it.
 ///
-/// An addition that was applied twice, or not at all, shows no other start. Nor does a read that overlaps another operation.
+/// Nothing is inferred from an addition that looks duplicated or lost, or from a read that overlaps another operation.
 pub(crate) fn shown_starts(recording: &Recording<'_>) -> Vec<i64> {
     let shown = || {
         let mut operations = recording.operations();
@@ -180,7 +181,7 @@ pub(crate) fn shown_starts(recording: &Recording<'_>) -> Vec<i64> {
     shown().unwrap_or_default()
 }
 
-/// Reads a recording whose additions return no sums.
+/// Parses a recording whose additions do not return sums.
 pub(in crate::models) fn without_sums(recording: &Recording<'_>) -> Result<CounterHistory, FormatError> {
     convert(recording, |_, raw| without_sum(raw))
 }
@@ -191,12 +192,12 @@ fn without_sum(raw: &RawOperation) -> Result<(CounterOp, Completion<CounterRet>)
     Ok((op, if is_refused { Completion::Fail } else { completion }))
 }
 
-/// Returns true for an addition that completed with another number than it was invoked with.
+/// Returns true for an addition that returned a number other than its argument.
 fn is_sum(raw: &RawOperation) -> bool {
     returned_number(raw).is_some() && raw.output != raw.input
 }
 
-/// Returns the number with which an addition completed.
+/// Returns an addition's numeric result, if any.
 fn returned_number(raw: &RawOperation) -> Option<i64> {
     match raw.completed(|| raw.output()) {
         Ok(Completion::Ok(Value::Int(number))) if raw.function.as_ref() != "read" => Some(*number),
@@ -210,7 +211,7 @@ impl RecordedSpec for Counter {
             (Value::Int(amount), _) => Ok(*amount),
             (Value::Nil, Some(default)) => Ok(default),
             (other, _) => Err(InvalidOperation::invocation(format!(
-                "{} takes a whole number, not {other}",
+                "{} takes an integer, not {other}",
                 raw.function
             ))),
         };
@@ -228,10 +229,10 @@ impl RecordedSpec for Counter {
         let completion = raw.completed(|| match (&action, raw.output()?) {
             (CounterAction::Add { .. }, _) => Ok(CounterRet::Done),
             (CounterAction::Read, Value::Int(sum)) => Ok(CounterRet::Sum(*sum)),
-            // A store has no key for a counter until something is added.
+            // A counter's key does not exist until the first addition.
             (CounterAction::Read, Value::Nil) => Ok(CounterRet::Sum(0)),
             (CounterAction::Read, output) => Err(InvalidOperation::completion(format!(
-                "a read of a counter returns a whole number, not {output}"
+                "a counter read must return an integer, not {output}"
             ))),
         })?;
         Ok((KeyedAction::new(raw.key.clone().unwrap_or_default(), action), completion))

@@ -1,6 +1,6 @@
-//! Refutations of counters, with their explanations: two reads that prove that there is no linearization.
+//! Counter refutations (pairs of reads that rule out any linearization) and their explanations.
 //!
-//! The recheck uses the operations alone. It shares no code with the monitor.
+//! A refutation is verified against the operations alone, without sharing code with the monitor.
 
 use super::{Counter, CounterAction, CounterOperation, CounterRet};
 use crate::history::Completion;
@@ -8,34 +8,34 @@ use crate::models::refutation::{Explainer, Explanation, Refutation};
 use crate::phrases::by_of;
 use crate::verdict::Violation;
 
-/// The number of additions to the counter that an explanation names. It only counts further ones.
+/// The maximum number of additions listed in an explanation. The rest are only counted.
 const NAMED_MAX: usize = 8;
 
-/// A proof that a counter has no linearization: two reads whose sums do not fit the additions between them.
-/// Operations are indices into the history.
+/// A proof that a counter history is not linearizable: two reads that are inconsistent with the additions between them.
+/// Operations are identified by history index.
 #[derive(Clone, Debug)]
 pub(in crate::models) struct CounterRefutation {
-    /// The earlier read. `None` stands for the start, when the counter is zero.
+    /// The earlier read, or `None` for the initial value of zero.
     pub(super) before: Option<u32>,
     pub(super) after: u32,
     pub(super) anomaly: SumAnomaly,
 }
 
-/// An anomaly in the difference between the sums of two reads.
+/// How the difference between two counter reads contradicts the additions between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SumAnomaly {
-    /// The difference is less than the least sum of the additions between the reads.
+    /// The difference is below the minimum possible sum of the additions between the reads.
     TooLow,
-    /// The difference is more than the greatest sum of the additions between the reads.
+    /// The difference is above the maximum possible sum of the additions between the reads.
     TooHigh,
-    /// The difference is no multiple of the number that every addition adds.
+    /// All additions have the same amount, and the difference is not a multiple of it.
     NoMultiple,
 }
 
 impl CounterRefutation {
-    /// Returns the additions between the two reads that make up their least or their greatest sum, with their
-    /// amounts. These are the additions that must have taken effect between the reads, and those that may have and
-    /// lower or raise the sum.
+    /// Returns the additions, with amounts, that yield the minimum (`is_least`) or maximum change between the two
+    /// reads. This includes all additions that must fall between the reads, plus the optional ones that extend the
+    /// bound.
     fn additions(
         &self,
         operations: &[&CounterOperation],
@@ -52,13 +52,13 @@ impl CounterRefutation {
         })
     }
 
-    /// Returns the least and the greatest sum of the additions between the two reads.
+    /// Returns the minimum and maximum possible sum of the additions between the two reads.
     fn bounds(&self, operations: &[&CounterOperation]) -> (i128, i128) {
         let sum = |is_least| self.additions(operations, is_least).map(|(_, amount)| amount).sum();
         (sum(true), sum(false))
     }
 
-    /// Returns the sums that the two reads returned; 0 for the start. `None` if one of them is no completed read.
+    /// Returns the results of the two reads (0 for the initial state), or `None` if either is not a completed read.
     fn sums(&self, operations: &[&CounterOperation]) -> Option<(i128, i128)> {
         let sum = |read: u32| match operations[read as usize].ret() {
             Some(CounterRet::Sum(sum)) => Some(i128::from(*sum)),
@@ -109,7 +109,7 @@ impl Refutation<Counter> for CounterRefutation {
         };
         let after = words(self.after);
         let (start, since) = match self.before.map(words) {
-            None => ("the counter was 0 in the beginning".to_owned(), String::new()),
+            None => ("the counter was initially 0".to_owned(), String::new()),
             Some(before) => (format!("{before} finished before {after} began"), format!(" after {before}")),
         };
         let (least, greatest) = self.bounds(&bare);
@@ -129,8 +129,8 @@ impl Refutation<Counter> for CounterRefutation {
             ),
             SumAnomaly::NoMultiple => (
                 "torn",
-                format!("{after} is no multiple of the amount that every addition adds"),
-                "additions take effect as a whole, so every sum is a multiple of what each adds".to_owned(),
+                format!("{after} is not a multiple of the amount that every addition adds"),
+                "additions are atomic, so every sum is a multiple of their common amount".to_owned(),
             ),
         };
         let is_least = self.anomaly == SumAnomaly::TooLow;
@@ -140,12 +140,12 @@ impl Refutation<Counter> for CounterRefutation {
         if self.anomaly != SumAnomaly::NoMultiple {
             let when = match (is_least, self.before) {
                 (true, None) => "had finished before it began",
-                (true, Some(_)) => "began after the one and finished before the other",
+                (true, Some(_)) => "ran entirely between the two reads",
                 (false, _) => "had begun when it finished",
             };
             let names = named.iter().map(|index| explainer.by(*index)).collect::<Vec<_>>().join(", ");
             steps.push(match additions.len() {
-                0 => "nothing was added until it finished".to_owned(),
+                0 => "nothing was added before it finished".to_owned(),
                 1..=NAMED_MAX => format!("{names} {when}"),
                 count => format!("{count} additions {when}: {names}, …"),
             });

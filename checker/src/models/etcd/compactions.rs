@@ -1,10 +1,10 @@
-//! Checks compactions against each other and against reads of old revisions, by real time.
+//! Checks compactions against each other and against reads at old revisions, using real-time order.
 //!
 //! ```text
 //! compact 9 -> done        get a at revision 7 -> "x"        illegal: revision 7 is gone
 //! ```
 //!
-//! Reports have no revision for the response to a compaction, so compactions have no place in the schedule.
+//! etcd's reports record no revision for compaction responses, so compactions cannot be placed in the schedule.
 
 use super::{EtcdHistory, EtcdResponse, Objection};
 use crate::hash::HashMap;
@@ -34,7 +34,7 @@ pub(super) fn check(history: &EtcdHistory) -> Result<(), Objection> {
                 let largest = operation.returned.and_then(|returned| begun.until(returned));
                 if largest.is_none_or(|(revision, _)| revision < own) {
                     let message =
-                        format!("{} is refused although no compaction had got that far", history.by(id));
+                        format!("{} was rejected although no compaction had reached that revision", history.by(id));
                     return Err(Objection::invalid("phantom", message, [id]));
                 }
                 None
@@ -50,7 +50,7 @@ pub(super) fn check(history: &EtcdHistory) -> Result<(), Objection> {
     Ok(())
 }
 
-/// For ascending stamps, the largest revision up to each and its request.
+/// The running maximum revision over time, as `(timestamp, revision, request)` entries sorted by timestamp.
 struct Maxima(Vec<(u64, i64, OpId)>);
 
 impl Maxima {

@@ -1,4 +1,4 @@
-//! Puts a dead end of the search in words.
+//! Turns a dead end of the etcd search into a violation message.
 
 use super::Objection;
 use super::facts::Fact;
@@ -7,10 +7,11 @@ use super::store::Contradiction;
 use crate::history::OpId;
 use crate::phrases::brief;
 
-/// The number of possible contents of a key that a message lists.
+/// The maximum number of possible values of a key that a message lists.
 const LISTED_MAX: usize = 2;
 
-/// The step at which the store could not go on, and the contradiction. A gap without a possible write has none.
+/// The schedule step at which the search got stuck, and the contradiction found there. The contradiction is `None` for
+/// a revision gap that no write can fill.
 pub(super) type DeadEnd = (usize, Option<Contradiction>);
 
 /// Returns the violation that a dead end proves. Its message begins with `preface`.
@@ -27,7 +28,7 @@ pub(super) fn explain(schedule: &Schedule<'_>, (index, contradiction): DeadEnd, 
                 contents.iter().map(|entry| entry.as_ref().map_or("absent".to_owned(), ToString::to_string));
             let mut words = words.take(LISTED_MAX).collect::<Vec<_>>().join(" or ");
             if contents.len() > LISTED_MAX {
-                words += &format!(" or one of {} more contents", contents.len() - LISTED_MAX);
+                words += &format!(" or one of {} other values", contents.len() - LISTED_MAX);
             }
             let writer = last_writer(schedule, index, &key);
             witness.extend(writer);
@@ -42,7 +43,7 @@ pub(super) fn explain(schedule: &Schedule<'_>, (index, contradiction): DeadEnd, 
         Contradiction::Conditions => "all its conditions are true".to_owned(),
         Contradiction::Lease(lease) => format!("the lease {lease} does not exist"),
     };
-    let message = format!("{preface}{} does not fit revision {revision}: {state}", history.by(id));
+    let message = format!("{preface}{} is inconsistent with revision {revision}: {state}", history.by(id));
     Objection::invalid("wrong-response", message, witness)
 }
 
@@ -50,13 +51,13 @@ fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> Objecti
     let (revision, by) = (gap.revision, |id| schedule.history.by(id));
     let Some((key, _, reader)) = gap.pins.first() else {
         let message = format!(
-            "{preface}no write can have made revision {revision}, which {} has passed",
+            "{preface}no write can have created revision {revision}, which {} has passed",
             by(gap.deadline.1)
         );
         return Objection::invalid("phantom", message, [gap.deadline.1]);
     };
     let message = format!(
-        "{preface}{} shows {} with revision {revision}, but no write can have made that",
+        "{preface}{} shows {} with revision {revision}, but no write can have created it",
         by(*reader),
         brief(&format!("{key:?}"))
     );
@@ -66,7 +67,7 @@ fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> Objecti
     Objection::invalid("phantom", message, readers.chain(suppliers.take(1).map(|candidate| candidate.id)))
 }
 
-/// Returns the last completed request before a step that wrote a key.
+/// Returns the last completed request that wrote `key` before step `before`.
 fn last_writer(schedule: &Schedule<'_>, before: usize, key: &str) -> Option<OpId> {
     let writes = |fact: &Fact| fact.writes() && fact.key().is_some_and(|written| **written == *key);
     schedule.steps[..before].iter().rev().find_map(|step| match step {

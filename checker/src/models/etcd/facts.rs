@@ -1,13 +1,13 @@
-//! Facts: what the steps of a request show of the store and do to it, key by key.
+//! Represents an etcd request as a list of facts: its per-key observations of the store and its effects on it.
 
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// The content of a key.
+/// The value and metadata stored under a key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
-    /// `None` for a value that no response shows. All such values are alike.
+    /// The value, or `None` if it appears in no response. All unobserved values are treated as equal.
     pub(super) value: Option<Arc<str>>,
     /// The revision of the last put, or [`UNNAMED_REVISION`].
     pub(super) revision: i64,
@@ -16,7 +16,7 @@ pub(super) struct Entry {
     pub(super) lease: i64,
 }
 
-/// Stands for a revision that no response and no condition names. All such revisions are alike.
+/// Placeholder for a revision that appears in no response or condition. All such revisions are treated as equal.
 pub(super) const UNNAMED_REVISION: i64 = i64::MIN;
 
 impl fmt::Display for Entry {
@@ -32,23 +32,23 @@ impl fmt::Display for Entry {
     }
 }
 
-/// A key as a response shows it.
+/// A key-value pair as returned in a response.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ShownKey {
     pub(super) key: Arc<str>,
-    /// `None` if the request asked only for keys.
+    /// The value, or `None` for a keys-only request.
     pub(super) value: Option<Arc<str>>,
     pub(super) revision: i64,
-    /// `None` in reports that have no versions.
+    /// The key's version, or `None` if the report does not record versions.
     pub(super) version: Option<i64>,
 }
 
-/// A condition of a transaction. An absent key has revision 0.
+/// A transaction's compare condition. An absent key has revision 0.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Condition {
     pub(super) key: Arc<str>,
     pub(super) revision: i64,
-    /// If it is above 0, it is compared instead of the revision.
+    /// The expected version. If positive, it is compared instead of the revision.
     pub(super) version: i64,
 }
 
@@ -61,14 +61,14 @@ impl Condition {
     }
 }
 
-/// A range of keys with the response to it.
+/// A range query and its response.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ShownRange {
     pub(super) start: Arc<str>,
     pub(super) end: Bound<Arc<str>>,
-    /// The first keys of the range, in ascending order.
+    /// The returned keys: a prefix of the range, in ascending order.
     pub(super) shown: Vec<ShownKey>,
-    /// The number of all keys in the range.
+    /// The total number of keys in the range.
     pub(super) count: usize,
 }
 
@@ -77,7 +77,8 @@ impl ShownRange {
         (Bound::Included(&self.start), self.end.as_ref().map(|end| &**end))
     }
 
-    /// Returns the key as the response shows it, or that it is absent. `None` if the response says nothing of the key.
+    /// Looks up `key` in the response. Returns `Some(None)` if the key is known to be absent, and `None` if the
+    /// response does not cover it.
     pub(super) fn sight(&self, key: &str) -> Option<Option<&ShownKey>> {
         match self.shown.binary_search_by(|shown| (*shown.key).cmp(key)) {
             Ok(index) => Some(Some(&self.shown[index])),
@@ -87,7 +88,7 @@ impl ShownRange {
     }
 }
 
-/// A step of a request.
+/// A single observation or effect of an etcd request.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Fact {
     Range(ShownRange),
@@ -99,20 +100,20 @@ pub(super) enum Fact {
         value: Option<Arc<str>>,
         lease: i64,
     },
-    /// `existed` is `None` for an indeterminate request.
+    /// Deletes a key. `existed` is `None` if the request is indeterminate.
     Delete {
         key: Arc<str>,
         existed: Option<bool>,
     },
-    /// Deletes the keys of a lease.
+    /// Deletes the keys attached to a lease.
     Expire(i64),
-    /// Ends a lease that has no keys left.
+    /// Revokes a lease that has no keys left.
     Revoke(i64),
     Grant(i64),
 }
 
 impl Fact {
-    /// Returns the key of a fact that is about one key.
+    /// Returns the key if this fact concerns a single key.
     pub(super) fn key(&self) -> Option<&Arc<str>> {
         match self {
             Self::Range(ShownRange { start, end: Bound::Included(_), .. }) => Some(start),
@@ -124,12 +125,13 @@ impl Fact {
         }
     }
 
-    /// Returns true if the fact makes a revision for certain.
+    /// Returns true if this fact is a write that definitely creates a revision.
     pub(super) fn writes(&self) -> bool {
         matches!(self, Self::Put { .. } | Self::Delete { existed: Some(true), .. })
     }
 
-    /// Returns the content of a key after the fact, whose puts get `revision`. `None` if the content contradicts the fact.
+    /// Applies this fact to `key` and returns the resulting entry, using `revision` for puts. Returns `None` if `entry`
+    /// contradicts the fact.
     pub(super) fn after(&self, key: &str, entry: Option<&Entry>, revision: i64) -> Option<Option<Entry>> {
         let has = |lease: &i64| entry.is_some_and(|entry| entry.lease == *lease && *lease != 0);
         let fits = match self {
@@ -160,7 +162,7 @@ impl Fact {
     }
 }
 
-/// A way in which a request can make a revision: if the store fits the guards, it writes.
+/// A request branch that can create a revision: `writes` are applied if the store satisfies `guards`.
 #[derive(Clone, Debug)]
 pub(super) struct Branch {
     pub(super) guards: Vec<Fact>,

@@ -1,34 +1,35 @@
-//! Ranks the writes that may fill a gap, by following their keys to the next response that shows them.
+//! Ranks the candidate writes for a revision gap by looking ahead to the next response that observes their keys.
 //!
 //! ```text
 //! get a -> version 3      (a gap)      put a      get a -> version 5        a needs one more put, so such a put is tried first
 //! ```
 //!
-//! The rank decides only how soon the search succeeds, never the verdict.
+//! The ranking affects only search speed, never the verdict.
 
 use super::facts::{Branch, Entry, Fact};
 use super::schedule::{Schedule, Step};
 use super::store::Store;
 use crate::hash::HashMap;
 
-/// The largest number of steps over which a key is followed.
+/// The maximum number of schedule steps to look ahead for one key.
 const FOLLOWED_MAX: usize = 256;
 
-/// The promise of a write. The smallest is tried first.
+/// The search priority of a candidate write. The lowest rank is tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
-    /// Without the write, its key contradicts this step. The flag is true if it contradicts a step with the write too.
+    /// Omitting the write causes a contradiction at the given step. The flag is true if the key runs into a
+    /// contradiction even with the write.
     Needed(usize, bool),
     Harmless,
-    /// The key contradicts a step only because of the write.
+    /// Applying the write causes a contradiction at a later step.
     Harmful,
 }
 
 pub(super) struct Lookahead<'s, 'h> {
     schedule: &'s Schedule<'h>,
-    /// The steps that name each key.
+    /// For each key, the schedule steps that refer to it.
     by_key: HashMap<&'h str, Vec<usize>>,
-    /// The steps that may concern any key.
+    /// The schedule steps that may involve any key.
     wide: Vec<usize>,
 }
 
@@ -50,7 +51,7 @@ impl<'s, 'h> Lookahead<'s, 'h> {
         Self { schedule, by_key, wide }
     }
 
-    /// Ranks a branch for the gap at a step, in an exact store.
+    /// Ranks `branch` as a candidate for the revision gap at `step`. `store` must be exact, not an approximation.
     pub(super) fn rank(&self, store: &Store, branch: &Branch, step: usize, revision: i64) -> Rank {
         let (mut best, mut is_harmful) = (Rank::Harmless, false);
         for fact in &branch.writes {
@@ -66,7 +67,7 @@ impl<'s, 'h> Lookahead<'s, 'h> {
         if is_harmful { Rank::Harmful } else { best }
     }
 
-    /// Returns the first step after `from` that a key contradicts if no further gap changes it unseen.
+    /// Returns the first step after `from` that contradicts the key's entry, assuming no further unobserved writes.
     fn first_contradiction(&self, key: &str, mut entry: Option<Entry>, mut from: usize) -> Option<usize> {
         let lists = [self.by_key.get(key).map_or(&[][..], Vec::as_slice), &self.wide];
         for _ in 0..FOLLOWED_MAX {

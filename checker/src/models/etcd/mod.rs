@@ -1,11 +1,12 @@
-//! etcd's store: keys with revisions and versions, ranges, conditional transactions, leases and compactions.
+//! The etcd model: keys with revisions and versions, ranges, conditional transactions, leases and compactions.
 //!
 //! ```text
-//! put a 1 -> revision 2      put b 2 (indeterminate)      get a -> 1 at revision 3        the put of b made revision 3
+//! put a 1 -> revision 2      put b 2 (indeterminate)      get a -> 1 at revision 3        the put of b created revision 3
 //! ```
 //!
-//! Every response has the revision of the store, so the completed requests have a known order (`schedule`). What remains is to
-//! find the indeterminate write that made each other revision (`search`). The store is empty at revision 1, and leases do not expire.
+//! Every response carries the store revision, so the order of completed requests is known (`schedule`). Each remaining
+//! revision must then be matched to an indeterminate write (`search`). The store is empty at revision 1, and leases do
+//! not expire.
 
 mod compactions;
 mod explain;
@@ -44,9 +45,10 @@ pub(crate) const ETCD: ModelDefinition = ModelDefinition {
 /// A request to the store.
 #[derive(Debug)]
 struct EtcdRequest {
-    /// The request and its response in words.
+    /// A human-readable description of the request and its response.
     words: String,
-    /// The ways in which the request can make a revision. A completed transaction has none, because its response shows the way.
+    /// The branches through which the request can create a revision. Empty for a completed transaction, whose response
+    /// shows which branch was taken.
     branches: Vec<Branch>,
     /// The lease that the request grants, or 0.
     grants: i64,
@@ -57,21 +59,21 @@ struct EtcdRequest {
 /// The response to a request.
 #[derive(Debug, PartialEq)]
 enum EtcdResponse {
-    /// The request found and left the store as the facts say.
+    /// The request was executed, with the observations and effects in `facts`.
     Executed {
         /// The revision of the store after the request.
         revision: i64,
-        /// The earlier revision that a range asked for.
+        /// The past revision that a range query requested, if any.
         stale: Option<i64>,
         facts: Vec<Fact>,
     },
-    /// A compaction or a defragmentation was done. The report has no revision for them.
+    /// A compaction or defragmentation succeeded. The report records no revision for either.
     Done,
-    /// A compaction was refused, because its revision was compacted before.
+    /// A compaction was rejected because its revision was already compacted.
     AlreadyCompacted,
-    /// A compaction was refused, because the store had not reached its revision.
+    /// A compaction was rejected because the store had not reached its revision.
     FutureRevision,
-    /// The response is not one to this request.
+    /// The response does not match the request.
     Unfitting,
 }
 
@@ -80,7 +82,7 @@ type EtcdOperation = Operation<EtcdRequest, EtcdResponse>;
 #[derive(Debug)]
 struct EtcdHistory(History<EtcdRequest, EtcdResponse>);
 
-/// The reason why a history is not valid.
+/// Why a history did not pass: it is either invalid or undecided.
 enum Objection {
     Invalid(Box<Violation>),
     Undecided(String),
@@ -115,11 +117,11 @@ impl JudgedHistory for EtcdHistory {
         let is_executed =
             |operation: &EtcdOperation| matches!(operation.ret(), Some(EtcdResponse::Executed { .. }));
         let vacuous = (!self.0.operations().iter().any(is_executed))
-            .then_some("no response has a revision: nothing to judge");
+            .then_some("no response has a revision: nothing to check");
         let mut outcome = decided_outcome(LINEARIZABLE, Vec::new(), Vec::new(), vacuous);
         match self.decide(bounds) {
             Ok(()) => drop(
-                outcome.reason.get_or_insert("the requests were judged, the watches were not".to_owned()),
+                outcome.reason.get_or_insert("the requests were checked, the watches were not".to_owned()),
             ),
             Err(Objection::Invalid(violation)) => {
                 outcome = decided_outcome(LINEARIZABLE, vec![*violation], Vec::new(), None);
@@ -159,6 +161,6 @@ impl JudgedHistory for EtcdHistory {
     }
 
     fn verify(&self, _: &CheckOutcome, _: &Bounds<'_>) -> Result<(), NotProven> {
-        Err(NotProven::NoCertificates("the model etcd writes none"))
+        Err(NotProven::NoCertificates("the etcd model writes none"))
     }
 }

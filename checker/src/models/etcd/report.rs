@@ -1,6 +1,6 @@
-//! Reads the requests and responses of etcd's robustness tests (`operations.json`), as they have been written since 2023.
+//! Parses requests and responses from etcd's robustness tests (`operations.json`, in the format used since 2023).
 //!
-//! A field that is not known here is an error, because it might change the meaning of a request.
+//! Unknown fields are rejected, because they might change the meaning of a request.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::format::{InvalidOperation, RawOperation};
 use crate::history::Completion;
 use crate::value::Value;
 
-/// Declares objects of the report. Every field may be missing.
+/// Declares structs for the report's JSON objects. Every field is optional.
 macro_rules! objects {
     ($($name:ident { $($(#[$attribute:meta])* $field:ident: $type:ty),* $(,)? })+) => {
         $(#[derive(Default, Deserialize)]
@@ -78,14 +78,14 @@ enum StepKind {
 }
 
 impl ValueOrHash {
-    /// The length from which reports have the FNV-1a hash of a value instead of the value, except in the puts of transactions.
+    /// Reports replace values of at least this many bytes with their FNV-1a hash, except in transaction puts.
     const HASHED_BYTES: usize = 20;
 
     fn text(&self) -> Arc<str> {
         let hash = |bytes: &[u8]| {
             bytes.iter().fold(0x811c_9dc5_u32, |hash, it| (hash ^ u32::from(*it)).wrapping_mul(0x0100_0193))
         };
-        // The text for a hash is too long to equal a value.
+        // The placeholder string for a hash is too long to collide with an unhashed value.
         match (self.hash, self.value.len() < Self::HASHED_BYTES) {
             (0, true) => Arc::clone(&self.value),
             (0, false) => format!("a value with the hash {}", hash(self.value.as_bytes())).into(),
@@ -95,7 +95,7 @@ impl ValueOrHash {
 }
 
 impl Range {
-    /// Returns the fact of a response. `None` if no store can give that response.
+    /// Converts a range response to a `Fact`. Returns `None` if no store could produce the response.
     fn fact(&self, result: &StepResult) -> Option<Fact> {
         let end = match &*self.end {
             "" => Bound::Included(Arc::clone(&self.start)),
@@ -140,7 +140,7 @@ impl Range {
 }
 
 impl TransactionStep {
-    /// Returns the fact of a step. `None` for a range without a result, and for a result that no store can give.
+    /// Converts this step to a `Fact`. Returns `None` for a range without a result, or for an impossible result.
     fn fact(&self, result: Option<&StepResult>) -> Option<Fact> {
         match self.kind {
             StepKind::Range => self.range.fact(result?),
@@ -172,7 +172,7 @@ impl TransactionStep {
 }
 
 impl Transaction {
-    /// Returns the guards and the steps of the branch for true conditions, or of the other one.
+    /// Returns the guards and steps of the success branch, or of the failure branch if `has_failed`.
     fn branch(&self, has_failed: bool) -> (Vec<Fact>, &[TransactionStep]) {
         let condition = |it: &Comparison| Condition {
             key: Arc::clone(&it.key),
@@ -226,7 +226,7 @@ impl Transaction {
 
 fn parse<T: DeserializeOwned>(text: &Value) -> Result<T, String> {
     let Value::Text(text) = text else {
-        return Err("expected the JSON of a report of etcd's robustness tests".to_owned());
+        return Err("expected JSON from an etcd robustness test report".to_owned());
     };
     serde_json::from_str(text).map_err(|error| {
         let error = error.to_string();
@@ -235,7 +235,7 @@ fn parse<T: DeserializeOwned>(text: &Value) -> Result<T, String> {
             .next()
             .and_then(|cause| cause.split(" at line ").next())
             .unwrap_or(&error);
-        format!("the model etcd cannot read this: {cause}; a model program can judge it (--model-command)")
+        format!("the etcd model cannot read this: {cause}; a model program can check it (--model-command)")
     })
 }
 
@@ -272,7 +272,7 @@ pub(super) fn read(raw: &RawOperation) -> Result<(EtcdRequest, Completion<EtcdRe
         ("defragment", _) => op.words = "defragment".to_owned(),
         (kind, _) => {
             return Err(InvalidOperation::invocation(format!(
-                "the model etcd has no request `{kind}` with these fields"
+                "the etcd model has no request `{kind}` with these fields"
             )));
         }
     }
@@ -282,7 +282,7 @@ pub(super) fn read(raw: &RawOperation) -> Result<(EtcdRequest, Completion<EtcdRe
         "compact" if error.contains("has been compacted") => EtcdResponse::AlreadyCompacted,
         "compact" if error.contains("future revision") => EtcdResponse::FutureRevision,
         _ if !error.is_empty() || response.partial_response || response.persisted => {
-            let message = "the model etcd knows no partial responses, and client errors only of compactions";
+            let message = "the etcd model does not support partial responses, or client errors outside of compactions";
             return Err(InvalidOperation::completion(message));
         }
         "compact" | "defragment" => EtcdResponse::Done,

@@ -1,7 +1,8 @@
-//! Puts the completed requests in the order of their revisions, and finds the gaps: revisions that none of them made.
+//! Orders completed requests by revision and finds the gaps: revisions that no completed request created.
 //!
-//! The write of a revision comes first, then the requests that changed nothing and returned that revision. This order must respect
-//! real time. A gap must be filled by an indeterminate write that was invoked before any response showed the revision.
+//! Within a revision, the write comes first, followed by the requests that returned that revision without changing
+//! anything. This order must respect real time. A gap must be filled by an indeterminate write that was invoked before
+//! any response reported the revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ const FIRST_REVISION: i64 = 1;
 
 /// A step of the schedule.
 pub(super) enum Step<'h> {
-    /// A completed request, with the revision at which its facts hold.
+    /// A completed request and the revision at which it executed.
     Request {
         id: OpId,
         revision: i64,
@@ -25,51 +26,51 @@ pub(super) enum Step<'h> {
     Gap(Gap<'h>),
 }
 
-/// A revision that no completed transaction made.
+/// A revision that no completed transaction created.
 pub(super) struct Gap<'h> {
     pub(super) revision: i64,
-    /// The revision that puts get in the store.
+    /// The revision to store for keys that are put in this gap.
     pub(super) stored_revision: i64,
-    /// The first return that shows this revision or a later one, and its request.
+    /// The return time and request ID of the earliest response at this revision or a later one.
     pub(super) deadline: (u64, OpId),
-    /// The keys that responses show with this revision.
+    /// The keys that responses report as modified at this revision.
     pub(super) pins: Vec<Pin<'h>>,
 }
 
-/// A key that was put at a known revision: the key, the value if it is known, and the request that shows it.
+/// A put observed at a known revision: the key, the value if known, and the request that observed it.
 pub(super) type Pin<'h> = (&'h Arc<str>, Option<&'h Arc<str>>, OpId);
 
-/// A request that may fill a gap.
+/// A request that may have created one of the unaccounted-for revisions.
 pub(super) struct Candidate {
     pub(super) id: OpId,
     pub(super) invoked: u64,
     pub(super) branches: Vec<Branch>,
-    /// The only revision that the request can have made, if that is known.
+    /// The only revision that the request can have created, if known.
     pub(super) revision: Option<i64>,
 }
 
-/// The requests of one revision.
+/// The requests that executed at one revision.
 #[derive(Default)]
 struct Level<'h> {
     writer: Option<(OpId, &'h [Fact])>,
     readers: Vec<(OpId, &'h [Fact])>,
-    /// The first return that shows this revision or a later one.
+    /// The return time and request ID of the earliest response at this revision or a later one.
     deadline: Option<(u64, OpId)>,
 }
 
 pub(super) struct Schedule<'h> {
     pub(super) history: &'h EtcdHistory,
     pub(super) steps: Vec<Step<'h>>,
-    /// The candidates in the order of their invocations.
+    /// The requests that may fill revision gaps, sorted by invocation time.
     pub(super) candidates: Vec<Candidate>,
-    /// For a key and the revision of a put, the last revision at which a response shows that put.
+    /// Maps a put's key and revision to the last store revision at which a response observed that put.
     shown_until: BTreeMap<(&'h str, i64), i64>,
-    /// The leases of indeterminate grants.
+    /// The IDs of leases whose grant is indeterminate.
     pub(super) leases: BTreeSet<i64>,
 }
 
 impl Gap<'_> {
-    /// Returns true if a branch puts every key that responses show with the revision of the gap.
+    /// Returns true if `branch` puts every key that responses report as modified at this gap's revision.
     pub(super) fn is_supplied_by(&self, branch: &Branch) -> bool {
         self.pins.iter().all(|(pinned, shown, _)| {
             branch.writes.iter().any(|fact| {
@@ -112,13 +113,13 @@ impl<'h> Schedule<'h> {
         Ok(schedule)
     }
 
-    /// Returns true if a response shows that a key kept its content when a revision was made.
+    /// Returns true if some response proves that `revision` did not modify `key`.
     pub(super) fn is_unchanged(&self, key: &str, revision: i64) -> bool {
         let before = self.shown_until.range((key, i64::MIN)..(key, revision)).next_back();
         before.is_some_and(|(_, until)| *until >= revision)
     }
 
-    /// Returns the keys that responses show with each revision, without repetitions.
+    /// Collects the distinct keys observed in responses, grouped by modification revision.
     fn collect_sights(&mut self, levels: &BTreeMap<i64, Level<'h>>) -> HashMap<i64, Vec<Pin<'h>>> {
         let mut pins: HashMap<i64, Vec<Pin<'h>>> = HashMap::default();
         for (level, requests) in levels {
@@ -146,7 +147,7 @@ impl<'h> Schedule<'h> {
         pins
     }
 
-    /// Finds the requests that may fill gaps. Their puts lose the values that no response shows.
+    /// Collects the requests that may fill revision gaps, erasing put values that appear in no response.
     fn collect_candidates(&mut self, pins: &HashMap<i64, Vec<Pin<'h>>>) {
         let shown: HashSet<&Arc<str>> = pins.values().flatten().filter_map(|(_, value, _)| *value).collect();
         for (id, operation) in
@@ -154,7 +155,7 @@ impl<'h> Schedule<'h> {
         {
             let revision = match &operation.completion {
                 Completion::Info => None,
-                // A revocation makes a revision only if its lease has keys.
+                // Revoking a lease creates a revision only if the lease has keys.
                 Completion::Ok(EtcdResponse::Executed { revision, .. }) => Some(*revision),
                 Completion::Ok(_) | Completion::Fail => continue,
             };
@@ -168,7 +169,7 @@ impl<'h> Schedule<'h> {
         }
     }
 
-    /// Gives a candidate the revision of the first gap that no other candidate supplies.
+    /// Pins each candidate write to the first revision gap that no other candidate can fill.
     fn reserve_candidates(&mut self) {
         for step in &self.steps {
             let Step::Gap(gap) = step else { continue };
@@ -186,7 +187,8 @@ impl<'h> Schedule<'h> {
         let by = self.history.by(witness);
         if !self.steps.iter().any(|step| matches!(step, Step::Request { .. })) {
             return Objection::Undecided(format!(
-                "{by} shows revisions that no request made, and no response shows an earlier one; the model needs a store that is empty at first"
+                "{by} shows revisions that no request created, and no response shows an earlier one; \
+                 the model requires an initially empty store"
             ));
         }
         let message =
@@ -195,7 +197,7 @@ impl<'h> Schedule<'h> {
     }
 }
 
-/// Returns the revisions with which conditions compare keys.
+/// Returns the revisions that appear in transaction conditions.
 fn named_revisions(history: &EtcdHistory) -> HashSet<i64> {
     let mut named = HashSet::default();
     for operation in history.0.operations() {
@@ -214,7 +216,7 @@ fn named_revisions(history: &EtcdHistory) -> HashSet<i64> {
     named
 }
 
-/// Sorts the completed requests by their revisions.
+/// Groups the completed requests by revision.
 fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, Objection> {
     let mut levels: BTreeMap<i64, Level<'_>> = BTreeMap::new();
     for (id, operation) in history.0.iter() {
@@ -222,7 +224,7 @@ fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, Objection> 
             |what: &str| Objection::invalid("wrong-response", format!("{} {what}", history.by(id)), [id]);
         let shown = match operation.ret() {
             Some(EtcdResponse::Unfitting) => {
-                return Err(impossible("has a response that does not fit the request"));
+                return Err(impossible("has a response that does not match the request"));
             }
             Some(&EtcdResponse::Executed { revision, stale, ref facts }) => {
                 let writes = facts.iter().any(Fact::writes);
@@ -234,7 +236,7 @@ fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, Objection> 
                     level.readers.push((id, facts));
                 } else if let Some((other, _)) = level.writer.replace((id, facts)) {
                     let message =
-                        format!("{} and {} both made revision {revision}", history.by(other), history.by(id));
+                        format!("{} and {} both created revision {revision}", history.by(other), history.by(id));
                     return Err(Objection::invalid("forked", message, [other, id]));
                 }
                 Some(revision)
@@ -255,7 +257,7 @@ fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, Objection> 
     Ok(levels)
 }
 
-/// Checks that no request returns an older revision than one that had been returned before it began.
+/// Checks that no request returns a revision older than one returned before the request began.
 fn check_real_time(history: &EtcdHistory, levels: &BTreeMap<i64, Level<'_>>) -> Result<(), Objection> {
     for (id, operation) in history.0.iter() {
         // The first revision that cannot have existed before the request.

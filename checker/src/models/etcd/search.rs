@@ -1,8 +1,9 @@
-//! Decides a schedule: finds a write for every gap, so that the store fits every response.
+//! Searches for an assignment of writes to revision gaps that is consistent with every response.
 //!
-//! The schedule is first executed with all possible writes at once. That takes polynomial time and refutes nearly every history
-//! that can be refuted. Then a depth-first search tries one write per gap, the most promising first. After a dead end it
-//! goes back to the last gap that can change the contradicting key. Only if that finds nothing are all choices tried.
+//! The schedule is first executed with all candidate writes at once. This over-approximation takes polynomial time and
+//! refutes nearly every invalid history. A depth-first search then tries one write per gap, most promising first. On a
+//! dead end it backjumps to the last gap that can change the conflicting key. If that finds no solution, it falls back
+//! to exhaustive search.
 
 use std::cmp::Reverse;
 use std::ops::{Bound, RangeBounds};
@@ -21,23 +22,23 @@ use crate::verdict::Bounds;
 /// A range of keys.
 type KeySpan = (Bound<Arc<str>>, Bound<Arc<str>>);
 
-/// A branch of the candidate with an index.
+/// A write that can fill a revision gap: the candidate request's index and the branch it takes.
 type Filler<'s> = (usize, &'s Branch);
 
-/// A gap in the search.
+/// A choice point in the search, one per revision gap.
 struct Choice<'s> {
     step: usize,
-    /// The mark of the store before the gap.
+    /// The store's undo log position before this gap was filled.
     mark: usize,
     taken: Option<Filler<'s>>,
-    /// The fillers that are left to try, the best one last.
+    /// The untried writes for this gap, with the most promising last.
     left: Vec<Filler<'s>>,
-    /// The keys of the dead ends behind the fillers that were tried.
+    /// The conflict set: the keys that caused dead ends for the writes tried so far.
     blamed: Vec<KeySpan>,
 }
 
 pub(super) fn decide(schedule: &Schedule<'_>, bounds: &Bounds<'_>) -> Result<(), Objection> {
-    // The first pass blames a wrong response. The second one also finds gaps that correct responses leave no write for.
+    // The first pass pinpoints a wrong response. The second trusts the responses and finds gaps no write can fill.
     for trusts_responses in [false, true] {
         if let Some(dead_end) = refute(schedule, trusts_responses, bounds)? {
             return Err(explain(schedule, dead_end, ""));
@@ -47,7 +48,7 @@ pub(super) fn decide(schedule: &Schedule<'_>, bounds: &Bounds<'_>) -> Result<(),
     if FillerSearch::new(schedule, true).run(&lookahead, bounds)?.is_none() {
         return Ok(());
     }
-    let preface = "no choice of the indeterminate writes fits; with the one that gets furthest, ";
+    let preface = "no combination of indeterminate writes explains the history; with the one that gets furthest, ";
     let furthest = FillerSearch::new(schedule, false).run(&lookahead, bounds)?;
     furthest.map_or(Ok(()), |furthest| Err(explain(schedule, furthest, preface)))
 }
@@ -58,10 +59,11 @@ fn check_bounds(store: &Store, bounds: &Bounds<'_>) -> Result<(), Objection> {
         () if (bounds.should_stop)() => Limit::Stopped,
         () => return Ok(()),
     };
-    Err(Objection::Undecided(format!("it is undecided which indeterminate writes took effect: {limit}")))
+    Err(Objection::Undecided(format!("could not determine which indeterminate writes took effect: {limit}")))
 }
 
-/// Returns the branches that may fill a gap. With `trusts_responses`, none changes a key that a later response shows unchanged.
+/// Returns the branches that may fill a revision gap. If `trusts_responses` is set, excludes branches that modify a key
+/// which a later response shows to be unchanged.
 fn fillers<'s>(
     schedule: &'s Schedule<'_>,
     store: &mut Store,
@@ -122,9 +124,9 @@ struct FillerSearch<'s, 'h> {
     schedule: &'s Schedule<'h>,
     store: Store,
     choices: Vec<Choice<'s>>,
-    /// For each candidate, whether it fills a gap.
+    /// For each candidate write, whether it is already assigned to a revision gap.
     is_used: Vec<bool>,
-    /// True to skip the fillers that cannot change the keys of a dead end. Such a search is fast, but may miss a solution.
+    /// Whether to skip writes that cannot affect the keys involved in a dead end. This is fast but may miss a solution.
     skips: bool,
 }
 
@@ -134,7 +136,7 @@ impl<'s, 'h> FillerSearch<'s, 'h> {
         Self { schedule, store, choices: Vec::new(), is_used, skips }
     }
 
-    /// Returns the furthest dead end if no choice fits.
+    /// Runs the search. Returns the deepest dead end if there is no solution.
     fn run(
         mut self,
         lookahead: &Lookahead<'_, '_>,
@@ -164,7 +166,7 @@ impl<'s, 'h> FillerSearch<'s, 'h> {
         Ok(None)
     }
 
-    /// Adds the choice for a gap. If no filler is left for it, returns the keys to blame instead.
+    /// Pushes a choice point for `gap`. If no write is available to fill it, returns the conflicting keys instead.
     fn enter(&mut self, gap: &Gap<'_>, step: usize, lookahead: &Lookahead<'_, '_>) -> Vec<KeySpan> {
         let unused = fillers(self.schedule, &mut self.store, gap, true)
             .into_iter()
@@ -174,14 +176,15 @@ impl<'s, 'h> FillerSearch<'s, 'h> {
         if ranked.is_empty() {
             return vec![all_keys()];
         }
-        // Of equal writes, the one that was invoked last is the most likely.
+        // Among equivalent writes, the most recently invoked is the most likely.
         ranked.sort_shared_by_key(|(rank, (candidate, _))| (*rank, *candidate));
         let left = ranked.into_iter().map(|(_, filler)| filler).collect();
         self.choices.push(Choice { step, mark: self.store.mark(), taken: None, left, blamed: Vec::new() });
         Vec::new()
     }
 
-    /// Takes the next filler of the last gap that has one left, after a dead end on the keys in `blamed`. Returns the step of that gap.
+    /// Backtracks after a conflict on the `blamed` keys and applies the next untried write. Returns the schedule step
+    /// of the gap that it fills.
     fn choose_next(&mut self, mut blamed: Vec<KeySpan>) -> Option<usize> {
         loop {
             let choice = self.choices.last_mut()?;

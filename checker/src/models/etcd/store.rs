@@ -1,7 +1,8 @@
-//! The store, with every content that each key may have. Changes can be undone.
+//! An etcd store that tracks the set of possible entries for each key and supports undo.
 //!
-//! If one write is chosen for every revision, each key has one content, and the store is exact. If all possible writes are admitted
-//! at once, it has every content of every exact store, so a contradiction refutes them all.
+//! When one write is chosen per revision, each key has a single possible entry and the store is exact. When all
+//! candidate writes are applied at once, the store over-approximates every exact store, so one contradiction refutes
+//! them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,19 +10,19 @@ use std::sync::Arc;
 use super::facts::{Branch, Entry, Fact, ShownRange};
 use crate::sort::SharedSort;
 
-/// The possible contents of a key, without repetitions. `None` means that the key is absent.
+/// The distinct possible entries of a key. `None` means that the key is absent.
 type Contents = Vec<Option<Entry>>;
 
 const ABSENT: &[Option<Entry>] = &[None];
 
-/// The way in which a fact contradicts the store.
+/// How a request's observation or effect contradicts the store.
 #[derive(Clone, Debug)]
 pub(super) enum Contradiction {
-    /// A key can only have these contents.
+    /// The key must hold one of the given entries.
     Key(Arc<str>, Contents),
-    /// A range has from this least to this largest number of keys.
+    /// The number of keys in the range must lie between the given minimum and maximum.
     Count(usize, usize),
-    /// All conditions are true.
+    /// A transaction took its failure branch although all its conditions hold.
     Conditions,
     /// The lease does not exist.
     Lease(i64),
@@ -40,14 +41,14 @@ pub(super) struct Store {
     keys: BTreeMap<Arc<str>, Contents>,
     /// The leases that may exist.
     leases: BTreeSet<i64>,
-    /// The changes so far, if they are to be undone.
+    /// The undo log, or `None` if undo is disabled.
     trail: Option<Vec<Change>>,
-    /// The number of contents that were examined.
+    /// The number of entries examined so far.
     pub(super) work: u64,
 }
 
 impl Store {
-    /// Creates an empty store in which these leases exist.
+    /// Creates a store with the given leases and no keys.
     pub(super) fn new(leases: &BTreeSet<i64>, can_undo: bool) -> Self {
         Self { leases: leases.clone(), trail: can_undo.then(Vec::new), ..Self::default() }
     }
@@ -56,7 +57,7 @@ impl Store {
         self.keys.get(key).map_or(ABSENT, Vec::as_slice)
     }
 
-    /// Returns the mark to which [`Store::undo`] goes back.
+    /// Returns the current undo log position, to be passed to [`Store::undo`].
     pub(super) fn mark(&self) -> usize {
         self.trail.as_ref().map_or(0, Vec::len)
     }
@@ -114,12 +115,12 @@ impl Store {
         }
     }
 
-    /// Returns the contents of a key after a fact.
+    /// Returns the possible entries of `key` after applying `fact`.
     fn after(&self, fact: &Fact, key: &str, revision: i64) -> Contents {
         self.contents(key).iter().filter_map(|entry| fact.after(key, entry.as_ref(), revision)).collect()
     }
 
-    /// Returns the contradiction of a fact that is not about single keys.
+    /// Checks the parts of `fact` that do not concern a single key, and returns the contradiction, if any.
     fn objection(&self, fact: &Fact) -> Option<Contradiction> {
         match fact {
             Fact::Put { lease, .. } if *lease != 0 && !self.leases.contains(lease) => {
@@ -141,7 +142,7 @@ impl Store {
         }
     }
 
-    /// Applies a fact, whose puts get `revision`. Contents that contradict it are dropped.
+    /// Applies `fact`, using `revision` for puts, and drops the possible entries that contradict it.
     pub(super) fn execute(&mut self, fact: &Fact, revision: i64) -> Result<(), Contradiction> {
         self.work += 1;
         for key in self.keys_of(fact) {
@@ -162,7 +163,7 @@ impl Store {
         self.objection(fact).map_or(Ok(()), Err)
     }
 
-    /// Returns true if a branch may be taken, and may then change a key.
+    /// Returns true if `branch` can be taken in this state and could modify a key.
     pub(super) fn allows(&self, branch: &Branch) -> bool {
         let fits = |fact: &Fact| {
             self.objection(fact).is_none()
@@ -173,7 +174,7 @@ impl Store {
         branch.guards.iter().chain(&branch.writes).all(fits) && branch.writes.iter().any(changes)
     }
 
-    /// Adds the contents that any of the branches leads to, and keeps the others.
+    /// Widens each key's possible entries with the results of all `branches`, keeping the existing entries.
     pub(super) fn admit(&mut self, branches: &[&Branch], revision: i64) {
         let mut added: BTreeMap<Arc<str>, Contents> = BTreeMap::new();
         for branch in branches {

@@ -1,4 +1,5 @@
-//! Maelstrom's g-counter and pn-counter: a final read shows all acknowledged additions, and some of the indeterminate ones.
+//! Maelstrom's g-counter and pn-counter checks: a final read must include all acknowledged additions, and may include
+//! any subset of the indeterminate ones.
 //!
 //! ```text
 //! add 2      add 5 (indeterminate)      read -> 0      read -> 7       valid; the last read may show 2 or 7, but not 4
@@ -14,13 +15,13 @@ use crate::models::counter::recorded::{COUNTER, without_sums};
 use crate::models::{Counter, CounterAction, CounterRet};
 use crate::sort::SharedSort;
 
-/// The largest number of separate ranges of possible sums.
+/// The maximum number of disjoint ranges used to represent the possible sums.
 const RANGES_MAX: usize = 1 << 16;
 
 pub(crate) const EVENTUAL_COUNTER: ModelDefinition = ModelDefinition {
     name: FinalSums::NAME,
     aliases: &["g-counter", "pn-counter"],
-    description: "add and read, as in Maelstrom: reads may be stale, but the last one of each client has the sum",
+    description: "add and read, as in Maelstrom: reads may be stale, but each client's last read returns the sum",
     functions: COUNTER.functions,
     recognizes: |_| false,
     read: |recorded, _| Ok(judged::<_, FinalSums>(Counter, without_sums(recorded)?)),
@@ -30,7 +31,7 @@ struct FinalSums;
 
 impl Rule<Counter> for FinalSums {
     const NAME: &'static str = "eventual-counter";
-    const UNOBSERVED: &'static str = "no client ended with a read after the last addition: nothing to judge";
+    const UNOBSERVED: &'static str = "no client ended with a read after the last addition: nothing to check";
 
     fn evaluate(operations: &[ObjectOperation<'_, Counter>]) -> RuleVerdict {
         let (mut acknowledged, mut optional, mut quiet_since) = (0, Vec::new(), None);
@@ -57,10 +58,11 @@ impl Rule<Counter> for FinalSums {
                 let others = if optional.is_empty() {
                     ""
                 } else {
-                    ", and no choice of the indeterminate ones explains the rest"
+                    ", and no subset of the indeterminate ones explains the rest"
                 };
                 let message = format!(
-                    "the final read by process {} shows {sum}, but the acknowledged additions make {acknowledged}{others}",
+                    "the final read by process {} shows {sum}, but the acknowledged additions sum to \
+                     {acknowledged}{others}",
                     read.process
                 );
                 return RuleVerdict::Broken(
@@ -75,7 +77,7 @@ impl Rule<Counter> for FinalSums {
     }
 }
 
-/// Returns the sums of `base` and any of the amounts, as ascending closed ranges. `None` if there are too many.
+/// Returns `base` plus every subset sum of `amounts`, as sorted inclusive ranges, or `None` if there are too many.
 fn possible_sums(base: i128, amounts: &[i128]) -> Option<Vec<(i128, i128)>> {
     let mut ranges = vec![(base, base)];
     for amount in amounts {

@@ -1,6 +1,7 @@
-//! The models of Jepsen and Maelstrom for systems that are only eventually consistent. They ask less than linearizability.
+//! Jepsen's and Maelstrom's models for eventually consistent systems. They are weaker than linearizability.
 //!
-//! Each is a rule about counts or last reads that is evaluated directly, in near-linear time. Their verdicts have no certificates.
+//! Each model is a rule about counts or final reads, evaluated directly in near-linear time. None produces
+//! certificates.
 
 mod final_sums;
 mod set_full;
@@ -22,32 +23,32 @@ pub(crate) use final_sums::EVENTUAL_COUNTER;
 pub(crate) use set_full::SET_FULL;
 pub(crate) use total_queue::TOTAL_QUEUE;
 
-/// An operation of an object, with its id.
+/// An operation on an object, paired with its ID.
 type ObjectOperation<'h, S> = Indexed<'h, <S as Spec>::Op, <S as Spec>::Ret>;
 
 /// The verdict of a rule on one object.
 enum RuleVerdict {
     Holds,
-    /// No operation observed what the rule is about.
+    /// The rule holds vacuously: no operation made a relevant observation.
     Unobserved,
-    /// The rule could not be evaluated, for this reason.
+    /// The rule could not be evaluated, for the given reason.
     Undecided(&'static str),
-    /// The kind of the anomaly, its sentence, and the operations that show it.
+    /// The rule is violated. Holds the anomaly kind, the message and the witness operations.
     Broken(&'static str, String, Vec<OpId>),
 }
 
-/// A rule for the operations of one object, which `S` describes and splits by key.
+/// A consistency rule for the operations on one object. `S` formats the operations and partitions them by key.
 trait Rule<S: Spec> {
     /// The name of the check.
     const NAME: &'static str;
-    /// The reason of a vacuous verdict.
+    /// The reason reported with a vacuous verdict.
     const UNOBSERVED: &'static str;
 
-    /// Evaluates the rule. The operations are in the order of their invocations.
+    /// Evaluates the rule on `operations`, which are sorted by invocation time.
     fn evaluate(operations: &[ObjectOperation<'_, S>]) -> RuleVerdict;
 }
 
-/// Returns a history that a rule judges.
+/// Wraps `history` so that it is checked by the rule `R`.
 fn judged<'a, S: Spec + Debug + Send + 'static, R: Rule<S>>(
     spec: S,
     history: History<S::Op, S::Ret>,

@@ -1,8 +1,9 @@
-//! Jepsen's `set-full`, which also judges Maelstrom's broadcast and g-set: reads may be stale, but no element is lost.
+//! Jepsen's `set-full` check, also used for Maelstrom's broadcast and g-set: reads may be stale, but no element may be
+//! lost.
 //!
 //! ```text
 //! add 1      read -> {}      read -> {1}      valid: 1 arrives
-//! add 1      read -> {1}     read -> {}       lost: the last read lacks 1, and began after 1 was known to be there
+//! add 1      read -> {1}     read -> {}       lost: the last read misses 1, and began after 1 was known to exist
 //! ```
 //!
 //! An element is known once its addition was acknowledged or a read returned it.
@@ -34,14 +35,14 @@ pub(crate) const SET_FULL: ModelDefinition = ModelDefinition {
 
 struct SetFull;
 
-/// What a history shows of an element. Operations are indices.
+/// What the history reveals about one set element. Operations are identified by index.
 #[derive(Default)]
 struct ElementFate {
-    /// The first addition that did not fail, or else a failed one.
+    /// The element's first add operation that did not fail, falling back to a failed one.
     added: Option<usize>,
-    /// The first return that proves the element, with its operation.
+    /// The return time and index of the first operation that proves the element is present.
     known: Option<(u64, usize)>,
-    /// The last read to begin that shows the element.
+    /// The most recently invoked read that contains the element.
     last_shown: Option<usize>,
 }
 
@@ -53,7 +54,7 @@ impl ElementFate {
 
 impl Rule<Set> for SetFull {
     const NAME: &'static str = "set-full";
-    const UNOBSERVED: &'static str = "no read shows an element, or began after an addition: nothing to judge";
+    const UNOBSERVED: &'static str = "no read returned an element or began after an addition: nothing to check";
 
     fn evaluate(operations: &[ObjectOperation<'_, Set>]) -> RuleVerdict {
         let words = |index: usize| by(&Set, operations[index].1);
@@ -98,7 +99,7 @@ impl Rule<Set> for SetFull {
         for (element, fate) in fates.iter().filter(|(_, fate)| fate.last_shown != last_read) {
             if let Some((_, proof)) = fate.known.filter(|(stamp, _)| *stamp < operations[last].1.invoked) {
                 let message = format!(
-                    "{element} is lost: the last read, {}, lacks it although {} had finished before",
+                    "{element} is lost: the last read, {}, is missing it although {} had already finished",
                     words(last),
                     words(proof)
                 );

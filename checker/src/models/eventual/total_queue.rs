@@ -1,11 +1,11 @@
-//! Jepsen's `total-queue`: what goes in comes out, at least once and in any order.
+//! Jepsen's `total-queue` check: every enqueued element must be dequeued at least once, in any order.
 //!
 //! ```text
 //! enqueue 1      dequeue -> 1      dequeue -> 1       valid: an element may be delivered again
 //! enqueue 1      drain -> []                          lost
 //! ```
 //!
-//! The history must end with an empty queue, as a drain leaves it. Times do not matter.
+//! The queue must be empty at the end of the history, for example after a drain. Timestamps are ignored.
 
 use super::{ObjectOperation, Rule, RuleVerdict, judged};
 use crate::format::RecordedSpec;
@@ -30,7 +30,7 @@ pub(crate) const TOTAL_QUEUE: ModelDefinition = ModelDefinition {
 
 struct TotalQueue;
 
-/// The operations on an element, as indices.
+/// The indices of the operations on one queue element.
 #[derive(Default)]
 struct ElementUses {
     acknowledged: Vec<usize>,
@@ -42,7 +42,7 @@ struct ElementUses {
 impl Rule<Queue> for TotalQueue {
     const NAME: &'static str = "total-queue";
     const UNOBSERVED: &'static str =
-        "no element was acknowledged, or no dequeue or drain completed: nothing to judge";
+        "no element was acknowledged, or no dequeue or drain completed: nothing to check";
 
     fn evaluate(operations: &[ObjectOperation<'_, Queue>]) -> RuleVerdict {
         let mut elements: IndexMap<&Value, ElementUses> = IndexMap::default();

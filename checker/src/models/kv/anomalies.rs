@@ -1,18 +1,18 @@
-//! The anomalies of a key-value store: the kind and the sentence of each.
+//! The kinds and message templates of key-value store anomalies.
 //!
-//! Explanations find the operations that show an anomaly. The wording is decided here, once for all of them. Operations
-//! arrive in words, such as `read x -> 7 by process 1`. Two arguments are common: `saw` is a read with the value in
-//! question, as in `read x -> 7 by process 1 returned 7`; `returned` is a read with its whole return value, as in `read x
-//! by process 1 returned [1, 2]`.
+//! Callers find the witness operations and pass them in already formatted, such as `read x -> 7 by process 1`. Two
+//! parameters recur:
+//! - `saw` is a read and the relevant value, as in `read x -> 7 by process 1 returned 7`.
+//! - `returned` is a read and its whole return value, as in `read x by process 1 returned [1, 2]`.
 
 use crate::models::refutation::Explanation;
 use crate::verdict::Edge;
 
-/// A write in words, and its value in words.
+/// A write and its value, both formatted for display.
 pub(super) type WriteInWords = (String, String);
 
 impl Explanation {
-    /// States an anomaly of a kind. The edges that prove it may follow.
+    /// Creates an explanation for an anomaly of the given kind. Precedence edges can be added later.
     pub(super) fn new(kind: &'static str, message: String) -> Self {
         Self::from_steps(kind, message, Vec::new())
     }
@@ -70,13 +70,14 @@ impl Explanation {
         )
     }
 
-    /// The precedence edges form a cycle that has no better name.
+    /// The precedence edges form a cycle that matches no more specific anomaly.
     pub(super) fn contradiction(edges: &[Edge]) -> Self {
         let reasons: Vec<&str> = edges.iter().map(|edge| edge.reason.as_str()).collect();
         Self::new("reordered", format!("these contradict each other: {}", reasons.join("; ")))
     }
 
-    /// Two lists exclude each other. `difference` is the index of the first element that differs, and both elements.
+    /// Two reads returned incompatible lists. `difference` holds the first index at which they differ, and both
+    /// elements.
     pub(super) fn forked([one, other]: &[String; 2], difference: Option<(usize, &[String; 2])>) -> Self {
         let place = difference.map_or_else(String::new, |(index, [first, second])| {
             format!(" from element {} on: {first} or {second}", index + 1)
@@ -84,7 +85,7 @@ impl Explanation {
         Self::new("forked", format!("{one} and {other} disagree{place}"))
     }
 
-    /// Adds that a later read returned the missing value, if there is such a read.
+    /// Extends the message to mention a later read that returned the missing value, if there is one.
     pub(super) fn shown_again(mut self, later_read: Option<String>) -> Self {
         if let Some(read) = later_read {
             self.message += &format!(", and {read} shows it again");
@@ -93,17 +94,17 @@ impl Explanation {
     }
 }
 
-/// Returns the reason of a precedence edge from a write to a read of its value. `shows` is the verb: `shows` or `saw`.
+/// Formats the reason for a precedence edge from a write to a read of its value. `shows` is the verb: `shows` or `saw`.
 pub(super) fn reads_from(reader: &str, shows: &str, value: &str, writer: &str) -> String {
     format!("{reader} {shows} {value} of {writer}")
 }
 
-/// Returns the reason of a precedence edge from a read to a write that it missed.
+/// Formats the reason for a precedence edge from a read to a write that it missed.
 pub(super) fn does_not_show(reader: &str, value: &str) -> String {
     format!("{reader} does not show {value}")
 }
 
-/// Returns the reason of a precedence edge between two elements that two reads show at the same index.
+/// Formats the reason for a precedence edge between two elements that different reads returned at the same index.
 pub(super) fn same_index(reader: &str, element: &str, other_element: &str) -> String {
-    format!("{reader} shows {element} in the place that the other read gives to {other_element}")
+    format!("{reader} shows {element} at the position where the other read shows {other_element}")
 }

@@ -1,10 +1,11 @@
-//! Judges registers and lists at the isolation levels of transactions: each operation is a transaction of one step.
+//! Checks registers and lists at transaction isolation levels by treating each operation as its own transaction.
 //!
-//! The level `strong-session-serializable` is then sequential consistency. What transactions cannot express, such as a delete,
-//! is judged at this level by [`crate::sequential`], and refused at weaker ones.
+//! `strong-session-serializable` then corresponds to sequential consistency. Operations that transactions cannot
+//! express, such as deletes, are checked at that level by [`crate::sequential`] and rejected at weaker levels.
 //!
-//! A compare-and-set reads the expected value and writes the new one. At the weaker levels, one that is indeterminate counts as
-//! a write, and one that failed without returning a value proves nothing.
+//! A compare-and-set becomes a read of the expected value and a write of the new one. At weaker levels, an
+//! indeterminate compare-and-set counts as a write, and one that failed without returning a value imposes no
+//! constraint.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use crate::transactions::recorded::JudgedTransactions;
 use crate::transactions::{Datatype, MicroOperation, Transaction, TransactionHistory};
 use crate::value::Value;
 
-/// Reads a history that is judged at a level below linearizability.
+/// Parses a history to be checked at a level weaker than linearizability.
 pub(crate) fn read<'a>(
     recorded: &Recording<'a>,
     options: &JudgeOptions,
@@ -37,13 +38,13 @@ pub(crate) fn read<'a>(
         Ok(history) => Ok(Arc::new(JudgedTransactions::new(history, level, recorded))),
         Err(_) if is_sequential => Ok(sequential::judged(spec, history)),
         Err((id, cause)) => {
-            let message = format!("the level {level} cannot be judged: {cause}");
+            let message = format!("the level {level} cannot be checked: {cause}");
             Err(recorded.invalid(id, &InvalidOperation::invocation(message)))
         }
     }
 }
 
-/// Converts each operation to a transaction. If `exactly` is true, returns an error where transactions would allow more.
+/// Converts each operation to a transaction. If `exactly` is true, fails if the conversion would lose a constraint.
 fn single_steps(
     spec: &KvSpec,
     history: &History<KvOp, KvRet>,
@@ -53,7 +54,7 @@ fn single_steps(
     let mut builder = match first_append {
         None => TransactionHistory::builder(Datatype::Register).with_initial(spec.initial.clone()),
         Some(_) if spec.initial.is_absent() => TransactionHistory::builder(Datatype::ListAppend),
-        Some((id, _)) => return Err((id, "lists must be empty at first".to_owned())),
+        Some((id, _)) => return Err((id, "lists must be initially empty".to_owned())),
     };
     let texts = Texts::new(history);
     let mut last = OpId(0);
@@ -65,7 +66,7 @@ fn single_steps(
         };
         let objects = if first_append.is_some() { "lists" } else { "registers" };
         let words = || brief(&spec.describe(&operation.op, operation.ret()));
-        let cannot = || (id, format!("`{}` is no operation on {objects}; leave the level out", words()));
+        let cannot = || (id, format!("`{}` is not an operation on {objects}; omit the level", words()));
         let transaction = Transaction {
             process: operation.process,
             micro_operations: steps.ok_or_else(cannot)?,
@@ -82,7 +83,7 @@ fn single_steps(
     builder.build().map_err(|error| (last, error.to_string()))
 }
 
-/// Returns the steps of an operation on a register. `None` if there are none that mean the same.
+/// Converts a register operation to micro-operations, or returns `None` if it has no equivalent.
 fn register_steps(
     spec: &KvSpec,
     operation: &Operation<KvOp, KvRet>,
@@ -97,7 +98,7 @@ fn register_steps(
         (KvOp::Get { .. }, _) => unknown_read(),
         (KvOp::Put { value, .. }, _) => vec![write(value)],
         (KvOp::Cas { expected, new, .. }, Completion::Ok(KvRet::Done)) => vec![read(expected), write(new)],
-        // A store that returns the expected value as the one that it saw contradicts itself.
+        // A failed compare-and-set that reports seeing the expected value is self-contradictory.
         (KvOp::Cas { expected, .. }, Completion::Ok(KvRet::Mismatch(Some(seen))))
             if !spec.same(expected, seen) =>
         {
@@ -110,7 +111,7 @@ fn register_steps(
     })
 }
 
-/// Returns the steps of an operation on a list. `None` if there are none that mean the same.
+/// Converts a list operation to micro-operations, or returns `None` if it has no equivalent.
 fn list_steps(operation: &Operation<KvOp, KvRet>, texts: &Texts<'_>) -> Option<Vec<MicroOperation>> {
     let key = Arc::clone(operation.op.key());
     Some(vec![match (&operation.op, operation.ret()) {
@@ -124,7 +125,7 @@ fn list_steps(operation: &Operation<KvOp, KvRet>, texts: &Texts<'_>) -> Option<V
     }])
 }
 
-/// The texts that were appended to lists which are concatenated texts.
+/// The appended tokens, for stores that represent a list as a concatenated string.
 struct Texts<'h> {
     tokens: HashSet<&'h [u8]>,
     tokenizer: Option<Tokenizer>,
@@ -145,8 +146,8 @@ impl<'h> Texts<'h> {
         Self { tokens, tokenizer }
     }
 
-    /// Splits a text into the elements that were appended to it. A rest that begins with none of them is one element. `None` if
-    /// there are several ways to split texts.
+    /// Splits a string into the elements appended to it. An unrecognized suffix becomes a single element. Returns
+    /// `None` if tokenization is ambiguous.
     fn split(&self, text: &str) -> Option<Value> {
         let tokenizer = self.tokenizer.as_ref()?;
         let (mut elements, mut rest) = (Vec::new(), text);

@@ -1,12 +1,12 @@
-//! Finds the value that registers held before the first operation, if their first reads show it.
+//! Infers the initial value of registers from their first reads.
 //!
 //! ```text
 //! write 100   |--------|
 //! read -> 0      |--|        no operation had written 0, so the register held it from the beginning
 //! ```
 //!
-//! Only reads that began before the first write of their key had completed count: any later one may be a violation. Nor is a
-//! value assumed that a failed write may have left behind.
+//! Only reads that began before the key's first write completed are considered, because a later read could be a
+//! violation. A value that may have come from a failed write is not assumed to be the initial value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,33 +17,33 @@ use crate::history::{Completion, Operation, op_id};
 use crate::kv::{KvOp, KvRet, is_empty};
 use crate::value::Value;
 
-/// The number of operations after which the search for such a read ends if there was none.
+/// The number of operations to scan for a read of an unwritten value before giving up.
 const OPERATIONS_MAX: usize = 200;
 
-/// The value that the first reads of a history returned although no operation had written it.
+/// An inferred initial value: the first reads returned it although no operation had written it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LikelyInitial {
-    /// The value.
+    /// The inferred initial value.
     pub value: Value,
-    /// True if the value is assumed: it is zero, or the first reads of several registers agree on it. Otherwise one read of a
-    /// single register shows it, or a failed write explains it, so that it may just as well be a violation.
+    /// Whether the checker assumes this initial value, which it does if the value is zero or several registers agree on
+    /// it. If only one register shows it, or a failed write could explain it, the read may equally be a violation.
     pub is_assumed: bool,
 }
 
 /// The first operations on one key.
 #[derive(Default)]
 struct FirstOperations {
-    /// The earliest completion of a write.
+    /// The earliest completion time of any write.
     overwritten: Option<u64>,
     /// The values that were written.
     written: HashSet<Value>,
-    /// The values that were read although no operation had written them, with the earliest completion of a read.
+    /// Maps each value that was read but not written to the earliest completion time of such a read.
     unwritten: HashMap<Value, u64>,
-    /// The values that failed operations tried to write, with the earliest invocation.
+    /// Maps each value of a failed write to the earliest invocation time of such a write.
     failed: HashMap<Value, u64>,
 }
 
-/// The history has a read that contradicts an initial value: it returned nil.
+/// Signals that a read returned nil, which rules out any other initial value.
 struct Contradiction;
 
 impl FirstOperations {
@@ -90,7 +90,7 @@ impl FirstOperations {
     }
 }
 
-/// Returns the value that the first reads of a recording show, if they agree. `None` if a register was nil at first.
+/// Returns the initial value on which the first reads agree, if any. Returns `None` if a register was initially nil.
 pub(crate) fn likely_initial(recorded: &Recording<'_>) -> Option<LikelyInitial> {
     let mut keys: HashMap<Arc<str>, FirstOperations> = HashMap::default();
     for index in 0..recorded.len() {
@@ -115,7 +115,7 @@ pub(crate) fn likely_initial(recorded: &Recording<'_>) -> Option<LikelyInitial> 
         let returned = returned.filter(|_| ret.is_some()).unwrap_or(u64::MAX);
         key.add(&op, ret, invoked, returned).ok()?;
     }
-    // The number of keys whose first reads returned each value, and that no failed write explains.
+    // For each value, the number of keys whose first read returned it without a failed write to explain it.
     let mut values: BTreeMap<Value, usize> = BTreeMap::new();
     for key in keys.into_values() {
         let first = key.unwritten.into_iter().min_by(|one, other| (one.1, &one.0).cmp(&(other.1, &other.0)));
@@ -131,7 +131,7 @@ pub(crate) fn likely_initial(recorded: &Recording<'_>) -> Option<LikelyInitial> 
     (is_likely || is_assumed).then_some(LikelyInitial { value, is_assumed })
 }
 
-/// Returns true for the value with which most systems begin if it is not nil.
+/// Returns true for a zero value such as `0` or `false`, the most common initial value after nil.
 fn is_zero(value: &Value) -> bool {
     match value {
         Value::Int(number) => *number == 0,

@@ -1,7 +1,8 @@
 //! Rules that prune the search over a key-value store.
 //!
-//! The search gives up an order early if no remaining operation can bring the key to a state in which the next one is legal.
-//! Only appends extend a value; all other writes replace it. In doubt, an operation can help, which is always sound.
+//! The search abandons an order early if no remaining operation can bring the key to a state in which the next
+//! operation is legal. Only appends extend a value; all other writes replace it. When unsure, the rules assume that an
+//! operation can help, which is always sound.
 
 use super::{KvOperation, reductions, unobserved};
 use crate::certificate::Reduction;
@@ -10,7 +11,7 @@ use crate::kv::{KvOp, KvRet, KvSpec, is_empty};
 use crate::spec::{Call, Effect, Pruning};
 use crate::value::Value;
 
-/// The states in which an operation may return what it returned.
+/// The states that are consistent with an operation's result.
 enum LegalStates<'o> {
     Only(&'o Value),
     AllBut(&'o Value),
@@ -33,7 +34,7 @@ fn can_grow_to(state: &Value, goal: &Value) -> bool {
         (Value::Nil, Value::Text(_) | Value::List(_)) => true,
         (Value::Text(state), Value::Text(goal)) => goal.starts_with(&**state),
         (Value::List(state), Value::List(goal)) => goal.starts_with(state),
-        // A text can grow before it becomes the first element of a list.
+        // A string can grow before it becomes the first element of a list.
         (Value::Text(state), Value::List(goal)) => {
             matches!(goal.first(), Some(Value::Text(first)) if first.starts_with(&**state))
         }
@@ -56,8 +57,8 @@ impl Pruning<Self> for KvSpec {
         done(one_ret) && done(other_ret) && one == other
     }
 
-    /// Consider the last operation that replaces the value before the goal is legal. Only appends follow it, so its value
-    /// can grow to the goal. If there is no such operation, `state` itself can.
+    /// Returns the effect needed to make the operation legal from `state`. Only appends follow the last overwrite, so
+    /// that overwrite's value (or `state`, if there is none) must be a prefix of the required value.
     fn needed_effect(&self, state: &Value, (op, ret): (&KvOp, &KvRet)) -> Option<Effect> {
         match legal_states(op, ret) {
             LegalStates::Only(value) if self.same(state, value) => None,

@@ -1,6 +1,6 @@
-//! Judges recorded registers where they are stored, key by key, without a typed copy of every operation.
+//! Checks recorded register operations in place, key by key, without making a typed copy of each operation.
 //!
-//! Typed operations are made only for the keys that need the search or an explanation.
+//! Typed operations are built only for keys that need the general search or an explanation.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome};
 use crate::verify::{NotProven, verify_all};
 
-/// The functions of a register.
+/// The type of a register operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RegisterFunction {
     Read,
@@ -27,19 +27,19 @@ enum RegisterFunction {
     Cas,
 }
 
-/// A recording of reads, writes and compare-and-sets that are all well-formed.
+/// A recording that contains only well-formed reads, writes and compare-and-sets.
 #[derive(Debug)]
 pub(super) struct RegisterTable {
     table: Arc<OperationTable>,
-    /// The meaning of each function of the table.
+    /// The register operation type for each function name in the table.
     functions: Vec<RegisterFunction>,
     spec: KvSpec,
-    /// Each key with its operations, in the order in which the keys are first used.
+    /// Each key and its operations, in order of first use.
     keys: Vec<(Arc<str>, Vec<OpId>)>,
 }
 
 impl RegisterTable {
-    /// Returns the registers of a recording. `None` if it has other operations, or one that the model would refuse.
+    /// Groups a recording by register. Returns `None` if any operation is malformed or is not a register operation.
     pub(super) fn new(recording: &Recording<'_>, initial: &InitialValues) -> Option<Self> {
         let table = Arc::clone(recording.table().filter(|table| table.len() > 0 && initial.keys.is_empty())?);
         let function = |name: &Arc<str>| match &**name {
@@ -66,7 +66,7 @@ impl RegisterTable {
         Some(registers)
     }
 
-    /// Returns true if an operation writes or expects an empty text or list. `None` if it is not well-formed.
+    /// Returns whether an operation writes or expects an empty string or list, or `None` if it is malformed.
     fn writes_empty_value(&self, index: usize) -> Option<bool> {
         let (table, function) = (&self.table, self.functions[self.table.function(index)]);
         let is_empty = |value: ValueRef<'_>| value != ValueRef::Nil && value.is_empty();
@@ -85,7 +85,7 @@ impl RegisterTable {
         }
     }
 
-    /// Returns true for a compare-and-set that saw another value.
+    /// Returns true for a compare-and-set that failed because the value did not match.
     #[inline]
     fn is_mismatch(&self, index: usize) -> bool {
         self.functions[self.table.function(index)] == RegisterFunction::Cas

@@ -1,6 +1,6 @@
-//! Splits a text into the tokens that were appended to it.
+//! Splits a string into the tokens that were appended to it.
 //!
-//! Tokens must be prefix-free: no token begins with another one. Then a text can be split in one way only.
+//! The tokens must be prefix-free (none is a prefix of another), which makes the split unique.
 //!
 //! ```text
 //! append "3;"  append "17;"   "3;17;" is 3; and 17;
@@ -9,17 +9,17 @@
 
 use crate::sort::sorted_unique;
 
-/// The rule that finds the end of the first token of a text.
+/// A strategy for finding the end of the first token in a string.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Tokenizer {
-    /// A token ends with this byte, which occurs nowhere else in a token. This is the fastest rule.
+    /// Every token ends with this byte and contains it nowhere else. This is the fastest strategy.
     Terminator(u8),
-    /// A token has one of these lengths in bytes, in ascending order.
+    /// The possible token lengths in bytes, in ascending order.
     Lengths(Vec<usize>),
 }
 
 impl Tokenizer {
-    /// Creates the rule for one token. The others follow through [`Tokenizer::add`] and [`Tokenizer::finish`].
+    /// Creates a tokenizer from its first token. Pass the rest to [`Tokenizer::add`], then call [`Tokenizer::finish`].
     pub(super) fn new(token: &[u8]) -> Self {
         let mut tokenizer = match token.last() {
             Some(last) if last.is_ascii() => Self::Terminator(*last),
@@ -29,7 +29,7 @@ impl Tokenizer {
         tokenizer
     }
 
-    /// Adapts the rule to another token, which may lack the terminator that all tokens so far have.
+    /// Adds a token, falling back to length-based splitting if it does not use the common terminator.
     pub(super) fn add(&mut self, token: &[u8]) {
         if let Self::Terminator(terminator) = self
             && end(*terminator, token) != Some(token.len())
@@ -38,8 +38,8 @@ impl Tokenizer {
         }
     }
 
-    /// Completes the rule. `tokens` are the tokens that were added before; they must not be empty. Returns `None` if
-    /// they are not prefix-free.
+    /// Finalizes the tokenizer. `tokens` must yield the previously added tokens, which must be non-empty. Returns
+    /// `None` if they are not prefix-free.
     pub(super) fn finish<'t>(self, tokens: impl Iterator<Item = &'t [u8]>) -> Option<Self> {
         if matches!(self, Self::Terminator(_)) {
             return Some(self);
@@ -47,7 +47,7 @@ impl Tokenizer {
         let mut tokens: Vec<_> = tokens.into_iter().collect();
         tokens.sort_unstable();
         tokens.dedup();
-        // In this order, a token is followed by one that begins with it, if there is any.
+        // In sorted order, a token that is a prefix of any other token is a prefix of the next one.
         if tokens.windows(2).any(|pair| pair[1].starts_with(pair[0])) {
             return None;
         }
@@ -63,8 +63,8 @@ impl Tokenizer {
         }
     }
 
-    /// Returns the length of the first token of a text, or `None` if the text begins with no token. `is_known` tells which
-    /// tokens exist. With a terminator, the result may be a token that does not exist.
+    /// Returns the length of the token at the start of `text`, or `None` if there is none. `is_known` tests whether a
+    /// token exists. Terminator-based splitting may return an unknown token.
     pub(super) fn first_length(&self, text: &[u8], is_known: impl Fn(&[u8]) -> bool) -> Option<usize> {
         match self {
             Self::Terminator(terminator) => end(*terminator, text),

@@ -1,11 +1,11 @@
-//! Finds indeterminate writes that no operation can have observed, so that the search may leave them out.
+//! Finds indeterminate writes that no operation can have observed, so that the search can skip them.
 //!
 //! ```text
 //! write 7  |------ ...      indeterminate
 //! read 3         |--|       no operation saw 7, so the write plays no part
 //! ```
 //!
-//! In doubt a write stays, which is always sound. The cost is linear in the history.
+//! When unsure, the analysis keeps a write, which is always sound. It runs in time linear in the history size.
 
 use super::KvOperation;
 use super::explain::seen;
@@ -14,14 +14,14 @@ use crate::history::Completion;
 use crate::kv::{KvOp, KvRet};
 use crate::value::Value;
 
-/// The maximum cost of searching texts for other texts, in bytes times searched texts. Beyond it, the text writes that are
-/// left stay.
+/// The budget for substring searches, in bytes scanned times patterns. Once it is spent, all remaining string writes
+/// are kept.
 const TEXT_COST_MAX: usize = 1 << 26;
 
-/// Returns the trace of a written value: a number or text that every state contains until the next overwrite.
+/// Returns a marker for a written value: a number or string that every state contains until the next overwrite.
 ///
-/// Texts and lists grow at their end, and a text to which something else is appended becomes the first element of a list.
-/// An empty value has no trace. A boolean or a fraction has one, but is treated as if it had none, which is sound.
+/// Strings and lists grow at the end, and appending a non-string to a string makes the string the first element of a
+/// list. An empty value has no marker. Booleans and fractions are conservatively treated as having none.
 fn trace(value: &Value) -> Option<&Value> {
     match value {
         Value::Int(_) => Some(value),
@@ -35,15 +35,16 @@ fn trace(value: &Value) -> Option<&Value> {
     }
 }
 
-/// Marks the writes that the search may leave out. See [`Pruning::unobserved`](crate::Pruning::unobserved).
+/// Marks the writes that the search can skip. See [`Pruning::unobserved`](crate::Pruning::unobserved).
 ///
-/// Proof. Take a linearization with an indeterminate write `w` whose trace no operation observed. Every state from `w` to
-/// the next overwrite contains the trace. So there is no read among them, no failed compare-and-set that returned the value,
-/// and none that swapped. Indeterminate compare-and-sets that do not swap can be left out. The rest are writes, which are
-/// legal in every state, so the order stays legal without `w`.
+/// Proof. Take a linearization with an indeterminate write `w` whose marker (see `trace`) is never observed. Every
+/// state from `w` to the next overwrite contains the marker. So that span has no read, no successful compare-and-set,
+/// and no failed one that returned the value. Indeterminate compare-and-sets that do not swap can be dropped. The rest
+/// are writes, which are legal in any state, so the order stays legal without `w`.
 ///
-/// A compare-and-set that failed without returning a value proves that the expected value was absent. `w` may be the reason,
-/// as in an indeterminate `write 2` followed by a failed `cas nil -> 1`. On such a key nothing is left out.
+/// A compare-and-set that failed without returning a value proves that the key did not hold the expected value. `w` may
+/// be the reason, as in an indeterminate `write 2` followed by a failed `cas nil -> 1`. No writes are skipped on such a
+/// key.
 pub(super) fn unobserved(operations: &[&KvOperation]) -> Vec<bool> {
     let mut candidates: Vec<(usize, &Value)> = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
@@ -65,12 +66,13 @@ pub(super) fn unobserved(operations: &[&KvOperation]) -> Vec<bool> {
     unobserved
 }
 
-/// Marks indeterminate puts of one value beyond the number of operations that may have seen the value. The puts that were
-/// invoked first stay.
+/// Marks surplus indeterminate puts, where a value has more such puts than possible readers. The earliest-invoked puts
+/// are kept.
 ///
-/// Proof. A put that no operation sees before the next overwrite can be left out, so some linearization has a reader of its
-/// own for each put. If it contains a put that is marked here, it lacks one that stays. The two can be exchanged, because
-/// the latter was invoked earlier and never completed. This holds only without appends: then a reader sees a whole value.
+/// Proof. A put that is not observed before the next overwrite can be dropped, so in some linearization each put has
+/// its own reader. If that linearization uses a marked put, then some kept put is unused. The two can be swapped,
+/// because the kept put was invoked earlier and never completed. This holds only without appends, when a reader sees
+/// one whole value.
 fn mark_surplus_puts(operations: &[&KvOperation], unobserved: &mut [bool]) {
     if operations.iter().any(|operation| matches!(operation.op, KvOp::Append { .. })) {
         return;
@@ -100,8 +102,8 @@ fn mark_surplus_puts(operations: &[&KvOperation], unobserved: &mut [bool]) {
     }
 }
 
-/// Marks the candidates whose traces no operation observed. A compare-and-set that stays observes its expected value, so
-/// further candidates may have to stay.
+/// Marks the candidate writes that no operation observed. A compare-and-set that is kept observes its expected value,
+/// which may force further candidates to be kept.
 fn without_observers<'h>(
     operations: &[&'h KvOperation],
     candidates: Vec<(usize, &'h Value)>,
@@ -115,14 +117,14 @@ fn without_observers<'h>(
         match trace {
             Value::Int(number) => numbers.entry(*number).or_default().push(index),
             Value::Text(text) => texts.push((index, text.as_ref())),
-            Value::Nil | Value::Literal(_) | Value::List(_) => unreachable!("a trace is a number or a text"),
+            Value::Nil | Value::Literal(_) | Value::List(_) => unreachable!("a marker is a number or a string"),
         }
     }
     let expected = |index: usize| match &operations[index].op {
         KvOp::Cas { expected, .. } if operations[index].completion == Completion::Info => Some(expected),
         _ => None,
     };
-    // An indeterminate compare-and-set whose new value has no trace is no candidate and stays.
+    // An indeterminate compare-and-set whose new value has no marker is not a candidate, so it is kept.
     observed.extend((0..operations.len()).filter(|index| !unobserved[*index]).filter_map(expected));
     let (mut searched, mut text_cost) = (HashSet::default(), 0usize);
     while let Some(value) = observed.pop() {

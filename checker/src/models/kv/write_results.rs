@@ -1,12 +1,13 @@
-//! Checks a key-value store whose writes and deletes return something: whether the key existed, its last value, or a version.
+//! Checks a key-value store whose writes and deletes return a result: whether the key existed, its previous value, or a
+//! version.
 //!
 //! ```text
 //! put x 1       delete x -> found       delete x -> found          the second delete cannot find the key
 //! put x 1 -> version 7                  put x 2 -> version 7       two values have one version
 //! ```
 //!
-//! A version may count the writes of the key, or those of the whole store. In both cases each new value has a higher one than the
-//! value before it, and a deleted key may begin again.
+//! Versions may be per key or global. Either way, each new value of a key must have a higher version than the previous
+//! value. Versions may restart after a delete.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -24,13 +25,13 @@ use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, Verdict};
 use crate::verify::NotProven;
 
-/// The specification of such a store.
+/// The specification of a key-value store whose writes and deletes return results.
 #[derive(Debug)]
 struct ReturningStore(KvSpec);
 
 type ReturningRet = (KvRet, Option<WriteResult>);
 
-/// The value of a key, and the last version that a write has returned since the key exists.
+/// A key's value, and the last version returned by a write since the key was created.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct VersionedValue {
     value: Value,
@@ -89,7 +90,7 @@ impl Spec for ReturningStore {
     }
 }
 
-/// What an operation needs of the value in a plain store, it needs here too.
+/// Delegates to the plain store's pruning rules, whose constraints on values also hold here.
 impl Pruning<Self> for ReturningStore {
     fn is_read_only(&self, op: &KvOp, ret: Option<&ReturningRet>) -> bool {
         self.0.is_read_only(op, ret.map(|(ret, _)| ret))
@@ -120,15 +121,15 @@ impl Pruning<Self> for ReturningStore {
     }
 }
 
-/// A history with the results of its writes, and the same history without them. That one is checked first: it is faster to
-/// decide, and its violations have better explanations.
+/// A history with (`full`) and without (`plain`) its write results. `plain` is checked first, because that is faster
+/// and produces better explanations.
 #[derive(Debug)]
 struct HistoryWithResults<'a> {
     plain: ModelHistory<'a>,
     full: ModelHistory<'a>,
 }
 
-/// Adds the results of a recording's writes to its operations. `plain` judges these operations with the specification.
+/// Attaches the recorded write results to `history`. `plain` checks the same history without the results.
 pub(super) fn with_results<'a>(
     recording: &Recording<'_>,
     (spec, history): (KvSpec, &History<KvOp, KvRet>),
@@ -175,7 +176,7 @@ impl JudgedHistory for HistoryWithResults<'_> {
         self.full.lane(id)
     }
 
-    /// A violation without the results is one with them too.
+    /// Verifies the certificate. A violation in the history without write results also holds for the full history.
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
         match outcome.verdict {
             Verdict::Invalid => {

@@ -1,12 +1,12 @@
-//! The positions of consumers: where each poll must continue.
+//! Tracks consumer positions to determine where each poll must resume.
 //!
 //! ```text
 //! poll -> x: [0 7]      assign x y      poll -> x: [0 7]       illegal: the consumer keeps x, and its position in x
 //! poll -> x: [0 7]      assign y        assign x      poll -> x: [0 7]
 //! ```
 //!
-//! An aborted transaction that polled records returns to the positions before it. A consumer may continue anywhere after a poll
-//! whose result is unknown, and at any time while it has a subscription.
+//! If a transaction polls records and then aborts, the consumer reverts to its previous positions. A consumer may
+//! resume anywhere after a poll with an unknown result, and at any time while it has a subscription.
 
 use std::sync::Arc;
 
@@ -15,15 +15,15 @@ use crate::ending::Ending;
 use crate::hash::{HashMap, IndexMap};
 use crate::history::{OpId, ProcessId};
 
-/// The offset of the last record that a consumer polled from a key, and the poll.
+/// The offset of the last record that a consumer polled from a key, and the ID of that poll.
 pub(super) type Position = (u64, OpId);
 
-/// The last poll of a consumer that read its keys from their beginning, if that poll returned no record. Jepsen and Maelstrom end
-/// their tests with such consumers, which poll until they have seen every acknowledged record or the time is up.
+/// The final, empty poll of a consumer that read its keys from the beginning. Jepsen and Maelstrom end their tests with
+/// such consumers, which poll until they have seen every acknowledged record or time out.
 pub(super) struct FinalPoll<'h> {
     pub(super) id: OpId,
     pub(super) keys: &'h [Arc<str>],
-    /// The stamp at which the consumer went back to the beginning.
+    /// The time at which the consumer rewound to the beginning.
     pub(super) since: u64,
 }
 
@@ -34,7 +34,7 @@ struct Consumer<'h> {
 }
 
 impl LogHistory {
-    /// Returns the uses of each key, in the order of the invocations.
+    /// Groups sends and polls by key, in invocation order.
     pub(super) fn by_key(&self) -> UsesByKey<'_> {
         let mut keys = UsesByKey::default();
         let mut consumers: HashMap<ProcessId, Consumer<'_>> = HashMap::default();
@@ -66,7 +66,7 @@ impl LogHistory {
 }
 
 impl<'h> Consumer<'h> {
-    /// Follows the steps of an operation, and adds its uses of keys.
+    /// Applies an operation to this consumer's state, and records its sends and polls in `keys`.
     fn execute(&mut self, id: OpId, operation: &'h LogOperation, keys: &mut UsesByKey<'h>) {
         let (mut moved, mut polls) = (HashMap::default(), false);
         for step in &operation.steps {

@@ -15,13 +15,13 @@ use crate::phrases::{brief, by_process, edge};
 use crate::value::Value;
 use crate::verdict::{EdgeKind, Violation};
 
-/// A record that a transaction polled: the transaction that sent it, its key and its value.
+/// The origin of a polled record: the sending transaction, the key and the value.
 type PolledFrom<'h> = (OpId, &'h str, &'h Value);
 
-/// Returns a cycle of transactions, as a violation on one of its keys.
+/// Finds a cycle of transactions that poll each other's records, and reports it on one of the keys involved.
 pub(super) fn find(history: &LogHistory, keys: &UsesByKey<'_>) -> Option<Violation> {
     let sources = sources(history, keys);
-    // A depth-first search. The path has each transaction with the number of its sources that were followed.
+    // Iterative depth-first search. Each path entry is a transaction and the number of its edges already followed.
     let (mut is_done, mut depths) = (vec![false; sources.len()], vec![None; sources.len()]);
     for start in 0..sources.len() {
         let mut path = vec![(start, 0)];
@@ -44,7 +44,7 @@ pub(super) fn find(history: &LogHistory, keys: &UsesByKey<'_>) -> Option<Violati
     None
 }
 
-/// Returns for each transaction that did not fail the records that it polled and that only one transaction can have sent.
+/// For each transaction that did not fail, returns the records it polled that have a unique sender.
 fn sources<'h>(history: &LogHistory, keys: &UsesByKey<'h>) -> Vec<Vec<PolledFrom<'h>>> {
     let mut sources = vec![Vec::new(); history.operations.len()];
     for (key, uses) in keys {

@@ -1,4 +1,4 @@
-//! Puts the faults of a key's log in words.
+//! Builds violation messages for log anomalies.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ impl KeyLog<'_, '_> {
         format!("{} by process {process}", brief(&steps.join(", ")))
     }
 
-    /// Returns the value that an operation shows at an offset.
+    /// Formats the value that an operation sent or polled at offset `at`.
     fn shown(&self, id: OpId, at: u64) -> String {
         let polled = |records: &[PolledRecord]| {
             records.iter().find(|(offset, _)| *offset == at).map(|(_, value)| value.clone())
@@ -43,14 +43,14 @@ impl KeyLog<'_, '_> {
         brief(&value.unwrap_or(Value::Nil).to_string())
     }
 
-    /// Explains a fault.
+    /// Converts a log anomaly into a violation.
     pub(super) fn explain(&self, fault: Fault, records: &BTreeMap<u64, Record<'_>>) -> Violation {
         let (kind, message, operations) =
             self.content_fault(fault, records).unwrap_or_else(|| self.order_fault(fault, records));
         Explanation::from_steps(kind, message, Vec::new()).violation(NAME, Some(self.key), operations)
     }
 
-    /// Explains a fault of the content of the log: its kind, its sentence, and the operations that prove it.
+    /// Returns the kind, message and witness operations for an anomaly in the log's contents.
     fn content_fault(&self, fault: Fault, records: &BTreeMap<u64, Record<'_>>) -> Option<FaultInWords> {
         let key = self.key;
         Some(match fault {
@@ -85,7 +85,7 @@ impl KeyLog<'_, '_> {
                 let sent = records[&offset].shown_by;
                 let poll = records[&polled].polled_by.unwrap_or(records[&polled].shown_by);
                 let message = format!(
-                    "no poll returned {} although {} was acknowledged, and {} shows a record behind it",
+                    "no poll returned {} although {} was acknowledged, and {} shows a later record",
                     value_at(records, offset),
                     self.by(sent),
                     self.by(poll)
@@ -117,7 +117,7 @@ impl KeyLog<'_, '_> {
         })
     }
 
-    /// Explains a fault in the order of sends or polls.
+    /// Returns the kind, message and witness operations for an anomaly in the order of sends or polls.
     fn order_fault(&self, fault: Fault, records: &BTreeMap<u64, Record<'_>>) -> FaultInWords {
         match fault {
             Fault::Reordered { offset, sent_by, later, shown_by } => {
@@ -142,7 +142,8 @@ impl KeyLog<'_, '_> {
                     skips
                 } else {
                     format!(
-                        "{skips}: the consumer's poll before it had ended at offset {from}, and this one begins at {to}"
+                        "{skips}: the consumer's previous poll ended at offset {from}, and this one \
+                         begins at {to}"
                     )
                 };
                 ("skipped", message, vec![before, poll, records[&missed].shown_by])
@@ -153,14 +154,15 @@ impl KeyLog<'_, '_> {
                     format!("{words} shows offset {to} after offset {from}")
                 } else {
                     format!(
-                        "{words} goes back to offset {to}: the consumer's poll before it had ended at offset {from}"
+                        "{words} goes back to offset {to}: the consumer's previous poll ended at offset {from}"
                     )
                 };
                 ("went-back", message, vec![before, poll])
             }
             Fault::SentBack { operation, before, offset } => {
                 let message = format!(
-                    "{} added {} at offset {offset} although an earlier step of it had reached offset {before}",
+                    "{} added {} at offset {offset} although one of its earlier steps had reached \
+                     offset {before}",
                     self.by(operation),
                     value_at(records, offset)
                 );
@@ -171,12 +173,12 @@ impl KeyLog<'_, '_> {
             | Fault::Unsent { .. }
             | Fault::Duplicated { .. }
             | Fault::Lost { .. }
-            | Fault::ProcessedTwice { .. } => unreachable!("a fault of the content"),
+            | Fault::ProcessedTwice { .. } => unreachable!("not an ordering anomaly"),
         }
     }
 }
 
-/// The kind of a fault, its sentence, and the operations that prove it.
+/// An anomaly's kind, message and witness operations.
 type FaultInWords = (&'static str, String, Vec<OpId>);
 
 fn value_at(records: &BTreeMap<u64, Record<'_>>, offset: u64) -> String {

@@ -1,12 +1,13 @@
-//! Decides one key of a log in near-linear time: finds its records by their offsets, the send of each, and an order of all steps.
+//! Checks one log key in near-linear time: indexes records by offset, matches each to its send, and orders all steps.
 //!
 //! ```text
 //! send 7 -> offset 4     |--|
 //! send 8 -> offset 2              |--|      reordered: a later send got a smaller offset
 //! ```
 //!
-//! Records take effect in the order of their offsets. Each does so once its send and all those before it have begun. A poll takes
-//! effect after the last record that it returned. If a poll or an acknowledgement ends before that, there is no order.
+//! Records take effect in offset order, each as soon as its own send and all preceding sends have begun. A poll takes
+//! effect after the last record that it returned. If a poll or acknowledgement completes before that point, no valid
+//! order exists.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -20,35 +21,35 @@ use crate::sort::SharedSort;
 use crate::value::Value;
 use crate::verdict::Violation;
 
-/// The verdict on a key.
+/// The verdict for one log key.
 pub(super) enum KeyVerdict {
-    /// The key is correct. `order` has the operation of each step in an order in which a log could have executed them.
+    /// The key is valid. `order` is a legal execution order of its steps, each identified by its operation.
     Valid {
         order: Vec<OpId>,
-        /// The number of acknowledged records behind the last one that was polled.
+        /// The number of acknowledged records after the last polled one.
         unseen: usize,
     },
     Invalid(Violation),
-    /// Equal values were sent more than once, and the sends did not return the offsets.
+    /// Records cannot be matched to sends, because a value was sent repeatedly and the sends returned no offsets.
     Ambiguous(String),
     /// The check was stopped.
     Stopped,
 }
 
-/// The steps on one key.
+/// The sends and polls on one log key.
 pub(super) struct KeyLog<'k, 'h> {
     pub(super) history: &'h LogHistory,
     pub(super) key: &'k str,
-    /// The uses of the key, in the order of the invocations.
+    /// The sends and polls on this key, in invocation order.
     pub(super) uses: &'k [(OpId, KeyUse<'h>)],
     pub(super) final_polls: &'k [FinalPoll<'h>],
 }
 
-/// A record of a key, as the offsets show it.
+/// A log record, reconstructed from the offsets in acknowledgements and polls.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record<'h> {
     pub(super) value: &'h Value,
-    /// The operation that showed the record first.
+    /// The first operation that reported this record.
     pub(super) shown_by: OpId,
     /// The first poll that returned the record.
     pub(super) polled_by: Option<OpId>,
@@ -56,33 +57,34 @@ pub(super) struct Record<'h> {
     pub(super) sent_by: Option<OpId>,
 }
 
-/// The reason why a key has no order. Records are given by their offsets.
+/// An anomaly in one key's log. Records are identified by offset.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
-    /// Two operations show different values at one offset.
+    /// Two operations report different values at the same offset.
     Conflict { offset: u64, one: OpId, other: OpId },
-    /// A poll returned a value that no operation sent, or only failed ones.
+    /// A poll returned a value that was never sent, or whose sends all failed.
     Unsent { poll: OpId, offset: u64, failed: Option<OpId> },
-    /// A value is at two offsets, but it was sent fewer times.
+    /// A value appears at more offsets than the number of times it was sent.
     Duplicated { one: u64, other: u64 },
-    /// A record was sent only after `shown_by` had shown it, or a record behind it.
+    /// A record's send began only after `shown_by` had observed that record or a later one.
     Reordered { offset: u64, sent_by: OpId, later: u64, shown_by: OpId },
-    /// A poll, or two successive ones, left out the record at `missed`.
+    /// The record at offset `missed` was skipped, within one poll or between two consecutive polls.
     Skipped { before: OpId, poll: OpId, from: u64, missed: u64, to: u64 },
-    /// A poll, or two successive ones, returned records in another order than that of their offsets.
+    /// Records were returned out of offset order, within one poll or across two consecutive polls.
     WentBack { before: OpId, poll: OpId, from: u64, to: u64 },
-    /// An operation had shown the offset `before`, and then a send of it got the offset `offset`, which is not larger.
+    /// An operation observed offset `before`, and one of its later sends was assigned an `offset` that is not higher.
     SentBack { operation: OpId, before: u64, offset: u64 },
-    /// An acknowledged record was never polled, although a consumer read the key from its beginning until `poll` returned no more.
+    /// An acknowledged record was never polled, although a consumer read the key from the start until `poll` came back
+    /// empty.
     Unseen { offset: u64, poll: OpId },
-    /// An acknowledged record was never polled, although one behind it was.
+    /// An acknowledged record was never polled, although a later record was.
     Lost { offset: u64, polled: u64 },
     /// Two committed transactions polled the same record, so it was processed twice.
     ProcessedTwice { offset: u64, one: OpId, other: OpId },
 }
 
 impl<'h> KeyLog<'_, 'h> {
-    /// Decides the key.
+    /// Checks this key's log and returns the verdict.
     pub(super) fn decide(&self) -> KeyVerdict {
         let mut records = match self.records() {
             Ok(records) => records,
@@ -106,7 +108,7 @@ impl<'h> KeyLog<'_, 'h> {
         KeyVerdict::Valid { order: self.order(&records), unseen }
     }
 
-    /// Iterates over the polls that returned records, each with the index of its use.
+    /// Iterates over the non-empty polls, yielding each operation's ID and records.
     fn polls(&self) -> impl Iterator<Item = (OpId, &'h [PolledRecord])> + '_ {
         self.uses.iter().filter_map(|(id, key_use)| match key_use {
             KeyUse::Poll { records, .. } if !records.is_empty() => Some((*id, *records)),
@@ -114,7 +116,7 @@ impl<'h> KeyLog<'_, 'h> {
         })
     }
 
-    /// Returns the records by their offsets, as acknowledgements and polls show them.
+    /// Reconstructs the records from acknowledgements and polls, keyed by offset.
     fn records(&self) -> Result<BTreeMap<u64, Record<'h>>, Fault> {
         let mut records: BTreeMap<u64, Record<'h>> = BTreeMap::new();
         let mut show = |offset: u64, value: &'h Value, id: OpId, is_poll: bool| {
@@ -142,7 +144,7 @@ impl<'h> KeyLog<'_, 'h> {
         Ok(records)
     }
 
-    /// Finds the send of each record that was polled. Returns a value for which that is not possible.
+    /// Matches each polled record to its send. If a value's sender is ambiguous, returns that value.
     fn find_senders(&self, records: &mut BTreeMap<u64, Record<'h>>) -> Result<Option<&'h Value>, Fault> {
         // For each value, the sends that did not return an offset, and one that failed.
         let mut sends: IndexMap<&Value, (Vec<OpId>, Option<OpId>)> = IndexMap::default();
@@ -185,7 +187,7 @@ impl<'h> KeyLog<'_, 'h> {
         Ok(sends.iter().find_map(is_ambiguous))
     }
 
-    /// Finds a record that was sent only after it, or a record behind it, had been shown.
+    /// Finds a record whose send began only after that record, or a later one, had been observed.
     fn reordered(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
         let returned = |id: OpId| self.history.get(id).returned;
         // For each record, the poll that returned it first in time.
@@ -223,7 +225,7 @@ impl<'h> KeyLog<'_, 'h> {
         None
     }
 
-    /// Finds a poll that does not return the next records.
+    /// Finds a poll that skips records or moves backwards.
     fn wrong_position(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
         for &(poll, key_use) in self.uses {
             let KeyUse::Poll { records: shown, after: mut last } = key_use else { continue };
@@ -243,7 +245,7 @@ impl<'h> KeyLog<'_, 'h> {
         None
     }
 
-    /// Finds a send whose offset is not behind all those that the earlier steps of its operation show.
+    /// Finds a send whose offset is not higher than every offset observed earlier in the same operation.
     fn sent_back(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
         let added = added_offsets(records);
         for steps in self.uses.chunk_by(|one, other| one.0 == other.0) {
@@ -296,7 +298,7 @@ impl<'h> KeyLog<'_, 'h> {
         None
     }
 
-    /// Returns the operation of each step in an order in which a log could have executed them.
+    /// Returns a legal execution order of the steps, each identified by its operation.
     fn order(&self, records: &BTreeMap<u64, Record<'h>>) -> Vec<OpId> {
         let invoked = |id: OpId| self.history.get(id).invoked;
         let mut steps = Vec::with_capacity(self.uses.len());
@@ -331,12 +333,12 @@ impl<'h> KeyLog<'_, 'h> {
     }
 }
 
-/// Returns the offset of each record, by its send and its value.
+/// Maps each record's `(sender, value)` pair to its offset.
 fn added_offsets<'h>(records: &BTreeMap<u64, Record<'h>>) -> HashMap<(OpId, &'h Value), u64> {
     records.iter().filter_map(|(offset, it)| Some(((it.sent_by?, it.value), *offset))).collect()
 }
 
-/// Finds an acknowledged record that was never polled, although one behind it was.
+/// Finds an acknowledged record that was never polled, although a later record was.
 fn lost(records: &BTreeMap<u64, Record<'_>>) -> Option<Fault> {
     let (polled, _) = records.iter().rfind(|(_, record)| record.polled_by.is_some())?;
     let (offset, _) = records.range(..*polled).find(|(_, record)| record.polled_by.is_none())?;

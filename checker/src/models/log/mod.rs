@@ -1,16 +1,16 @@
-//! Logs with offsets, as Kafka has them: producers send records to keys, consumers poll them in the order of their offsets.
+//! The Kafka-style log model: producers send records to keys, and consumers poll them in offset order.
 //!
 //! ```text
 //! send x 7 -> offset 0      send x 8 -> offset 1      poll -> x: [0 7], [1 8]
 //! ```
 //!
-//! A key is a partition of a topic. Its records never change, and each send adds one behind all others. A consumer continues
-//! after the last record that it polled, unless it had lost the key in between. A record below one that was polled must be polled
-//! by some consumer, or it is lost. Offsets may have gaps. `key_log` decides a key in near-linear time, and `verify` checks the
-//! result with code of its own. No transactions poll each other's records (`cycles`).
+//! A key corresponds to a topic partition. Records are immutable, each send appends one, and offsets may have gaps. A
+//! consumer resumes after the last record that it polled, unless the key was unassigned in between. A record is lost if
+//! no consumer polls it although a later record is polled. Transactions must not poll each other's records (`cycles`).
+//! `key_log` checks a key in near-linear time, and `verify` independently confirms the result.
 //!
-//! The model `exactly-once-log` also demands that each record is processed once: a transaction that polls commits the position of
-//! its consumer group with what it sends, so no two committed transactions may poll the same record.
+//! The `exactly-once-log` model also requires each record to be processed only once. A transaction commits its consumer
+//! group's position atomically with its sends, so no two committed transactions may poll the same record.
 
 mod consumers;
 mod cycles;
@@ -42,37 +42,37 @@ const NAME: &str = "log";
 /// A record that a poll returned: its offset and its value.
 type PolledRecord = (u64, Value);
 
-/// A step of an operation on logs.
+/// One step of a log operation.
 #[derive(Clone, Debug)]
 enum LogStep {
-    /// Adds a record to a key.
+    /// Appends a record to a key's log.
     Send {
         key: Arc<str>,
         value: Value,
         /// The offset of the record, if the send returned it.
         offset: Option<u64>,
     },
-    /// Returns the next records of the keys that the consumer has.
+    /// Fetches the next records from the keys assigned to the consumer.
     Poll { records: Vec<(Arc<str>, Vec<PolledRecord>)> },
-    /// Gives the consumer these keys, and takes all others away.
+    /// Replaces the consumer's assignment with the given keys.
     Assign {
         keys: Vec<Arc<str>>,
         /// True if the consumer goes back to the first record of each key.
         rewinds: bool,
     },
-    /// Lets the system give keys to the consumer, and take them away at any time.
+    /// Lets the system assign keys to the consumer and revoke them at any time.
     Subscribe,
 }
 
-/// An operation of a client: one step, or several in a transaction.
+/// A client operation: a single step, or a transaction of several steps.
 #[derive(Clone, Debug)]
 struct LogOperation {
     process: ProcessId,
     invoked: u64,
-    /// The stamp of the return, or [`u64::MAX`] if the operation is indeterminate.
+    /// The return timestamp, or [`u64::MAX`] if the operation is indeterminate.
     returned: u64,
     ending: Ending,
-    /// True if the operation is a transaction, which commits the position of its polls.
+    /// True if the operation is a transaction, which also commits the offsets that it polled.
     is_transaction: bool,
     steps: Vec<LogStep>,
 }
@@ -85,7 +85,7 @@ struct LogHistory {
     is_exactly_once: bool,
 }
 
-/// The use of a key by a step of an operation.
+/// A send or poll, restricted to a single key.
 #[derive(Clone, Copy, Debug)]
 enum KeyUse<'h> {
     Send {
@@ -94,12 +94,12 @@ enum KeyUse<'h> {
     },
     Poll {
         records: &'h [PolledRecord],
-        /// The position after which the poll must continue, if it has one.
+        /// The consumer position from which this poll must resume, if known.
         after: Option<Position>,
     },
 }
 
-/// The uses of each key, in the order of the invocations.
+/// The sends and polls on each key, in invocation order.
 type UsesByKey<'h> = IndexMap<&'h str, Vec<(OpId, KeyUse<'h>)>>;
 
 impl LogHistory {
@@ -111,7 +111,7 @@ impl LogHistory {
         self.operations.iter().enumerate().map(|(index, operation)| (op_id(index), operation))
     }
 
-    /// Decides each key, and looks for transactions that poll each other's records.
+    /// Checks each key, and looks for transactions that poll each other's records.
     fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
         let (stop, keys) = (StopSignal::new(bounds), self.by_key());
         let (mut cycle, final_polls) = (cycles::find(self, &keys), self.final_polls());
@@ -145,7 +145,7 @@ impl LogHistory {
                     (Verdict::Unknown, None)
                 }
                 KeyVerdict::Stopped => {
-                    reason.get_or_insert("a limit of time or memory was reached".to_owned());
+                    reason.get_or_insert("a time or memory limit was reached".to_owned());
                     (Verdict::Unknown, None)
                 }
             };
@@ -158,7 +158,7 @@ impl LogHistory {
         let verdicts = partitions.iter().map(|partition| partition.verdict);
         let verdict = verdicts.max_by_key(rank).unwrap_or(Verdict::Vacuous);
         if verdict == Verdict::Vacuous {
-            reason = Some("no record was acknowledged or polled: nothing to judge".to_owned());
+            reason = Some("no record was acknowledged or polled: nothing to check".to_owned());
         }
         if verdict == Verdict::Valid && unseen > 0 {
             let records = if unseen == 1 { "acknowledged record was" } else { "acknowledged records were" };

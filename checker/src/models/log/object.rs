@@ -1,6 +1,7 @@
-//! A log as an object: the operations of clients that know their positions, and the check of their histories.
+//! Typed log operations for clients that track their own offsets, and the check for their histories.
 //!
-//! The check is that of the model `log`, not linearizability: a poll may return fewer records than there are.
+//! Histories are checked against the `log` model rather than for linearizability, because a poll may return fewer
+//! records than are available.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -20,34 +21,33 @@ use crate::verdict::{Bounds, CheckOutcome};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogAction {
-    /// Add a record behind all others.
+    /// Append a record to the log.
     Send {
         /// The value of the record.
         value: Value,
     },
-    /// Return the records from an offset on.
+    /// Fetch records starting at an offset.
     Poll {
-        /// The offset that follows the last record which the consumer polled.
+        /// The offset to start from: one past the last record that the consumer polled.
         from: u64,
     },
-    /// Assign the log to the consumer anew. It may then continue at any record.
+    /// Reassign the log to the consumer, which may then resume at any record.
     Assign,
 }
 
-/// The return value of an action on a log.
+/// The result of a log action.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogRet {
     /// The offset of the record that was sent.
     Offset(u64),
-    /// The values of the records that a poll returned, in the order of their offsets. The first one is at the offset from which
-    /// the consumer polled.
+    /// The polled values in offset order, starting at the requested offset.
     Records(Arc<[Value]>),
     /// The log was assigned.
     Done,
 }
 
-/// An operation of a client: an action on the log of a key.
+/// A client operation on the log stored under a key.
 pub type LogOp = KeyedAction<LogAction>;
 
 /// The specification of a log whose offsets have no gaps.
@@ -55,7 +55,7 @@ pub type LogOp = KeyedAction<LogAction>;
 pub struct Log;
 
 impl Log {
-    /// Returns the check that no record is lost, doubled, reordered or skipped.
+    /// Returns a check that no record is lost, duplicated, reordered or skipped.
     pub fn records() -> Box<dyn Check<Self>> {
         Box::new(LogRecords)
     }
@@ -109,12 +109,12 @@ impl Spec for Log {
     }
 }
 
-/// Returns each record with its offset.
+/// Pairs each record with its offset, starting at `from`.
 fn numbered(from: u64, records: &[Value]) -> impl Iterator<Item = PolledRecord> {
     (from..).zip(records.iter().cloned())
 }
 
-/// The check of the model `log`.
+/// Checks a typed history against the `log` model.
 #[derive(Clone, Copy, Debug)]
 struct LogRecords;
 

@@ -1,4 +1,4 @@
-//! Reads recorded operations on logs: single ones, and the transactions of Jepsen's tests of Kafka.
+//! Parses recorded log operations, including the transactions in Jepsen's Kafka tests.
 //!
 //! ```text
 //! {:f :send, :key "x", :value 7}            returns the offset 0, or [0 7]
@@ -40,9 +40,9 @@ pub(crate) const EXACTLY_ONCE_LOG: ModelDefinition = ModelDefinition {
     read: |recorded, _| read(recorded, true),
 };
 
-/// Returns true if an operation sends or polls, or a step of one of the first transactions does.
+/// Returns true if the recording contains a send or poll, either standalone or in one of its first transactions.
 fn recognizes(usage: &UsedFunctions<'_, '_>) -> bool {
-    /// One transaction is enough; the first ones may have no steps.
+    /// How many transactions to inspect. One would suffice, but the first few may be empty.
     const EXAMINED: usize = 10;
     let is_log = |name: &str| matches!(name, "send" | "poll");
     let has_log_step = |raw: &RawOperation| {
@@ -79,7 +79,7 @@ fn read<'a>(recorded: &Recording<'a>, is_exactly_once: bool) -> Result<ModelHist
     Ok(Arc::new(LogHistory { operations, is_exactly_once }))
 }
 
-/// Returns true if a send has completed with a number that is not its value. Then no send repeats its value.
+/// Returns true if some send returned a number other than its value, which means that sends return offsets.
 fn returns_offsets(recorded: &Recording<'_>) -> bool {
     let plain = |value: &Value| pair(value).map_or(value, |(_, value)| value).clone();
     let mut sends = recorded.operations().filter(|raw| &*raw.function == "send" && raw.ending == Ending::Ok);
@@ -94,8 +94,8 @@ fn returns_offsets(recorded: &Recording<'_>) -> bool {
     })
 }
 
-/// Removes the offsets of sends that failed or are indeterminate. A transaction keeps them if a poll shows a record that only it can
-/// have sent, because then it has committed.
+/// Discards the offsets of failed and indeterminate sends. A transaction keeps its offsets if a poll returned a record
+/// that only it can have sent, since that proves it committed.
 fn forget_uncommitted_offsets(operations: &mut [LogOperation]) {
     // For each key and value, the number of sends that did not fail, and whether a poll shows it.
     let mut records: HashMap<(Arc<str>, Value), (usize, bool)> = HashMap::default();
@@ -184,7 +184,7 @@ fn expected_send(input: &Value) -> InvalidOperation {
     InvalidOperation::invocation(format!("a send needs a key and a value, not {}", brief(&input.to_string())))
 }
 
-/// Returns the step of a transaction, from its invocation and its completion.
+/// Parses one transaction step from its invocation and completion values.
 fn transaction_step(step: &Value, returned: Option<&Value>) -> Result<LogStep, InvalidOperation> {
     let items = |step: &Value| step.as_list().unwrap_or(&[]).to_vec();
     let returned = returned.map(items);
@@ -197,8 +197,8 @@ fn transaction_step(step: &Value, returned: Option<&Value>) -> Result<LogStep, I
     }
 }
 
-/// Returns a send. Its output is the offset, the pair of offset and value, or the value alone. If `returns_offsets` is true, a number
-/// is the offset even if it equals the value.
+/// Parses a send, whose output is an offset, an `[offset value]` pair, or the value alone. If `returns_offsets` is
+/// true, a number is taken as the offset even if it equals the value.
 fn send(
     key: &Arc<str>,
     value: &Value,
@@ -223,7 +223,7 @@ fn offset(value: &Value) -> Option<u64> {
     if let Value::Int(number) = value { u64::try_from(*number).ok() } else { None }
 }
 
-/// Returns a poll. Its output has the records of each key, or those of the only key that it asked for.
+/// Parses a poll, whose output is a map from keys to records, or just the records if it requested a single key.
 fn poll(key: Option<&Arc<str>>, output: Option<&Value>) -> Result<LogStep, InvalidOperation> {
     let wrong = |value: &Value| {
         InvalidOperation::completion(format!(

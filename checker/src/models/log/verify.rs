@@ -1,7 +1,7 @@
-//! Verifies verdicts on logs, with code that the check does not use.
+//! Verifies log verdicts independently of the code that produced them.
 //!
-//! The proof of a valid key is an order of its steps, which is executed on a log. The proof of an invalid one is a few
-//! operations that contradict each other, or contradict all operations together, by the definition of a log.
+//! A valid key's proof is an order of its steps, which is replayed on a log. An invalid key's proof is a small set of
+//! operations that violate the log semantics, either alone or in the context of the full history.
 
 use super::consumers::FinalPoll;
 use super::{KeyUse, LogHistory, UsesByKey};
@@ -16,7 +16,7 @@ use crate::verify::{NotProven, follows_from_parts};
 
 type Uses<'h> = [(OpId, KeyUse<'h>)];
 
-/// Verifies that every verdict of an outcome is proven.
+/// Verifies the proof of every verdict in `outcome`.
 pub(super) fn outcome(
     history: &LogHistory,
     outcome: &CheckOutcome,
@@ -69,7 +69,7 @@ pub(super) fn outcome(
     }
 }
 
-/// Executes the steps of a key in an order. Returns true if a log allows it, and if no step is missing.
+/// Replays a key's steps in `order`. Returns true if the order is legal and complete.
 fn replay(history: &LogHistory, uses: &Uses<'_>, order: &[OpId]) -> bool {
     let mut steps: HashMap<OpId, Vec<KeyUse<'_>>> = HashMap::default();
     let is_visible = |key_use: &KeyUse<'_>| !matches!(key_use, KeyUse::Poll { records: [], .. });
@@ -91,7 +91,7 @@ fn replay(history: &LogHistory, uses: &Uses<'_>, order: &[OpId]) -> bool {
     let (mut log, mut latest_invocation): (Vec<(u64, &Value)>, u64) = (Vec::new(), 0);
     let mut seen: HashSet<u64> = HashSet::default();
     for id in order {
-        // A forged order may name any number.
+        // A forged order may contain arbitrary IDs.
         let Some(step) = steps.get_mut(id).and_then(Vec::pop) else { return false };
         let operation = history.get(*id);
         latest_invocation = latest_invocation.max(operation.invoked);
@@ -133,7 +133,7 @@ fn replay(history: &LogHistory, uses: &Uses<'_>, order: &[OpId]) -> bool {
     !steps.values().any(is_left) && !log.iter().any(is_lost) && !is_processed_twice(history, uses, |_| true)
 }
 
-/// Returns true if a record was polled by two committed transactions among some operations, although that is forbidden.
+/// Returns true if two committed transactions selected by `is_wanted` polled the same record in exactly-once mode.
 fn is_processed_twice(history: &LogHistory, uses: &Uses<'_>, is_wanted: impl Fn(OpId) -> bool) -> bool {
     let commits = |id: OpId| history.get(id).is_transaction && history.get(id).ending == Ending::Ok;
     let polled = sights(uses, |id| is_wanted(id) && commits(id)).into_iter().filter(|(.., is_poll)| *is_poll);
@@ -152,10 +152,10 @@ fn polled_records<'h>(uses: &Uses<'h>) -> impl Iterator<Item = (u64, &'h Value)>
         .map(|(offset, value)| (*offset, value))
 }
 
-/// An offset with its value, the operation that shows them, and whether that is a poll.
+/// An observation of a record: `(offset, value, observing operation, is_poll)`.
 type Sight<'h> = (u64, &'h Value, OpId, bool);
 
-/// Returns the offsets that some operations show.
+/// Returns the records observed by the operations that `is_wanted` selects.
 fn sights<'h>(uses: &Uses<'h>, is_wanted: impl Fn(OpId) -> bool) -> Vec<Sight<'h>> {
     let mut sights = Vec::new();
     for (id, key_use) in uses.iter().filter(|(id, _)| is_wanted(*id)) {
@@ -170,11 +170,11 @@ fn sights<'h>(uses: &Uses<'h>, is_wanted: impl Fn(OpId) -> bool) -> Vec<Sight<'h
     sights
 }
 
-/// The sends of a key that did not fail.
+/// An index of the sends on one key, excluding failed sends.
 struct Sends<'h> {
-    /// The send that got each offset.
+    /// The acknowledged sends, keyed by offset and value.
     acknowledged: HashMap<(u64, &'h Value), Vec<OpId>>,
-    /// The sends of each value that got no offset.
+    /// The sends that returned no offset, keyed by value.
     others: HashMap<&'h Value, Vec<OpId>>,
     /// The number of sends of each value.
     counts: HashMap<&'h Value, usize>,
@@ -195,14 +195,14 @@ impl<'h> Sends<'h> {
         sends
     }
 
-    /// Returns the sends that may have added a record: the one that got its offset, or else those that got none.
+    /// Returns a record's possible senders: the send that returned its offset, or else sends that returned no offset.
     fn of(&self, offset: u64, value: &'h Value) -> &[OpId] {
         let acknowledged = self.acknowledged.get(&(offset, value));
         acknowledged.or_else(|| self.others.get(value)).map_or(&[], Vec::as_slice)
     }
 }
 
-/// Returns true if some operations on a key contradict the definition of a log.
+/// Returns true if the operations in `kept` prove that the key violates the log semantics.
 fn contradicts(history: &LogHistory, uses: &Uses<'_>, kept: &[OpId]) -> bool {
     let sends = Sends::new(history, uses);
     let mut few = sights(uses, |id| kept.contains(&id));
@@ -220,7 +220,7 @@ fn contradicts(history: &LogHistory, uses: &Uses<'_>, kept: &[OpId]) -> bool {
         || few.iter().any(|(offset, value, ..)| {
             sends.acknowledged.get(&(*offset, *value)).is_some_and(|senders| senders.len() > 1)
         });
-    // The earliest stamp at which a record with this offset or a larger one was there.
+    // The earliest time by which a record at this offset or a higher one is known to exist.
     let mut there_since = u64::MAX;
     let is_impossible = |(offset, value, id, is_poll): &Sight<'_>| {
         let senders = sends.of(*offset, value);
@@ -249,7 +249,7 @@ fn is_lost(uses: &Uses<'_>, few: &[Sight<'_>]) -> bool {
     few.iter().any(|(offset, ..)| Some(*offset) < last && !polled.contains(offset))
 }
 
-/// Returns true if one of the polls does not continue where its consumer was, or leaves out one of the records.
+/// Returns true if a poll in `kept` moves backwards from its consumer's position or skips one of the records.
 fn has_wrong_position(uses: &Uses<'_>, kept: &[OpId], few: &[Sight<'_>]) -> bool {
     // The records are sorted by their offsets.
     let is_wrong = |from: u64, to: u64| {
@@ -264,7 +264,7 @@ fn has_wrong_position(uses: &Uses<'_>, kept: &[OpId], few: &[Sight<'_>]) -> bool
     })
 }
 
-/// Returns true if a send of one of the operations added a record that is not behind one which an earlier step of it shows.
+/// Returns true if an operation in `kept` sent a record at or below an offset that one of its earlier steps observed.
 fn sends_back(uses: &Uses<'_>, sends: &Sends<'_>, kept: &[OpId], few: &[Sight<'_>]) -> bool {
     let offsets = |(id, key_use): &(OpId, KeyUse<'_>)| -> Vec<u64> {
         match key_use {
@@ -301,7 +301,7 @@ fn is_unseen(
     few.iter().any(|(offset, _, id, _)| history.get(*id).returned < since && !polled.contains(offset))
 }
 
-/// Returns true if some of the transactions cannot commit one after the other, each after those whose records it polled.
+/// Returns true if the selected transactions form a cycle in which each polled a record sent by another.
 fn has_cycle(history: &LogHistory, keys: &UsesByKey<'_>, is_wanted: impl Fn(OpId) -> bool) -> bool {
     let counts =
         |id: OpId| is_wanted(id) && history.get(id).is_transaction && history.get(id).ending != Ending::Fail;

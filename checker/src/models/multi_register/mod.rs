@@ -1,7 +1,7 @@
-//! Registers of which one operation reads and writes several at once. Together they are one linearizable object.
+//! The multi-register model: a linearizable object whose operations read and write several registers atomically.
 //!
-//! Registers that no operation connects do not affect each other. [`MultiRegister::from_history`] finds the groups of
-//! connected registers, and each group is a partition of its own.
+//! Registers that no operation connects are independent. [`MultiRegister::from_history`] finds the connected
+//! components, and each is checked as a separate partition.
 
 #[cfg(feature = "formats")]
 pub(crate) mod recorded;
@@ -21,7 +21,7 @@ use crate::value::Value;
 #[doc(hidden)]
 pub use crate::released::in_models_multi_register::*;
 
-/// A step of an operation on several registers: reads or writes one register, or swaps two.
+/// One step of a multi-register operation: a read, a write or a swap.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RegisterStep {
@@ -66,20 +66,20 @@ impl RegisterStep {
     }
 }
 
-/// Reads, writes and swaps that take effect at once, in this order.
+/// A sequence of reads, writes and swaps that executes atomically.
 pub type MultiRegisterOp = Arc<[RegisterStep]>;
 
-/// The specification of registers that operations access together.
+/// The specification of a set of registers with atomic multi-register operations.
 #[derive(Clone, Debug, Default)]
 pub struct MultiRegister {
-    /// The name of each register's group. If this is empty, there is only one group.
+    /// Maps each register to the name of its connected group. If empty, all registers form one group.
     groups: HashMap<Arc<str>, Arc<str>>,
-    /// For each group, the values of its registers before the first operation, as far as they are not nil.
+    /// The non-nil initial register values in each group.
     initial: HashMap<Arc<str>, BTreeMap<Arc<str>, Value>>,
 }
 
 impl MultiRegister {
-    /// Creates the specification for a history, whose operations connect registers to groups.
+    /// Creates the specification for `history`, grouping registers that are accessed together.
     pub fn from_history<R>(history: &History<MultiRegisterOp, R>) -> Self {
         // A union-find forest. Each register points to an earlier one of its group, and the first one to itself.
         let mut parents: IndexMap<&Arc<str>, usize> = IndexMap::default();
@@ -103,7 +103,7 @@ impl MultiRegister {
     }
 }
 
-/// Returns the first register of a group, and shortens the path to it.
+/// Returns the union-find root of a register's group, compressing the path along the way.
 fn root(parents: &mut IndexMap<&Arc<str>, usize>, mut number: usize) -> usize {
     while parents[number] != number {
         parents[number] = parents[parents[number]];
@@ -114,7 +114,7 @@ fn root(parents: &mut IndexMap<&Arc<str>, usize>, mut number: usize) -> usize {
 
 impl Spec for MultiRegister {
     type Op = MultiRegisterOp;
-    /// The values that the reads returned, in the order of the steps.
+    /// The values that the reads returned, in step order.
     type Ret = Arc<[Value]>;
     /// The values of the registers that are not nil.
     type State = BTreeMap<Arc<str>, Value>;
@@ -194,7 +194,7 @@ impl Pruning<Self> for MultiRegister {
     }
 
     fn state_bytes(&self, state: &BTreeMap<Arc<str>, Value>) -> usize {
-        // A node of a tree is about two thirds full.
+        // A B-tree node is about two-thirds full.
         state.len() * size_of::<(Arc<str>, Value)>() * 3 / 2
     }
 }

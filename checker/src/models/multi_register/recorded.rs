@@ -1,4 +1,4 @@
-//! Reads recorded operations on several registers.
+//! Parses recorded multi-register operations.
 
 use std::sync::Arc;
 
@@ -18,11 +18,11 @@ pub(crate) const MULTI_REGISTER: ModelDefinition = ModelDefinition {
     read: |recorded, options| read_linearizable(recorded, |it| MultiRegister::recorded(it, options)),
 };
 
-/// The names that recorded operations on several registers have.
+/// The function names accepted for recorded multi-register operations.
 pub(in crate::models) const FUNCTIONS: &[&str] = &["txn", "read", "write", "r", "w"];
 
 impl MultiRegister {
-    /// Returns the specification for a recorded history, with the initial values of the options.
+    /// Returns the specification for a recorded history, taking initial values from `options`.
     pub(crate) fn recorded(history: &History<MultiRegisterOp, Arc<[Value]>>, options: &JudgeOptions) -> Self {
         let (mut spec, given) = (Self::from_history(history), options.initial.clone().unwrap_or_default());
         for (key, group) in spec.groups.iter().filter(|(key, _)| *given.get(key) != Value::Nil) {
@@ -49,7 +49,7 @@ impl RecordedSpec for MultiRegister {
                 || output.iter().zip(op.iter()).any(|((step, _), invoked)| step != invoked)
             {
                 return Err(InvalidOperation::completion(format!(
-                    "it completes with other registers or written values than it began with in line {}",
+                    "the completion has different registers or written values than the invocation in line {}",
                     raw.invocation.line()
                 )));
             }
@@ -60,8 +60,8 @@ impl RecordedSpec for MultiRegister {
     }
 }
 
-/// Reads the steps of an operation, each with its value. A transaction has the form `[[:r x 1] [:w y 2] [:swap x
-/// y]]`. Reads and writes have that form too, or `[[x 1] [y 2]]`, or that of a map.
+/// Parses an operation's steps and their values. A transaction has the form `[[:r x 1] [:w y 2] [:swap x y]]`. Reads
+/// and writes may also be given as `[[x 1] [y 2]]` or as a map.
 fn steps(function: &str, value: &Value) -> Result<Vec<(RegisterStep, Value)>, String> {
     let expected = match function {
         "txn" => "a transaction like [[:r x nil] [:w y 2]]",

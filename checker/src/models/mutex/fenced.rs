@@ -1,4 +1,4 @@
-//! Mutexes whose operations carry values: the holder, and a fencing token that grows with each acquisition.
+//! Fenced mutexes, whose operations carry the holder and a fencing token that increases with each acquisition.
 //!
 //! ```text
 //! acquire -> 7     release     acquire -> 7        illegal: a resource could not tell the new holder from the old one
@@ -14,23 +14,23 @@ use crate::recheck::is_linearization;
 use crate::spec::{Call, Monitor, MonitorVerdict, Pruning, Spec};
 use crate::value::Value;
 
-/// An acquisition or a release, with the holder that it names. A release may name the result of the acquisition instead.
+/// An acquire or release and its holder. A release may identify the holder by the acquire's result instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HolderOp {
     pub(super) op: MutexOp,
-    /// Nil if the operation names no holder.
+    /// The lock holder, or nil if unspecified.
     pub(super) holder: Value,
 }
 
-/// The specification of a mutex that only its holder releases. A number that an acquisition returns is a fencing token.
+/// The specification of a mutex that only its holder may release. A numeric acquire result is a fencing token.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FencedMutex;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct FencedState {
-    /// The holder and the result of its acquisition, which is unknown for an indeterminate one. `None` if the mutex is free.
+    /// The holder and its acquire result (unknown if the acquire is indeterminate), or `None` if the mutex is free.
     held: Option<(Value, Option<Value>)>,
-    /// The largest token so far.
+    /// The highest fencing token issued so far.
     token: Option<i64>,
 }
 
@@ -61,7 +61,7 @@ impl Spec for FencedMutex {
             }
             _ => None,
         };
-        // An indeterminate operation that is not legal here was refused.
+        // An indeterminate operation that is illegal in this state is treated as rejected.
         next.or_else(|| ret.is_none().then(|| state.clone()))
     }
 
@@ -106,7 +106,7 @@ impl Pruning<Self> for FencedMutex {
 }
 
 impl Monitor<Self> for FencedMutex {
-    /// Tries the linearization of a plain mutex. Without one, there is none here either.
+    /// Tries the linearization found for a plain mutex. If the plain mutex has none, neither does the fenced one.
     fn decide(&self, operations: &[&Operation<HolderOp, Value>]) -> Option<MonitorVerdict> {
         let plain: Vec<_> = operations.iter().map(|operation| plain(operation)).collect();
         match Mutex.monitor().decide(&plain.iter().collect::<Vec<_>>())? {
@@ -116,7 +116,7 @@ impl Monitor<Self> for FencedMutex {
     }
 }
 
-/// Returns an operation without its values.
+/// Converts an operation to a plain mutex operation by dropping its holder and token.
 pub(super) fn plain(operation: &Operation<HolderOp, Value>) -> Operation<MutexOp, ()> {
     let Operation { process, invoked, returned, .. } = *operation;
     let completion = match operation.completion {

@@ -1,7 +1,7 @@
-//! Mutexes: acquired and released in turn.
+//! The mutex model: acquires and releases must alternate.
 //!
-//! An acquisition must find the mutex free, and a release must find it held. As in Knossos, it does not matter which
-//! client holds it. `fenced` has the mutex whose operations name holders and return tokens.
+//! An acquire must find the mutex free, and a release must find it held. As in Knossos, it does not matter which client
+//! holds it. See `fenced` for a mutex that tracks holders and fencing tokens.
 
 #[cfg(feature = "formats")]
 mod fenced;
@@ -18,7 +18,7 @@ use super::KeyedAction;
 use crate::history::Operation;
 use crate::spec::{Monitor, Spec};
 
-/// An action on a mutex: its acquisition or its release.
+/// A mutex action: acquire or release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MutexAction {
@@ -28,12 +28,12 @@ pub enum MutexAction {
     Release,
 }
 
-/// An operation of a client: acquires or releases the mutex of a key.
+/// A client operation that acquires or releases the mutex identified by a key.
 pub type MutexOp = KeyedAction<MutexAction>;
 
 type MutexOperation = Operation<MutexOp, ()>;
 
-/// The specification of a mutex that is free at first and cannot be acquired again while it is held.
+/// The specification of a non-reentrant mutex that is initially free.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mutex;
 
@@ -49,7 +49,7 @@ impl Spec for Mutex {
 
     fn step(&self, held: &bool, op: &MutexOp, ret: Option<&()>) -> Option<bool> {
         let acquires = op.action == MutexAction::Acquire;
-        // An indeterminate operation that is not legal here was refused.
+        // An indeterminate operation that is illegal in this state is treated as rejected.
         (acquires != *held || ret.is_none()).then_some(acquires)
     }
 

@@ -1,16 +1,16 @@
-//! Linearizes mutexes.
+//! A greedy linearization algorithm for mutex histories.
 //!
-//! An operation takes effect when it returns. If it is not legal then, a pending operation of the other kind takes
-//! effect just before it, the one that returns first:
+//! Each operation is linearized at its return. If it is illegal at that point, the earliest-returning pending operation
+//! of the opposite kind is linearized just before it:
 //!
 //! ```text
 //! acquire |---|   release |---------------|
 //!                 acquire |---|                   the release takes effect when this acquisition returns
 //! ```
 //!
-//! Waiting loses nothing, because an operation stays pending until it returns. If no operation of the other kind is
-//! pending, an interval refutes the history, unless it depends on an indeterminate operation that another interval
-//! needs as well. Then the search decides.
+//! Deferring is safe, because an operation stays available until it returns. If no operation of the opposite kind is
+//! pending, some time interval refutes the history. The exception is when two intervals compete for the same
+//! indeterminate operation, which is left to the general search.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -30,7 +30,7 @@ impl Linearize for Mutex {
             || (0u32..).zip(operations).filter(|(_, operation)| operation.completion != Completion::Fail);
         let returns = sorted(happened().filter_map(|(index, operation)| Some((operation.returned?, index))));
         let mut invocations = happened().peekable();
-        // The pending operations of each kind, the one that returns first on top.
+        // One heap of pending operations per kind, ordered by earliest return.
         let mut pending = [BinaryHeap::new(), BinaryHeap::new()];
         let mut is_placed = vec![false; operations.len()];
         let (mut order, mut is_held) = (Vec::with_capacity(operations.len()), false);

@@ -1,11 +1,11 @@
-//! Reads recorded operations on mutexes, whose values may be names of locks, holders or fencing tokens.
+//! Parses recorded mutex operations, whose values may be lock names, holders or fencing tokens.
 //!
 //! ```text
 //! acquire "a" by process 1      acquire "b" by process 2       two locks, or two holders of one lock?
 //! ```
 //!
-//! Values that several processes acquire are names. Otherwise the recording does not tell, and it is refused if the verdict
-//! depends on the answer.
+//! Values acquired by several processes are taken as lock names. Otherwise the recording is ambiguous, and it is
+//! rejected if the verdict depends on the interpretation.
 
 use super::fenced::{FencedMutex, HolderOp, plain};
 use super::{Mutex, MutexAction, MutexOp};
@@ -49,14 +49,14 @@ pub(crate) const FENCED_MUTEX: ModelDefinition = ModelDefinition {
 
 type HolderHistory = History<HolderOp, Value>;
 
-/// The meaning of the value with which an operation is invoked.
+/// How to interpret a mutex operation's argument.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ValueMeaning {
     Name,
     Holder,
 }
 
-/// Reads a recording whose values have no given meaning.
+/// Parses a recording, inferring whether its values are lock names or holders.
 fn detect<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
     let held = read(recording, ValueMeaning::Holder)?;
     let refuse = |id: OpId, message: &str| recording.invalid(id, &InvalidOperation::invocation(message));
@@ -84,19 +84,19 @@ fn detect<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<Model
     let are_processes = acquisitions()
         .all(|(_, it)| i64::try_from(it.process.0).is_ok_and(|n| it.op.holder == Value::Int(n)));
     if is_shared && !has_anonymous {
-        let assumption = "values are names of locks, because several processes acquire the same; \
-                          --model fenced-mutex reads them as holders";
+        let assumption = "values are lock names, because several processes acquire the same value; --model fenced-mutex \
+         reads them as holders";
         return Ok(assuming(assumption, judged(named, options)));
     }
     if !are_processes && is_illegal(&FencedMutex, &held) && !is_illegal(&FencedMutex, &named) {
-        let message = "the values may be names of locks or holders of one lock, and the verdict depends on it; choose \
-                       --model named-mutex or --model fenced-mutex";
+        let message = "the values may be lock names or holders of one lock, and the verdict depends on it; choose \
+         --model named-mutex or --model fenced-mutex";
         return Err(refuse(first, message));
     }
     Ok(judged(held, options))
 }
 
-/// Returns the first acquisition that repeats the result of another one, if all results are 0 or 1.
+/// If all acquires return 0 or 1, returns the first one whose result duplicates another's.
 fn repeated_flag(history: &HolderHistory) -> Option<OpId> {
     let (mut seen, mut repeated) = (HashMap::default(), None);
     for (id, operation) in history.iter() {
@@ -111,7 +111,7 @@ fn repeated_flag(history: &HolderHistory) -> Option<OpId> {
     repeated
 }
 
-/// Returns a history as that of a plain mutex if it has neither holders nor results.
+/// Selects the model for a history: a plain mutex if it has no holders or results, otherwise a fenced mutex.
 fn judged<'a>(history: HolderHistory, options: &JudgeOptions) -> ModelHistory<'a> {
     let mut operations = history.operations().iter();
     if operations.any(|it| it.op.holder != Value::Nil || it.ret().is_some_and(|ret| *ret != Value::Nil)) {
@@ -150,13 +150,13 @@ fn read(recording: &Recording<'_>, meaning: ValueMeaning) -> Result<HolderHistor
     })
 }
 
-/// Returns true if a completion says more than whether the operation was done.
+/// Returns true if a completion carries data beyond success or failure.
 fn is_result(raw: &RawOperation, output: &Value) -> bool {
     !is_consent(output) && !is_refusal(output) && raw.input.as_ref() != Some(output)
 }
 
-/// Returns the token or the handle in a result: the result itself, the second of a pair that repeats the invocation, or the
-/// field `fence` or `token` of a map.
+/// Extracts the fencing token or lock handle from a result. It may be the result itself, the second item of an
+/// `[argument token]` pair, or a map's `fence` or `token` field.
 fn result(raw: &RawOperation, output: &Value) -> Result<Value, InvalidOperation> {
     let Value::List(items) = output else { return Ok(output.clone()) };
     let is_token = |name: &Value| key_of(name).is_some_and(|name| ["fence", "token"].contains(&&*name));
@@ -164,8 +164,8 @@ fn result(raw: &RawOperation, output: &Value) -> Result<Value, InvalidOperation>
     match field.or(pair(output).filter(|(first, _)| raw.input.as_ref() == Some(first))) {
         Some((_, token @ Value::Int(_))) => Ok(token.clone()),
         _ => Err(InvalidOperation::completion(format!(
-            "the model cannot judge the result {output} of {}; record a fencing token as a number, or judge it with \
-             --model-command",
+            "the model cannot check the result {output} of {}; record a fencing token as a number, or \
+             check it with --model-command",
             raw.function
         ))),
     }

@@ -1,4 +1,4 @@
-//! Refutations of mutexes, with their explanations: an interval with too many operations of one kind.
+//! Mutex refutations (time intervals with too many acquires or too many releases) and their explanations.
 
 use super::{Mutex, MutexAction, MutexOperation};
 use crate::history::Completion;
@@ -6,11 +6,11 @@ use crate::models::refutation::{Explainer, Explanation, Refutation};
 use crate::sort::sorted;
 use crate::verdict::Violation;
 
-/// The number of operations that a sentence names. Of more it gives the number.
+/// The maximum number of operations listed in a message. The rest are only counted.
 const NAMED_MAX: usize = 4;
 
-/// A proof that a mutex has no linearization: an interval in which more operations of one kind ran than operations of
-/// the other kind can have separated.
+/// A proof that a mutex history is not linearizable: a time interval with too many acquires, or too many releases, for
+/// the two to alternate.
 ///
 /// ```text
 /// acquire |---|                                acquire |---|
@@ -19,17 +19,17 @@ const NAMED_MAX: usize = 4;
 #[derive(Debug)]
 pub(in crate::models) struct MutexRefutation {
     action: MutexAction,
-    /// The operations of that kind that ran within the interval, in the order of their invocations.
+    /// The operations of type `action` that ran entirely within the interval, in invocation order.
     within: Vec<u32>,
-    /// The operations of the other kind that may have taken effect in the interval.
+    /// The operations of the opposite type to `action` that may have taken effect in the interval.
     others: Vec<u32>,
-    /// True if the proof uses that the mutex is free at the start of the history.
+    /// True if the proof relies on the mutex being initially free.
     is_from_start: bool,
 }
 
 impl MutexRefutation {
-    /// Returns the shortest such interval that ends with the return of `last`. It counts the operations itself, so the
-    /// monitor need not be right.
+    /// Returns the shortest refuting interval that ends when `last` returns. This recounts the operations rather than
+    /// trusting the monitor.
     pub(super) fn ending_with(operations: &[&MutexOperation], last: u32) -> Option<Self> {
         let action = operations[last as usize].op.action;
         let until = operations[last as usize].returned?;
@@ -91,13 +91,13 @@ impl Refutation<Mutex> for MutexRefutation {
                 explainer.by(*next)
             ),
             (_, 0) => {
-                format!("the mutex was {did} {count} times within a time in which no operation {undid} it")
+                format!("the mutex was {did} {count} times in an interval in which no operation {undid} it")
             }
             (_, 1) => format!(
-                "the mutex was {did} {count} times within a time in which it was {undid} at most once"
+                "the mutex was {did} {count} times in an interval in which it was {undid} at most once"
             ),
             (_, others) => format!(
-                "the mutex was {did} {count} times within a time in which it was {undid} {others} times at most"
+                "the mutex was {did} {count} times in an interval in which it was {undid} at most {others} times"
             ),
         };
         let steps = vec![
@@ -107,9 +107,9 @@ impl Refutation<Mutex> for MutexRefutation {
                 _ => format!("meanwhile it can only have been {undid} by {}", names(others)),
             },
             if *is_from_start {
-                format!("it was free in the beginning, so there must be {count} at least to {other} it")
+                format!("it was initially free, so the number of operations that {other} it must be at least {count}")
             } else {
-                format!("between any two there must be one to {other} it: {} at least", count - 1)
+                format!("between any two of those, some operation must {other} it: at least {} in total", count - 1)
             },
         ];
         explainer

@@ -1,13 +1,13 @@
-//! Checks histories with drains: a client removes elements one by one until it finds none.
+//! Checks histories with drains, in which a client removes elements one by one until the queue is empty.
 //!
-//! A recorded drain is not one step, because other clients act between its removals. So it is replaced by one removal
-//! for each element and one that found nothing, all within its interval:
+//! A recorded drain is not atomic, because other clients can act between its removals. It is expanded into one removal
+//! per element plus one empty removal, all within the drain's time interval:
 //!
 //! ```text
 //! drain -> [1, 3] |------|     becomes     dequeue -> 1, dequeue -> 3, dequeue -> nothing |------|
 //! ```
 //!
-//! Certificates are about these removals. They number the operations of the history with the removals in it.
+//! Certificates refer to the expanded history and use its operation IDs.
 
 use super::{Queue, QueueAction, QueueOp, QueueRet};
 use crate::check::Check;
@@ -20,7 +20,7 @@ use crate::verify::{NotProven, verify_all};
 
 type QueueHistory = History<QueueOp, QueueRet>;
 
-/// Checks whether a history is linearizable. Each drain counts as many removals.
+/// Checks a history for linearizability, expanding each drain into individual removals.
 pub(super) fn check(queue: &Queue, history: &QueueHistory, bounds: &Bounds<'_>) -> CheckOutcome {
     if !has_drains(history) {
         return Linearizable.check(queue, history, bounds);
@@ -37,7 +37,7 @@ pub(super) fn check(queue: &Queue, history: &QueueHistory, bounds: &Bounds<'_>) 
     outcome
 }
 
-/// Verifies the certificates of an outcome of [`check`].
+/// Verifies the certificates produced by [`check`].
 pub(super) fn verify(
     queue: &Queue,
     history: &QueueHistory,
@@ -55,7 +55,7 @@ fn has_drains(history: &QueueHistory) -> bool {
     history.operations().iter().any(|operation| operation.op.action == QueueAction::Drain)
 }
 
-/// Replaces the drains of a history by removals. Returns for each operation of the result the one that it comes from.
+/// Expands drains into removals. Also returns the original ID of each operation in the expanded history.
 fn expand(history: &QueueHistory) -> (QueueHistory, Vec<OpId>) {
     let mut remaining = remaining_elements(history);
     let (mut expanded, mut origins) = (Vec::with_capacity(history.len()), Vec::with_capacity(history.len()));
@@ -83,7 +83,7 @@ fn expand(history: &QueueHistory) -> (QueueHistory, Vec<OpId>) {
     (History::from_sorted(expanded), origins)
 }
 
-/// Returns for each key how many elements no operation returned, at most.
+/// Returns, for each key, an upper bound on the number of elements that no operation returned.
 fn remaining_elements(history: &QueueHistory) -> HashMap<&str, usize> {
     let mut copies = HashMap::default();
     for operation in history.operations() {
@@ -105,7 +105,7 @@ fn remaining_elements(history: &QueueHistory) -> HashMap<&str, usize> {
     remaining
 }
 
-/// Replaces the removals in a violation by the drains that they come from.
+/// Maps the expanded removals in a violation back to their original drains.
 fn restore_drains(violation: &mut Violation, origins: &[OpId]) {
     let restore = |id: &mut OpId| *id = origins[id.index()];
     violation.operations.iter_mut().for_each(restore);
@@ -115,6 +115,6 @@ fn restore_drains(violation: &mut Violation, origins: &[OpId]) {
         restore(&mut edge.to);
         edge.evidence.iter_mut().for_each(restore);
     }
-    // Removals of one drain have no order.
+    // Removals within one drain are unordered.
     violation.edges.retain(|edge| edge.from != edge.to);
 }

@@ -1,7 +1,7 @@
-//! Queues, stacks and bags: objects into which elements are inserted, and from which they are removed.
+//! The queue, stack and bag models.
 //!
-//! The [`Discipline`] says which element a removal returns. The monitor decides histories in which every value is
-//! inserted at most once; the search decides the others.
+//! The [`Discipline`] determines which element a removal returns. The monitor handles histories in which every value is
+//! inserted at most once; the general search handles the rest.
 
 #[cfg(feature = "formats")]
 mod expanded_drains;
@@ -33,12 +33,12 @@ pub enum QueueAction {
     },
     /// Remove an element: `dequeue` or `pop`.
     Remove,
-    /// Remove all elements. This is one step to the specification. Recorded drains are mostly many removals by one
-    /// client, and are checked as such.
+    /// Remove all elements. The specification treats this as atomic. Recorded drains are usually a series of removals
+    /// by one client, and are checked as such.
     Drain,
 }
 
-/// The return value of an insertion into a queue, a stack or a bag, or of a removal from it.
+/// The result of an operation on a queue, stack or bag.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum QueueRet {
@@ -48,7 +48,7 @@ pub enum QueueRet {
     Taken(Value),
     /// A removal found no element.
     Empty,
-    /// The elements that a drain returned, in the order of their removal.
+    /// The elements that a drain returned, in removal order.
     Drained(Arc<[Value]>),
 }
 
@@ -57,7 +57,7 @@ pub enum QueueRet {
 pub enum Discipline {
     /// Removals return the oldest element, as in a queue.
     Fifo,
-    /// Removals return the youngest element, as in a stack.
+    /// Removals return the newest element, as in a stack.
     Lifo,
     /// Removals return any element, as in a bag, which is also called an unordered queue.
     Unordered,
@@ -95,7 +95,7 @@ impl Queue {
         Self { discipline: Discipline::Lifo }
     }
 
-    /// Creates a bag, which keeps no order.
+    /// Creates a bag: an unordered queue.
     pub const fn unordered() -> Self {
         Self { discipline: Discipline::Unordered }
     }
@@ -104,13 +104,13 @@ impl Queue {
 /// The elements of a queue, a stack or a bag.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum QueueState {
-    /// The elements of a queue or a stack, from the oldest to the youngest.
+    /// The elements of a queue or stack, oldest first.
     Sequence(VecDeque<Value>),
     /// The elements of a bag.
     ///
-    /// It is unknown which element an indeterminate removal removed. It matters only to a later removal that finds
-    /// the bag empty. So the state counts such removals, and matches them with the elements that must be gone by
-    /// then:
+    /// Which element an indeterminate removal took is unknown, and matters only when a later removal finds the bag
+    /// empty. The state therefore just counts such removals, and matches them lazily with the elements that must be
+    /// gone:
     ///
     /// ```text
     /// enqueue 1, enqueue 2     elements {1, 2}
@@ -119,9 +119,9 @@ pub enum QueueState {
     /// dequeue -> nothing       no elements: the indeterminate removal removed 1
     /// ```
     Bag {
-        /// The elements, each with the number of its copies.
+        /// Maps each element to its multiplicity.
         elements: BTreeMap<Value, usize>,
-        /// The number of elements, with their copies.
+        /// The total number of elements, including duplicates.
         count: usize,
         /// The number of indeterminate removals that are not yet matched with an element.
         unmatched_removals: usize,
@@ -167,7 +167,8 @@ impl QueueState {
         }
     }
 
-    /// Returns true if no element need be left. The elements of a bag are then matched with indeterminate removals.
+    /// Returns true if the collection can be empty. For a bag, this assigns the remaining elements to indeterminate
+    /// removals.
     fn try_empty(&mut self) -> bool {
         match self {
             Self::Sequence(elements) => elements.is_empty(),
@@ -181,7 +182,7 @@ impl QueueState {
     }
 }
 
-/// An operation of a client: inserts into the queue, stack or bag of a key, or removes from it.
+/// A client operation on the queue, stack or bag stored under a key.
 pub type QueueOp = KeyedAction<QueueAction>;
 
 type QueueOperation = Operation<QueueOp, QueueRet>;
@@ -201,7 +202,7 @@ impl Spec for Queue {
     }
 
     fn step(&self, state: &QueueState, op: &QueueOp, ret: Option<&QueueRet>) -> Option<QueueState> {
-        // Copying a state is expensive, so an illegal removal is refused first.
+        // Reject an illegal removal before cloning the state, which is expensive.
         if let (QueueState::Sequence(elements), Some(QueueRet::Taken(value))) = (state, ret) {
             let next = if self.discipline == Discipline::Fifo { elements.front() } else { elements.back() };
             if next != Some(value) {
@@ -277,7 +278,7 @@ impl Spec for Queue {
     }
 }
 
-/// The words for an object and its operations.
+/// The terms that messages use for a collection and its operations, such as "stack" and "push".
 struct Vocabulary {
     object: &'static str,
     insert: &'static str,

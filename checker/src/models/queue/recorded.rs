@@ -1,7 +1,7 @@
-//! Reads recorded operations on queues, stacks and bags.
+//! Parses recorded operations on queues, stacks and bags.
 //!
-//! In a recorded history, a removal that returned nil found nothing. A failed removal proves nothing, because most tools
-//! also record a timeout of the server as a failure.
+//! A removal that returned nil found the collection empty. A failed removal implies nothing, because most tools also
+//! record server timeouts as failures.
 
 use super::expanded_drains::{check, verify};
 use super::{Queue, QueueAction, QueueOp, QueueRet};
@@ -56,7 +56,7 @@ impl RecordedSpec for Queue {
                 value => QueueRet::Taken(value.clone()),
             }),
             QueueAction::Drain => {
-                returned_list(raw, "a drain returns the list of what it took").map(QueueRet::Drained)
+                returned_list(raw, "a drain must return the list of removed elements").map(QueueRet::Drained)
             }
         })?;
         Ok((KeyedAction::new(raw.key.clone().unwrap_or_default(), action), completion))

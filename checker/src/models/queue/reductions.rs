@@ -1,4 +1,4 @@
-//! Rules that prune the search over queues, stacks and bags, with the reasons why they are sound.
+//! Search pruning rules for queues, stacks and bags, with soundness arguments.
 
 use super::{Discipline, Queue, QueueAction, QueueOp, QueueOperation, QueueRet, QueueState};
 use crate::certificate::Reduction;
@@ -50,7 +50,7 @@ impl Pruning<Self> for Queue {
     fn state_bytes(&self, state: &QueueState) -> usize {
         match state {
             QueueState::Sequence(elements) => elements.capacity() * size_of::<Value>(),
-            // A node of a tree map is about two thirds full.
+            // A B-tree node is about two-thirds full.
             QueueState::Bag { elements, .. } => elements.len() * size_of::<(Value, usize)>() * 3 / 2,
         }
     }
@@ -67,7 +67,7 @@ impl Pruning<Self> for Queue {
         }
     }
 
-    /// Proposes the values that the operations in `about` insert or returned.
+    /// Proposes the values to keep in a reduced history: those inserted or returned by the operations in `about`.
     fn units(&self, operations: &[Reduced<QueueOp, QueueRet>], about: &[OpId]) -> Vec<Value> {
         let mut known = HashSet::default();
         let named = operations.iter().filter(|(id, _)| about.binary_search(id).is_ok());
@@ -88,10 +88,10 @@ fn returned(operation: &QueueOperation) -> &[Value] {
     }
 }
 
-/// Applies [`Reduction::Only`]: erases all values but `units`, with the operations that insert or remove them.
+/// Applies [`Reduction::Only`]: erases all values except `units`, along with their insertions and removals.
 ///
-/// A linearization without the erased elements is still one, because the others keep their order. An indeterminate
-/// removal that removed an erased element may be left out.
+/// A linearization stays valid without the erased elements, because the others keep their order. An indeterminate
+/// removal that took an erased element can be dropped.
 fn only(operations: &[Reduced<QueueOp, QueueRet>], units: &[Value]) -> Vec<Reduced<QueueOp, QueueRet>> {
     let units: HashSet<&Value> = units.iter().collect();
     let mut reduced = operations.to_vec();

@@ -1,7 +1,6 @@
-//! Refutations of queues, stacks and bags, with their explanations: a few operations that prove that there is no
-//! linearization.
+//! Queue, stack and bag refutations (small sets of operations that prove non-linearizability) and their explanations.
 //!
-//! The recheck uses the operations alone. It shares no code with the monitors.
+//! A refutation is verified against the operations alone, without sharing code with the monitors.
 
 use super::{Discipline, Queue, QueueAction, QueueOperation, QueueRet, Vocabulary};
 use crate::hash::{HashMap, HashSet};
@@ -11,30 +10,30 @@ use crate::sort::sorted;
 use crate::value::Value;
 use crate::verdict::Violation;
 
-/// Stands for an operation that does not exist.
+/// Sentinel index meaning "no operation".
 pub(super) const NONE: u32 = u32::MAX;
 
-/// The operations of one element, as indices into the history.
+/// The history indices of one element's insertion and removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::models) struct ElementOperations {
     pub(super) insert: u32,
-    /// The removal that returned the element. If there is none, the first indeterminate removal, which may have
-    /// removed it; [`NONE`] if there is none either.
+    /// The removal that returned the element. Failing that, the first indeterminate removal, which may have taken it,
+    /// or else [`NONE`].
     pub(super) remove: u32,
 }
 
-/// An element, with the stamps between which its insertion and its removal can take effect.
+/// An element and the time windows in which its insertion and removal can take effect.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Element {
     pub(super) operations: ElementOperations,
     pub(super) insert_earliest: u64,
     pub(super) insert_latest: u64,
-    /// The earliest stamp of the removal; [`u64::MAX`] if the element is never removed.
+    /// The earliest possible removal time; [`u64::MAX`] if the element is never removed.
     pub(super) remove_earliest: u64,
     pub(super) remove_latest: u64,
 }
 
-/// A proof that a queue, a stack or a bag has no linearization. Operations are indices into the history.
+/// A proof that a queue, stack or bag history is not linearizable. Operations are identified by history index.
 #[derive(Clone, Debug)]
 pub(in crate::models) enum QueueRefutation {
     /// A removal returned an element that was never inserted, or whose insertion `failed`.
@@ -45,10 +44,10 @@ pub(in crate::models) enum QueueRefutation {
     Premature { insert: u32, remove: u32 },
     /// In a queue, `first` was inserted before `second`, but removed after it.
     OutOfOrder { first: ElementOperations, second: ElementOperations },
-    /// A removal found nothing, although the elements of `chain` overlap from before its invocation until after its
-    /// return.
+    /// A removal found the collection empty, although the elements in `chain` kept it non-empty for the whole
+    /// operation.
     NeverEmpty { removal: u32, chain: Vec<ElementOperations> },
-    /// In a stack, the elements of `chain` overlap. One of them must lie below all others, but none can.
+    /// The stack elements in `chain` have overlapping lifetimes, so one must be below all the others, but none can be.
     NoLowest { chain: Vec<ElementOperations> },
 }
 
@@ -152,7 +151,7 @@ impl Explainer<'_, '_, Queue> {
         element.remove != NONE && self.operation(element.remove).1.ret().is_some()
     }
 
-    /// Says that no removal returned an element.
+    /// Formats a message stating that no removal returned the element.
     fn never_returned(&self, element: ElementOperations) -> String {
         let words = format!(
             "no operation reported that it had {} {}",
@@ -203,13 +202,13 @@ impl Explainer<'_, '_, Queue> {
         }
         let position = format!("{one} had been enqueued before it");
         let steps = vec![
-            format!("{before}, so {one} stands in front of {other}"),
+            format!("{before}, so {one} is ahead of {other}"),
             format!("{rule}, so {one} must be gone when {} takes {other}", self.by(second.remove)),
         ];
         self.lost(second, first, &position, steps)
     }
 
-    /// Explains an element that was removed although another one, which was removed later, had to leave first.
+    /// Explains an out-of-order removal: `early` was removed before `late`, although `late` had to be removed first.
     fn removed_too_early(
         &self,
         early: ElementOperations,
@@ -228,7 +227,7 @@ impl Explainer<'_, '_, Queue> {
         Explanation::from_cycle("out-of-order", message, edges)
     }
 
-    /// Explains an element that was removed although another one, which no removal returned, had to leave first.
+    /// Explains a lost element: `lost` had to be removed before `removed`, but no removal returned it.
     fn lost(
         &self,
         removed: ElementOperations,
@@ -275,7 +274,7 @@ impl Explainer<'_, '_, Queue> {
         Explanation::from_cycle("false-empty", message, edges)
     }
 
-    /// Says when each element of a chain was certainly inside, and that each overlaps with the next one.
+    /// Describes when each element in `chain` was definitely present, and how it overlaps with the next.
     fn overlaps(&self, chain: &[ElementOperations]) -> Vec<String> {
         let stay = |element: &ElementOperations| {
             let until = match element.remove {
@@ -291,27 +290,27 @@ impl Explainer<'_, '_, Queue> {
         chain.iter().map(stay).chain(chain.windows(2).map(overlap)).collect()
     }
 
-    /// Explains two elements of a stack of which neither can have been below the other.
+    /// Explains two stack elements where neither can have been below the other.
     fn crossed(&self, lower: ElementOperations, upper: ElementOperations) -> Explanation {
         let (one, other) = (self.element(lower.insert), self.element(upper.insert));
         let above = format!(
-            "{} finished before {} began, and that finished before {} began, so {other} lay above {one}",
+            "{} finished before {} began, and that finished before {} began, so {other} was above {one}",
             self.by(lower.insert),
             self.by(upper.insert),
             self.by(lower.remove)
         );
         if self.is_returned(upper) {
-            return self.removed_too_early(lower, upper, &format!("{other} lay above {one}"), above);
+            return self.removed_too_early(lower, upper, &format!("{other} was above {one}"), above);
         }
         let gone = format!("so {other} must be gone when {} takes {one}", self.by(lower.remove));
-        self.lost(lower, upper, &format!("{other} lay above it"), vec![above, gone])
+        self.lost(lower, upper, &format!("{other} was above it"), vec![above, gone])
     }
 
     fn no_lowest(&self, chain: &[ElementOperations]) -> Explanation {
         let (first, last) = (chain[0], chain[chain.len() - 1]);
         let names: Vec<String> = chain.iter().map(|element| self.element(element.insert)).collect();
         let message = format!(
-            "{} overlap on the stack, so one of them lay below all others, but none can have",
+            "{} overlap on the stack, so one of them must be below all others, but none can be",
             names.join(", ")
         );
         let mut steps = self.overlaps(chain);
@@ -332,14 +331,14 @@ impl Explainer<'_, '_, Queue> {
     }
 }
 
-/// The operations of a history by their values.
+/// An index of a history's insertions and removals by value.
 struct ValueIndex<'h> {
     operations: &'h [&'h QueueOperation],
-    /// The number of insertions of each value, without those that failed.
+    /// The number of insertions of each value, excluding failed ones.
     insertions: HashMap<&'h Value, usize>,
     /// The values that removals returned.
     returned: HashSet<&'h Value>,
-    /// The invocation of the first indeterminate removal.
+    /// The invocation time of the first indeterminate removal.
     unmatched_from: u64,
 }
 
@@ -392,7 +391,7 @@ impl<'h> ValueIndex<'h> {
         insertions == Some(&1) && !self.has_failed(insert)
     }
 
-    /// Returns the bounds of an element. `None` if the two operations are not its insertion and its removal.
+    /// Returns an element's time bounds, or `None` if the two operations are not its insertion and removal.
     fn bounds(&self, element: &ElementOperations) -> Option<Element> {
         let insert = self.operations[element.insert as usize];
         if !self.is_only_insertion(element.insert) {
@@ -416,8 +415,8 @@ impl<'h> ValueIndex<'h> {
         })
     }
 
-    /// Returns the earliest stamp at which an element can have been removed that no removal returned. `None` if the
-    /// claimed removal is not the first indeterminate one.
+    /// Returns the earliest possible removal time of an element that no removal returned. Returns `None` if the claimed
+    /// removal is not the first indeterminate one.
     fn earliest_unmatched(&self, element: &ElementOperations) -> Option<u64> {
         let is_returned = self.returned.contains(self.inserted(element.insert)?);
         let is_acknowledged = self.operations[element.insert as usize].ret().is_some();
@@ -425,8 +424,8 @@ impl<'h> ValueIndex<'h> {
         (is_acknowledged && !is_returned && claimed == self.unmatched_from).then_some(claimed)
     }
 
-    /// Returns the bounds of the elements of a chain. `None` unless each is certainly inside at some time, and from
-    /// before the previous one can have been removed.
+    /// Returns the time bounds of the elements in `chain`. Returns `None` unless each element is definitely present at
+    /// some time, starting before its predecessor can have been removed.
     fn overlapping(&self, chain: &[ElementOperations]) -> Option<Vec<Element>> {
         let bounds: Option<Vec<Element>> = chain.iter().map(|element| self.bounds(element)).collect();
         bounds.filter(|bounds| {

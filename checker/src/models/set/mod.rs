@@ -1,6 +1,6 @@
-//! Sets that only grow: elements are added, and all elements are read at once.
+//! The grow-only set model: clients add elements and read the whole set atomically.
 //!
-//! The monitor decides histories in which every element is added at most once; the search decides the others.
+//! The monitor handles histories in which every element is added at most once; the general search handles the rest.
 
 mod monitor;
 #[cfg(feature = "formats")]
@@ -33,7 +33,7 @@ pub enum SetAction {
     Read,
 }
 
-/// The return value of an addition to a set, or of a read of its elements.
+/// The result of a set operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SetRet {
@@ -43,12 +43,12 @@ pub enum SetRet {
     Elements(Arc<[Value]>),
 }
 
-/// An operation of a client: adds an element to the set of a key, or reads that set.
+/// A client operation on the set stored under a key.
 pub type SetOp = KeyedAction<SetAction>;
 
 type SetOperation = Operation<SetOp, SetRet>;
 
-/// The specification of a set that only grows.
+/// The specification of a grow-only set.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Set;
 
@@ -121,8 +121,7 @@ impl Pruning<Self> for Set {
         op.action == SetAction::Read
     }
 
-    /// Marks indeterminate additions of elements that no read shows. In a linearization, no read follows such an
-    /// addition.
+    /// Marks indeterminate additions that no read observed. No read can follow such an addition in a linearization.
     fn unobserved(&self, operations: &[&SetOperation]) -> Vec<bool> {
         let shown: HashSet<&Value> = operations.iter().flat_map(|operation| shown(operation)).collect();
         let unobserved = |operation: &&SetOperation| match (&operation.op.action, &operation.completion) {
@@ -133,7 +132,7 @@ impl Pruning<Self> for Set {
     }
 
     fn state_bytes(&self, state: &BTreeSet<Value>) -> usize {
-        // A node of a tree is about two thirds full.
+        // A B-tree node is about two-thirds full.
         state.len() * size_of::<Value>() * 3 / 2
     }
 
@@ -149,7 +148,8 @@ impl Pruning<Self> for Set {
         }
     }
 
-    /// Proposes the elements that operations add, and one that they show but that was never added.
+    /// Proposes the elements to keep in a reduced history: those that the operations in `about` add, plus one that they
+    /// read but that was never added.
     fn units(&self, operations: &[Reduced<SetOp, SetRet>], about: &[OpId]) -> Vec<Value> {
         let added = |operation: &SetOperation| match &operation.op.action {
             SetAction::Add { element } => Some(element.clone()),
@@ -168,7 +168,7 @@ impl Pruning<Self> for Set {
     }
 }
 
-/// Returns the elements that an operation shows; none if it is not a completed read.
+/// Returns the elements that a completed read returned, or an empty slice for any other operation.
 fn shown(operation: &SetOperation) -> &[Value] {
     match operation.ret() {
         Some(SetRet::Elements(elements)) => elements,
@@ -176,8 +176,8 @@ fn shown(operation: &SetOperation) -> &[Value] {
     }
 }
 
-/// Applies [`Reduction::Only`]: erases all elements but `units` from reads, and their additions. What remains of a
-/// linearization is one.
+/// Applies [`Reduction::Only`]: erases all elements except `units` from reads and drops their additions. This preserves
+/// linearizability.
 fn only(operations: &[Reduced<SetOp, SetRet>], units: &[Value]) -> Vec<Reduced<SetOp, SetRet>> {
     let units: HashSet<&Value> = units.iter().collect();
     let mut reduced = operations.to_vec();

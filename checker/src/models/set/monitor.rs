@@ -1,7 +1,7 @@
 //! Linearizes sets in which every element is added at most once, in time linear in the number of elements that were
 //! read.
 //!
-//! Reads must form a chain: each shows all elements that a smaller one shows.
+//! Reads must be totally ordered by inclusion: each must be a superset of every smaller read.
 //!
 //! ```text
 //! add 1 |-----------------------|
@@ -9,9 +9,10 @@
 //! read -> [1] |---|     read -> [2] |---|       illegal: neither shows all elements of the other
 //! ```
 //!
-//! The chain divides the operations into groups: first the additions that a read is the first to show, then the reads
-//! that show the same elements. A linearization exists exactly if no operation returned before one of an earlier
-//! group was invoked. Such pairs suffice: a cycle must lead back to an earlier group, and only real time can do that.
+//! This order splits the operations into alternating groups: the additions that a read is the first to observe, then
+//! all reads that return that same set. The history is linearizable if and only if no operation returned before an
+//! operation in an earlier group was invoked. Checking pairs suffices, because a cycle must lead back to an earlier
+//! group and only a real-time edge can do so.
 
 use super::refutation::SetRefutation;
 use super::{Set, SetAction, SetOperation, SetRet};
@@ -23,15 +24,15 @@ use crate::recheck::MonitorFailure;
 use crate::sort::SharedSort;
 use crate::value::Value;
 
-/// Stands for the first read of an addition that no read shows.
+/// Sentinel read index for an addition that no read observed.
 const NEVER: u32 = u32::MAX;
 
-/// A history in which every element is added at most once, and whose reads form a chain.
+/// A set history in which every element is added at most once and the reads are totally ordered by inclusion.
 struct ReadChain<'h> {
     operations: &'h [&'h SetOperation],
-    /// The additions that did not fail, each with the position in `reads` of the first read that shows it.
+    /// The additions that did not fail, each with the index in `reads` of the first read that observed it.
     additions: Vec<(u32, u32)>,
-    /// The reads, from the smallest, each with the positions in `additions` of the elements that it shows.
+    /// The reads in order of increasing size, each with the indices in `additions` of its elements.
     reads: Vec<(u32, Vec<u32>)>,
 }
 
@@ -87,14 +88,14 @@ impl<'h> ReadChain<'h> {
         Ok(chain)
     }
 
-    /// Finds the first read that shows each addition. Refutes reads that do not form a chain.
+    /// Finds the first read that observed each addition. Fails if the reads are not totally ordered by inclusion.
     fn find_first_reads(&mut self) -> Result<(), SetRefutation> {
         let mut size = 0;
         for (rank, (_, shown)) in self.reads.iter().enumerate() {
             let known =
                 shown.iter().filter(|addition| self.additions[**addition as usize].1 != NEVER).count();
             if known != size {
-                // This read lacks an element that the one before it shows, although it shows as many or more.
+                // This read is at least as large as the previous one, yet misses one of its elements.
                 let ((one, before), (other, shown)) = (&self.reads[rank - 1], &self.reads[rank]);
                 let (only_one, only_other) = (self.only_in(before, shown), self.only_in(shown, before));
                 return Err(SetRefutation::Forked { one: *one, only_one, other: *other, only_other });
@@ -108,7 +109,7 @@ impl<'h> ReadChain<'h> {
         Ok(())
     }
 
-    /// Returns the first addition that one read shows and another one does not. There must be one.
+    /// Returns the first addition that is in `shown` but not in `other`. Panics if there is none.
     fn only_in(&self, shown: &[u32], other: &[u32]) -> u32 {
         let other: HashSet<u32> = other.iter().copied().collect();
         let addition = shown.iter().find(|addition| !other.contains(addition));
@@ -133,7 +134,7 @@ impl<'h> ReadChain<'h> {
             order.push((version, true, self.operations[*read as usize].invoked, *read));
         }
         order.sort_shared();
-        // The operation of an earlier group that was invoked last.
+        // The most recently invoked operation in any earlier group.
         let mut latest: Option<(u64, u32)> = None;
         for group in order.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
             for (_, _, _, index) in group {
@@ -149,7 +150,8 @@ impl<'h> ReadChain<'h> {
         Ok(order.into_iter().map(|(_, _, _, index)| index).collect())
     }
 
-    /// Refutes two operations of which `ended` returned before `began` was invoked, although its group is later.
+    /// Builds the refutation for the case where `ended` must be linearized after `began`, yet returned before `began`
+    /// was invoked.
     fn backwards(&self, ended: u32, began: u32) -> SetRefutation {
         let rank_of = |read: u32| self.reads.iter().position(|(index, _)| *index == read);
         let shown_by = |add: u32| {

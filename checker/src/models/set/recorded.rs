@@ -1,4 +1,4 @@
-//! Reads recorded operations on sets.
+//! Parses recorded set operations.
 
 use super::{Set, SetAction, SetOp, SetRet};
 use crate::format::{InvalidOperation, RawOperation, RecordedSpec};
@@ -11,7 +11,7 @@ use crate::value::Value;
 pub(crate) const SET: ModelDefinition = ModelDefinition {
     name: "set",
     aliases: &[],
-    description: "add and read: no element lost, stale or out of nowhere",
+    description: "add and read: no lost, stale or phantom elements",
     functions: &["add", "read"],
     recognizes: |usage| {
         let shows_lists = usage
@@ -33,7 +33,7 @@ impl RecordedSpec for Set {
         let completion = raw.completed(|| match &action {
             SetAction::Add { element } => check_insertion(raw, element).map(|()| SetRet::Done),
             SetAction::Read => {
-                returned_list(raw, "a read of a set returns its elements").map(SetRet::Elements)
+                returned_list(raw, "a set read must return its elements").map(SetRet::Elements)
             }
         })?;
         Ok((KeyedAction::new(raw.key.clone().unwrap_or_default(), action), completion))

@@ -1,6 +1,6 @@
-//! Refutations of sets, with their explanations: a few operations that prove that there is no linearization.
+//! Set refutations (small groups of operations that prove non-linearizability) and their explanations.
 //!
-//! The recheck uses the operations alone. It shares no code with the monitor.
+//! A refutation is verified against the operations alone, without sharing code with the monitor.
 
 use super::{Set, SetAction, SetOperation, SetRet, shown};
 use crate::history::Completion;
@@ -8,24 +8,23 @@ use crate::models::refutation::{Explainer, Explanation, Refutation};
 use crate::phrases::{asked_by, brief};
 use crate::verdict::{Edge, Violation};
 
-/// A proof that a set has no linearization. Operations are indices into the history.
+/// A proof that a set history is not linearizable. Operations are identified by history index.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::models) enum SetRefutation {
-    /// A read shows, as its element number `at`, one that was never added, or whose addition `failed`.
+    /// The element at index `at` of a read was never added, or its addition `failed`.
     Phantom { read: u32, at: u32, failed: Option<u32> },
-    /// A read that shows an element returned before the addition of the element was invoked.
+    /// A read returned an element before that element's addition was invoked.
     Premature { read: u32, add: u32 },
-    /// A read shows the same element twice.
+    /// A read contains the same element twice.
     Duplicated { read: u32, add: u32 },
-    /// Each of two reads shows an element that the other one lacks.
+    /// Two reads each contain an element that is missing from the other.
     Forked { one: u32, only_one: u32, other: u32, only_other: u32 },
-    /// A read lacks an element whose addition had returned before the read was invoked. `shown_by` is a read that
-    /// shows it.
+    /// A read misses an element whose addition completed before the read began. `shown_by` is a read that contains it.
     Missing { add: u32, read: u32, shown_by: Option<u32> },
-    /// A read lacks an element that an earlier read showed.
+    /// A read misses an element that an earlier read returned.
     Gone { add: u32, shows: u32, lacks: u32 },
-    /// A read shows the element of `later`, but lacks the one of `add`, which had returned before `later` was invoked.
-    /// `shown_by` is a read that shows it.
+    /// A read observes `later` but misses `add`, although `add` returned before `later` was invoked. `shown_by` is a
+    /// read that observes `add`.
     Overtaken { add: u32, later: u32, read: u32, shown_by: Option<u32> },
 }
 
@@ -166,13 +165,13 @@ impl Explainer<'_, '_, Set> {
         }
     }
 
-    /// Returns the edge from an addition to a read that shows its element.
+    /// Returns the precedence edge from an addition to a read that observed it.
     fn shows(&self, add: u32, read: u32) -> Edge {
         let reason = format!("{} shows {} of {}", self.by(read), self.element(add), self.by(add));
         self.reads_from(add, read, reason)
     }
 
-    /// Returns the edge from a read to an addition whose element it lacks.
+    /// Returns the precedence edge from a read to an addition that it missed.
     fn lacks(&self, read: u32, add: u32) -> Edge {
         let reason = format!("{} does not show {}", self.by(read), self.element(add));
         self.must_precede(read, add, reason, &[])

@@ -1,5 +1,5 @@
-//! Random legal histories. Tests claim refutations of them, which the recheck must refuse: it is all that stands
-//! between a mistake in a monitor and a wrong verdict.
+//! Generates random legal histories. Tests fabricate refutations of them and expect verification to reject each one,
+//! because verification is the only safeguard against a monitor bug causing a wrong verdict.
 
 #[path = "../../../tests/common/cases.rs"]
 mod cases;
@@ -11,8 +11,8 @@ use crate::history::{Completion, Operation, ProcessId};
 pub(super) use cases::cases;
 pub(super) use random::Random;
 
-/// Returns `count` operations that take effect one after the other, each within its interval. An interval reaches less
-/// than `stretch` stamps to either side. Most operations complete; some fail or are indeterminate.
+/// Generates `count` operations that take effect sequentially. Each operation's interval extends less than `stretch`
+/// ticks on either side of its linearization point. Most operations complete; some fail or are indeterminate.
 ///
 /// `next` returns an operation and its return value, given its number and whether it takes effect.
 pub(super) fn legal_history<O, R>(

@@ -1,10 +1,10 @@
-//! Finds the writes that causality forbids a read to miss: those of every transaction from which a path leads to the reader,
-//! over sessions and over reads of what others wrote.
+//! Finds the writes that causal consistency makes visible to each read: those of every transaction that precedes the
+//! reader through session order and reads-from edges.
 //!
-//! Each transaction has a clock: for each session, the number of its transactions from which a path leads here (Møldrup and
-//! Pavlogiannis, "AWDIT", PLDI 2025). The time is the number of steps times the number of sessions. Clocks have
-//! [`WIDTH`] sessions at a time, so that they stay small, and cover only the part of the history in which these sessions
-//! matter: from their first transaction to the last read of a key that they wrote.
+//! Each transaction has a vector clock that counts its causal predecessors in each session (Møldrup and Pavlogiannis,
+//! "AWDIT", PLDI 2025). The running time is proportional to steps times sessions. To keep the clocks small, sessions
+//! are processed [`WIDTH`] at a time. Each batch covers only the relevant part of the history: from its sessions' first
+//! transaction to the last read of a key that they wrote.
 
 use super::super::history::StepEffect;
 use super::demands::Demands;
@@ -12,51 +12,51 @@ use super::observations::{NONE, Observations};
 use super::sessions::Sessions;
 use crate::sort::SharedSort;
 
-/// The number of sessions in a clock.
+/// The number of sessions tracked by one vector clock.
 const WIDTH: usize = 16;
 
-/// For each session of a group, the number of its transactions from which a path leads to a transaction.
+/// A vector clock over one batch of sessions: the number of causally preceding transactions in each.
 type Clock = [u32; WIDTH];
 
-/// A write of a key, by the place of its transaction in a chain.
+/// A write to a key, identified by its transaction's position in a session chain.
 #[derive(Clone, Copy, Debug, Default)]
 struct KeyWrite {
-    /// The number of the transaction in its chain, from 1.
+    /// The 1-based position of the transaction in its session chain.
     number: u32,
     id: u32,
 }
 
-/// The writes of one key in one chain.
+/// The writes to one key by one session chain.
 #[derive(Clone, Copy, Debug)]
 struct ChainWrites {
     chain: u32,
-    /// Their range among all writes.
+    /// The start of this chain's range in `Causality::writes`.
     start: u32,
     end: u32,
 }
 
-/// The writes of all keys, and the places of all transactions.
+/// Indexes for computing causal visibility: the writes to each key and each transaction's position in causal order.
 struct Causality<'a, 'h> {
     observations: &'a Observations<'h>,
     sessions: &'a Sessions,
-    /// The transactions in an order in which every path leads forwards.
+    /// The transactions in a topological order of the causality relation.
     order: Vec<u32>,
-    /// For each transaction, its place in that order.
+    /// Each transaction's index in `order`.
     places: Vec<u32>,
-    /// For each transaction, its chain and its number there, from 1.
+    /// Each transaction's session chain and 1-based position in that chain.
     chains: Vec<(u32, u32)>,
-    /// The writes of each key, by chain and number.
+    /// All writes, sorted by key, session chain and position in the chain.
     writes: Vec<KeyWrite>,
-    /// The chains that write each key, by key and chain.
+    /// The session chains that write each key, sorted by key and chain.
     writing_chains: Vec<ChainWrites>,
-    /// For each key and one more, the index of its first chain in `writing_chains`.
+    /// Each key's start offset in `writing_chains`, followed by the end offset.
     first_chains: Vec<usize>,
-    /// For each chain, the places between which it matters.
+    /// For each session chain, the index range in `order` over which its writes are relevant.
     spans: Vec<(u32, u32)>,
 }
 
-/// Demands that no read misses a write from which a path leads to it. Demands nothing if a path leads in a circle, because
-/// then there is no commit order anyway.
+/// Requires every causally preceding write to be visible to each read. Adds no constraints if causality is cyclic,
+/// because then no commit order exists anyway.
 pub(super) fn of_all_causes(
     observations: &Observations<'_>,
     sessions: &Sessions,
@@ -75,14 +75,13 @@ pub(super) fn of_all_causes(
     }
 }
 
-/// Returns an order of the transactions in which every path leads forwards, close to the order of their invocations. `None` if
-/// a path leads in a circle.
+/// Sorts the transactions topologically by causality, staying close to invocation order. Returns `None` on a cycle.
 fn causal_order(observations: &Observations<'_>, sessions: &Sessions) -> Option<Vec<u32>> {
     const OPEN: u8 = 1;
     const DONE: u8 = 2;
     let mut states = vec![0u8; observations.history.len()];
     let mut order = Vec::with_capacity(states.len());
-    // The transactions whose causes are being placed, each with the number of causes that were visited.
+    // The depth-first search stack: each transaction and the number of its predecessors already visited.
     let mut path: Vec<(u32, usize)> = Vec::new();
     for start in (0..observations.history.count()).filter(|id| observations.took_effect[*id as usize]) {
         if states[start as usize] == 0 {
@@ -132,7 +131,7 @@ impl<'a, 'h> Causality<'a, 'h> {
         let mut spans: Vec<(u32, u32)> = Vec::new();
         let mut first_writes = vec![0u32; history.keys.len() + 1];
         let mut all: Vec<(u32, KeyWrite)> = Vec::new();
-        // Sessions that lived at the same time share their groups.
+        // Batch together sessions that were active at the same time.
         let mut members: Vec<Vec<u32>> = chains_of(observations, sessions).collect();
         members.sort_shared_by_key(|members| places[members[0] as usize]);
         for (chain, members) in (0u32..).zip(members) {
@@ -171,7 +170,7 @@ impl<'a, 'h> Causality<'a, 'h> {
         Self { observations, sessions, order, places, chains, writes, writing_chains, first_chains, spans }
     }
 
-    /// Adds the demands that come from a group of sessions, for the transactions at these places.
+    /// Adds the visibility constraints from one batch of sessions, for the transactions in `span` of the causal order.
     fn add_demands(
         &self,
         group: u32,
@@ -197,7 +196,7 @@ impl<'a, 'h> Causality<'a, 'h> {
                 }
             }
             for read in reads.iter().filter(|read| read.writer != id) {
-                // A write from which a path leads to the observed one is known to stand before it.
+                // A write that causally precedes the observed write is already ordered before it.
                 let place = (read.writer != NONE).then(|| self.places[read.writer as usize]);
                 let of_writer =
                     place.filter(|place| *place >= span.start).map_or(&[0; WIDTH], |it| &clocks[it as usize]);
@@ -216,14 +215,14 @@ impl<'a, 'h> Causality<'a, 'h> {
         }
     }
 
-    /// Returns those of some chains that write a key.
+    /// Iterates over the session chains in `chains` that write `key`.
     fn writing_chains(&self, key: u32, chains: std::ops::Range<u32>) -> impl Iterator<Item = &ChainWrites> {
         let all = &self.writing_chains[self.first_chains[key as usize]..self.first_chains[key as usize + 1]];
         let before = all.partition_point(|writes| writes.chain < chains.start);
         all[before..].iter().take_while(move |writes| writes.chain < chains.end)
     }
 
-    /// Returns the transaction of the last of some writes whose number is above `after` and at most `until`.
+    /// Returns the transaction of the chain's last write whose position is greater than `after` and at most `until`.
     #[inline]
     fn last_write_between(
         &self,
@@ -240,8 +239,8 @@ impl<'a, 'h> Causality<'a, 'h> {
     }
 }
 
-/// Returns the transactions of each process. An indeterminate transaction that the process did not end with is alone, because
-/// no path leads from it to the next one.
+/// Splits the transactions into session chains, one per process. An indeterminate transaction that is not its process's
+/// last forms a separate chain, because it need not precede the next transaction.
 fn chains_of<'s>(
     observations: &'s Observations<'_>,
     sessions: &'s Sessions,

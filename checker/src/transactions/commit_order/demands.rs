@@ -1,34 +1,34 @@
-//! Collects the demands of a level on its reads, and turns them into edges of the commit order.
+//! Collects an isolation level's visibility constraints and turns them into commit order edges.
 //!
-//! A read that must not miss a transaction observes its write to the key, or a later one. So if the read observed the write of
-//! another transaction, that one stands behind the missed one in the commit order.
+//! If a transaction must be visible to a read, the read observes either that transaction's write to the key or a later
+//! write. So if the read observed a different writer, that writer must come later in the commit order.
 
 use super::super::graph::{EdgeList, label};
 use super::list_order::ListOrder;
 use super::observations::{NONE, Observations, VersionRead};
 
-/// The most demands that are kept as the explanation of a violation.
+/// The maximum number of unsatisfiable visibility constraints kept for explaining a violation.
 const MISSED_MAX: usize = 8;
 
-/// The demand that a read does not miss the write of a transaction to its key.
+/// A visibility constraint: a read must observe a given transaction's write to its key, or a later write.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Demand {
     pub(super) reader: u32,
     pub(super) read: VersionRead,
-    /// The transaction that the read must not miss.
+    /// The transaction that must be visible to the read.
     pub(super) seen: u32,
 }
 
-/// The demands of a level, in progress.
+/// Accumulates the visibility and ordering constraints of an isolation level.
 pub(super) struct Demands<'a, 'h> {
     pub(super) observations: &'a Observations<'h>,
     lists: Option<&'a ListOrder<'h>>,
     edges: &'a mut EdgeList,
-    /// The number of nodes of the graph: transactions first, then helper nodes.
+    /// The graph's node count. Transactions are numbered first, then helper nodes.
     nodes: &'a mut u32,
-    /// The demands that order two transactions, each for an edge from `seen` to the observed writer.
+    /// The constraints that order two transactions. Each adds an edge from `seen` to the observed writer.
     pub(super) ordering: Vec<Demand>,
-    /// The first demands that no commit order fulfils.
+    /// The first few constraints that no commit order can satisfy.
     pub(super) missed: Vec<Demand>,
 }
 
@@ -41,7 +41,7 @@ impl<'a, 'h> Demands<'a, 'h> {
         Self { observations, lists, edges, nodes, ordering: Vec::new(), missed: Vec::new() }
     }
 
-    /// Demands that a read does not miss what the transaction `seen` wrote to its key, if that is a transaction.
+    /// Requires transaction `seen`'s write to the key to be visible to `read`. Does nothing if `seen` is `NONE`.
     pub(super) fn add(&mut self, reader: u32, read: VersionRead, seen: u32) {
         if seen == NONE || seen == read.writer {
             return;
@@ -60,7 +60,7 @@ impl<'a, 'h> Demands<'a, 'h> {
         }
     }
 
-    /// Demands that a read does not miss what an earlier read of the key observed.
+    /// Requires `read` to observe a version at least as recent as the one that `earlier` observed.
     pub(super) fn add_repeated(&mut self, reader: u32, read: VersionRead, earlier: VersionRead) {
         let Some(lists) = self.lists else { return self.add(reader, read, earlier.writer) };
         let length = |read: VersionRead| self.observations.observed(read).len();
@@ -71,14 +71,14 @@ impl<'a, 'h> Demands<'a, 'h> {
         }
     }
 
-    /// Records that a read missed what it must not miss.
+    /// Records that `read` missed a write by `seen` that had to be visible.
     pub(super) fn miss(&mut self, reader: u32, read: VersionRead, seen: u32) {
         if self.missed.len() < MISSED_MAX && seen != NONE {
             self.missed.push(Demand { reader, read, seen });
         }
     }
 
-    /// Demands that one transaction of a process stands before a later one.
+    /// Adds a session order edge from `before` to `after`.
     pub(super) fn keep_order(&mut self, before: u32, after: u32) {
         self.edges.push(before, after, label::SESSION);
     }
@@ -88,18 +88,18 @@ impl<'a, 'h> Demands<'a, 'h> {
         self.edges.push(from, to, label);
     }
 
-    /// Adds a helper node and returns its number.
+    /// Adds a helper node to the graph and returns its index.
     pub(super) fn add_helper(&mut self) -> u32 {
         *self.nodes += 1;
         *self.nodes - 1
     }
 
-    /// Lets all that stands behind a helper node stand behind a transaction that a process observed.
+    /// Orders the `observed` transaction before a helper node, and thus before all of the helper's successors.
     pub(super) fn enter_helper(&mut self, observed: u32, helper: u32) {
         self.edges.push(observed, helper, label::READ_BEFORE);
     }
 
-    /// Lets a transaction or another helper node stand behind a helper node.
+    /// Adds an edge from a helper node to a transaction or another helper node.
     pub(super) fn leave_helper(&mut self, helper: u32, after: u32) {
         self.edges.push(helper, after, label::FROM_HELPER);
     }

@@ -1,5 +1,4 @@
-//! Explains in words why one transaction stands before another in every commit order, and names the transactions that
-//! prove it.
+//! Explains why one transaction must precede another in every commit order, citing the transactions that prove it.
 
 use std::collections::VecDeque;
 
@@ -18,15 +17,15 @@ use crate::isolation::{Anomaly, CycleScope, IsolationLevel};
 use crate::phrases::edge;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
-/// Finds the reasons for the edges of a commit order.
+/// Builds explanations for commit order edges.
 pub(super) struct Explainer<'a, 'h> {
     observations: &'a Observations<'h>,
     lists: Option<&'a ListOrder<'h>>,
-    /// The demands that order two transactions.
+    /// The visibility constraints that order two transactions.
     ordering: &'a [Demand],
 }
 
-/// The reason for an edge in words, and the transactions that prove it beside the two that it connects.
+/// The explanation of an edge, and the supporting transactions other than its two endpoints.
 type EdgeReason = (String, Vec<u32>);
 
 impl<'a, 'h> Explainer<'a, 'h> {
@@ -46,7 +45,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
             () if has(label::SESSION) => CycleScope::SessionOrder,
             () => CycleScope::Dependencies,
         };
-        // Up to read committed, only the strong levels have edges of time.
+        // Up to read committed, only the strong variants have session or real-time edges.
         let has_demands = self.observations.level > IsolationLevel::ReadCommitted;
         let anomaly = match () {
             () if has_demands && has(!(label::WW | label::WR)) => {
@@ -80,7 +79,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
         edge(OpId(from), OpId(to), kind, reason, evidence.into_iter().map(OpId).collect())
     }
 
-    /// Explains that a read observed `to`, although it must not miss `from`.
+    /// Explains an edge caused by a read that observed `to` although `from` was also visible to it.
     fn demand_of(&self, from: u32, to: u32) -> Option<EdgeReason> {
         let is_reason = |demand: &&Demand| demand.seen == from && demand.read.writer == to;
         let demand = *self.ordering.iter().find(is_reason)?;
@@ -109,8 +108,8 @@ impl<'a, 'h> Explainer<'a, 'h> {
         Some((format!("{reason}, before process {process} issued T{to}"), vec![reader]))
     }
 
-    /// Explains a read that missed what it must not miss: the read, the transactions that prove it, and the end of the
-    /// sentence that begins with the read.
+    /// Explains a read that missed a visible write. Returns the read, the witness transactions, and the clause that
+    /// follows the read's description in the message.
     pub(super) fn missed(&self, demand: Demand) -> (ObservedRead<'h>, Vec<u32>, String) {
         let Demand { reader, read, seen } = demand;
         let observed = ObservedRead { reader, key: read.key, observed: self.observations.observed(read) };
@@ -130,7 +129,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
         (observed, transactions, format!("without the {missed} of T{seen}, although {why}"))
     }
 
-    /// Returns the value that a read must not miss, in words.
+    /// Formats the value that the read should have observed.
     fn missed_value(&self, Demand { read, seen, .. }: Demand) -> String {
         let history = self.observations.history;
         let observed = self.observations.observed(read);
@@ -142,7 +141,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
         missed.map_or_else(String::new, |step| history.value(history.written_value(step)).to_string())
     }
 
-    /// Returns the reason why a read must not miss a transaction, and the transactions between the two that prove it.
+    /// Explains why a transaction must be visible to a read, and returns the intermediate transactions that prove it.
     fn why(&self, Demand { reader, read, seen }: Demand) -> EdgeReason {
         let observations = self.observations;
         let process = observations.history.stored(reader).process;
@@ -164,7 +163,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
         }
     }
 
-    /// Returns true if a read observed a write of a transaction, whatever came after it.
+    /// Returns true if `read` observed any write by transaction `id`, even if later writes followed it.
     fn shows(&self, read: VersionRead, id: u32) -> bool {
         let observed = self.observations.observed(read);
         let mut writes = self.observations.history.write_steps(id, read.key);
@@ -172,7 +171,8 @@ impl<'a, 'h> Explainer<'a, 'h> {
             || self.lists.is_some_and(|lists| writes.any(|append| lists.holds(observed, append)))
     }
 
-    /// Describes the shortest path from one transaction to another, over processes and reads, and returns what is between.
+    /// Describes the shortest path of session and reads-from edges between two transactions, and returns the
+    /// intermediate transactions.
     fn path(&self, from: u32, to: u32) -> EdgeReason {
         let sessions = Sessions::new(self.observations);
         let mut next: HashMap<u32, u32> = HashMap::default();
@@ -217,7 +217,8 @@ impl<'a, 'h> Explainer<'a, 'h> {
         Some((format!("T{from} {verb} {value} to {name}, and T{to} {read}"), Vec::new()))
     }
 
-    /// Explains that the longest list of a key holds an element of `from` before one of `to`, or without one.
+    /// Explains a write dependency: a key's longest read contains an element appended by `from`, while an element
+    /// appended by `to` comes later or is absent.
     fn order_of_appends(&self, from: u32, to: u32) -> Option<EdgeReason> {
         let (history, lists) = (self.observations.history, self.lists?);
         for step in
@@ -252,7 +253,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
         None
     }
 
-    /// Adds to a reason the read that proves that an indeterminate transaction took effect.
+    /// If transaction `id` is indeterminate, extends the explanation with the read which proves that it took effect.
     fn with_proof_of_effect(&self, id: u32, reason: String, mut evidence: Vec<u32>) -> EdgeReason {
         let (history, lists) = (self.observations.history, self.lists);
         if history.is_committed(id) {

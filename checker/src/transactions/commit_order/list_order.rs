@@ -1,7 +1,7 @@
-//! The order of the appends to each list, as the longest observed list shows it.
+//! Infers the order of appends to each list from the longest read of that list.
 //!
-//! Every observed list must be a prefix of the longest one. Appends that no read observed stand behind it, in any order.
-//! Under read uncommitted a read may observe appends that were undone later, so only those of committed transactions count:
+//! Every read must be a prefix of the longest one. Unobserved appends come after it, in any order. Under read
+//! uncommitted, a read may observe appends that were later rolled back, so only committed appends count:
 //!
 //! ```text
 //! T0: append x 1                  committed
@@ -20,31 +20,31 @@ use super::observations::{NONE, Observations, VersionRead};
 use crate::hash::HashMap;
 use crate::isolation::Anomaly;
 
-/// The longest list of a key that a read observed.
+/// The longest list read from a key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LongestList<'h> {
     pub(super) read: ObservedRead<'h>,
-    /// The number of its elements that count.
+    /// The number of elements that determine the order: all, or only committed ones under read uncommitted.
     counted: usize,
     /// The start of this list's appends in [`ListOrder::appends`].
     first_append: usize,
-    /// True if the list holds an element that it must not hold, or must not hold again.
+    /// True if the list contains an illegal or duplicated element.
     is_wrong: bool,
-    /// True if the list gives no order, because an element was appended or observed more than once.
+    /// True if no order can be inferred from the list, because an element was appended or observed more than once.
     is_ambiguous: bool,
 }
 
-/// The order of the appends to all lists.
+/// The inferred append order of every list.
 pub(super) struct ListOrder<'h> {
     pub(super) longest: Vec<LongestList<'h>>,
     /// For each element of each longest list, the step that appended it, or [`NONE`].
     appends: Vec<u32>,
-    /// For each step that appends, the position of its element in the longest list, or [`NONE`].
+    /// For each append step, the position of its element in the longest list, or [`NONE`].
     positions: Vec<u32>,
 }
 
 impl<'h> ListOrder<'h> {
-    /// Finds the order of the appends, and adds what the reads of lists observed to the observations.
+    /// Infers the append order and adds the list reads to `observations`.
     pub(super) fn new(observations: &mut Observations<'h>) -> Self {
         let history = observations.history;
         let empty = |key| LongestList {
@@ -130,18 +130,18 @@ impl<'h> ListOrder<'h> {
         }
     }
 
-    /// Returns the appends of the longest list of a key.
+    /// Returns the append step for each element in a key's longest read.
     fn appends_of(&self, key: u32) -> &[u32] {
         let longest = &self.longest[key as usize];
         &self.appends[longest.first_append..][..longest.read.observed.len()]
     }
 
-    /// Returns the position of an append in the longest list of its key; [`NONE`] if the list does not hold it.
+    /// Returns an append's position in the longest read of its key, or [`NONE`] if it does not appear there.
     pub(super) fn position(&self, append: u32) -> u32 {
         self.positions[append as usize]
     }
 
-    /// Returns true if a list that was observed of a key holds the element of an append.
+    /// Returns true if the `observed` list contains the element written by `append`.
     pub(super) fn holds(&self, observed: &[u32], append: u32) -> bool {
         (self.positions[append as usize] as usize) < observed.len()
     }
@@ -155,7 +155,7 @@ impl<'h> ListOrder<'h> {
         }
     }
 
-    /// Adds what a read observed, and records what is wrong with it.
+    /// Records a list read and any anomalies in it.
     fn observe(
         &self,
         observations: &mut Observations<'h>,
@@ -167,7 +167,7 @@ impl<'h> ListOrder<'h> {
         let longest = self.longest[key as usize];
         let is_prefix = longest.read.observed.starts_with(read.observed);
         if !is_prefix || longest.is_wrong {
-            // Under read uncommitted, two lists may differ in what was undone.
+            // Under read uncommitted, two lists may differ in appends that were rolled back.
             let compared = if observations.reads_are_committed() { longest.read } else { read };
             let (writes, anomalies) = (&observations.writes, &mut observations.anomalies);
             record_anomalies(writes, recorded, anomalies, read, compared);
@@ -178,7 +178,7 @@ impl<'h> ListOrder<'h> {
         let shows = |append: &u32| match is_prefix {
             true => self.holds(read.observed, *append),
             false => {
-                // An element with several appends may be that of another transaction.
+                // An element that was appended several times may come from another transaction.
                 let element = observations.history.written_value(*append);
                 read.observed.contains(&element)
                     && !matches!(observations.writes.writer(key, element), ValueWriter::Several)
@@ -215,7 +215,7 @@ impl<'h> ListOrder<'h> {
         observations.add_read(read, VersionRead { key, writer, step }, shows_own);
     }
 
-    /// Records that two lists disagree on the order of the elements that count.
+    /// Records an anomaly if `read` and the longest read disagree on the order of committed elements.
     fn compare_counted(&self, observations: &mut Observations<'h>, read: ObservedRead<'h>) {
         let longest = self.longest[read.key as usize].read;
         let of_longest = counted_elements(observations, read.key, longest.observed);
@@ -228,8 +228,8 @@ impl<'h> ListOrder<'h> {
         observations.is_ambiguous |= has_several;
     }
 
-    /// Adds an edge from each append to the next one, and from the last observed one to all that no read observed. Records
-    /// appends of one transaction that are out of order.
+    /// Adds an edge from each append to the next, and from the last observed append to every unobserved one. Also
+    /// records an anomaly if one transaction's appends appear out of order.
     pub(super) fn add_edges(
         &self,
         observations: &mut Observations<'h>,
@@ -237,7 +237,7 @@ impl<'h> ListOrder<'h> {
         nodes: &mut u32,
     ) {
         let history = observations.history;
-        // For each key, the last transaction of the longest list.
+        // For each key, the transaction that appended the last element of the longest list.
         let mut last_writers = vec![NONE; self.longest.len()];
         for longest in self.longest.iter().filter(|longest| !longest.is_ambiguous) {
             if observations.stop.is_set_after(longest.read.observed.len()) {
@@ -286,8 +286,8 @@ impl<'h> ListOrder<'h> {
     }
 }
 
-/// Returns the elements of an observed list that count at the level: all of them, or under read uncommitted those that
-/// committed transactions appended. An element with several appends may be one that was undone.
+/// Returns the elements of a read that determine append order: all of them, or only committed ones under read
+/// uncommitted. The latter excludes elements appended several times, since the observed copy may have been rolled back.
 fn counted_elements<'h>(observations: &Observations<'h>, key: u32, observed: &'h [u32]) -> Cow<'h, [u32]> {
     let counts = |element: &u32| match observations.writes.writer(key, *element) {
         ValueWriter::Step(step) => observations.took_effect[observations.writes.transaction(step) as usize],

@@ -1,10 +1,10 @@
-//! Decides the levels below snapshot isolation, which need no serial order but a *commit order*.
+//! Checks the isolation levels below snapshot isolation, which require a *commit order* rather than a serial order.
 //!
-//! A commit order is an order of all committed transactions, and of the indeterminate ones that a read observed. In it,
-//! each read observes a version that an earlier transaction left. A level also says which transactions a read must not
-//! miss (Biswas and Enea, "On the Complexity of Checking Transactional Consistency", OOPSLA 2019). That forces a graph of
-//! edges on the order, which [`observations`] and [`list_order`] find. The level holds if the graph has no cycle, and then
-//! each topological order of it is a commit order.
+//! A commit order is a total order of all committed transactions and all observed indeterminate ones, in which each
+//! read observes a version installed by an earlier transaction. Each level also defines which transactions must be
+//! visible to a read (Biswas and Enea, "On the Complexity of Checking Transactional Consistency", OOPSLA 2019). These
+//! rules induce a graph of ordering constraints, which [`observations`] and [`list_order`] derive. The level holds if
+//! the graph is acyclic, and any topological order is then a commit order.
 
 mod causality;
 mod demands;
@@ -30,21 +30,21 @@ use list_order::ListOrder;
 use observations::{NONE, Observations};
 use sessions::Sessions;
 
-/// The most cycles that are reported, one for each strongly connected component.
+/// The maximum number of cycles reported. Each comes from a different strongly connected component.
 const CYCLES_MAX: usize = 16;
 
-/// The answer to the question whether a history has a commit order.
+/// The result of looking for a commit order.
 #[derive(Debug)]
 pub(super) enum CommitOrder {
-    /// A commit order exists. This is one.
+    /// A valid commit order.
     Found(Vec<OpId>),
-    /// No commit order exists, for these reasons.
+    /// No commit order exists, as the given violations prove.
     Impossible(Vec<Violation>),
-    /// The reads do not determine the answer, because a value was written more than once, or the check was stopped.
+    /// The result is unknown, because a value was written more than once or the check was stopped.
     Undecided,
 }
 
-/// Finds a commit order of a level, or the reasons why there is none.
+/// Finds a commit order that satisfies `level`, or the violations that rule one out.
 pub(super) fn find(
     history: &TransactionHistory,
     level: ConsistencyLevel,
@@ -90,7 +90,7 @@ pub(super) fn find(
     CommitOrder::Found(sorted.into_iter().filter(took_effect).map(OpId).collect())
 }
 
-/// Lets each transaction stand before those that observed its writes.
+/// Adds a write-read edge from each transaction to every transaction that observed its writes.
 fn add_read_dependencies(observations: &Observations<'_>, demands: &mut Demands<'_, '_>) {
     for id in observations.history.committed() {
         for read in observations.reads(id).iter().filter(|read| read.writer != NONE) {
@@ -99,7 +99,7 @@ fn add_read_dependencies(observations: &Observations<'_>, demands: &mut Demands<
     }
 }
 
-/// Adds what the level demands beyond read committed.
+/// Adds the constraints that the isolation level imposes beyond read committed.
 fn add_demands(observations: &Observations<'_>, demands: &mut Demands<'_, '_>) {
     use IsolationLevel as Level;
     let level = observations.level;
@@ -126,7 +126,7 @@ fn add_demands(observations: &Observations<'_>, demands: &mut Demands<'_, '_>) {
     }
 }
 
-/// Explains why a history has no commit order: wrong reads first, then cycles of the graph of edges, if it has any.
+/// Explains why a history has no commit order, listing read anomalies first and then any cycles.
 fn violations<'h>(
     observations: &mut Observations<'h>,
     lists: Option<&ListOrder<'h>>,

@@ -1,7 +1,7 @@
-//! The versions that the reads of committed transactions observed, one read after the other.
+//! Records which version each read in a committed transaction observed.
 //!
-//! Below read atomic, a transaction may read a key twice and observe two versions, and it may miss its own writes. So each
-//! read counts by itself here, other than in `external_reads`.
+//! Below read atomic, a transaction may observe two versions of the same key, and may miss its own writes. So unlike
+//! `external_reads`, this module tracks each read individually.
 
 use super::super::history::{StepEffect, TransactionHistory};
 use super::super::read_anomalies::{ObservedRead, ReadAnomalies};
@@ -9,42 +9,42 @@ use super::super::write_index::{ValueWriter, WriteIndex};
 use crate::isolation::IsolationLevel;
 use crate::verdict::StopSignal;
 
-/// The absence of a transaction or a step. As the writer of a version, it stands for the initial state of a key.
+/// Sentinel for "no transaction" or "no step". As a version's writer, it denotes the key's initial state.
 pub(super) const NONE: u32 = u32::MAX;
 
 /// A read of a key, with the version that it observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct VersionRead {
     pub(super) key: u32,
-    /// The transaction that left the version; [`NONE`] if the key was in its initial state. Of a list, the reader's own
-    /// elements at the end do not count.
+    /// The transaction that installed the version, or [`NONE`] for the initial state. For a list, the reader's own
+    /// trailing appends are ignored.
     pub(super) writer: u32,
-    /// The position of the read among the steps of the whole history.
+    /// The read's index in the history's global step array.
     pub(super) step: u32,
 }
 
-/// The observations of all reads that a level needs.
+/// The versions observed by all reads, as needed to check one isolation level.
 pub(super) struct Observations<'h> {
     pub(super) history: &'h TransactionHistory,
     pub(super) level: IsolationLevel,
     pub(super) stop: &'h StopSignal<'h>,
     pub(super) writes: WriteIndex,
-    /// For each transaction, true if it has a place in the commit order: it committed, or a read observed its write.
+    /// For each transaction, whether it belongs in the commit order because it committed or a read observed its write.
     pub(super) took_effect: Vec<bool>,
-    /// The reads of each transaction, in the order of their steps.
+    /// All reads, grouped by transaction and in step order.
     reads: Vec<VersionRead>,
-    /// For each transaction and one more, the index of its first read in `reads`.
+    /// Each transaction's start offset in `reads`, followed by the end offset.
     first_reads: Vec<u32>,
-    /// For each key, the last transaction that read it from another one, and that other one.
+    /// For each key, the `(reader, writer)` transactions of the most recent external read.
     latest_reads: Vec<(u32, u32)>,
-    /// The anomalies that single reads prove.
+    /// The anomalies found in individual reads.
     pub(super) anomalies: ReadAnomalies<'h>,
-    /// True if several transactions wrote an observed value, so that the read does not name its version.
+    /// True if several transactions wrote an observed value, so that the read's writer is ambiguous.
     pub(super) is_ambiguous: bool,
 }
 
 impl<'h> Observations<'h> {
-    /// Returns observations without reads.
+    /// Creates an empty set of observations.
     pub(super) fn new(
         history: &'h TransactionHistory,
         level: IsolationLevel,
@@ -64,7 +64,7 @@ impl<'h> Observations<'h> {
         }
     }
 
-    /// Returns the reads of a transaction, in the order of their steps.
+    /// Returns a transaction's reads in step order.
     pub(super) fn reads(&self, id: u32) -> &[VersionRead] {
         let [first, end] = [id, id + 1].map(|id| self.first_reads[id as usize] as usize);
         &self.reads[first..end]
@@ -78,7 +78,7 @@ impl<'h> Observations<'h> {
         }
     }
 
-    /// Adds the reads of all transactions. `observe` examines one committed transaction.
+    /// Collects the reads of all transactions by calling `observe` on each committed one.
     pub(super) fn add_reads(&mut self, mut observe: impl FnMut(&mut Self, u32)) {
         for id in 0..self.history.count() {
             self.first_reads.push(u32::try_from(self.reads.len()).expect("fewer than steps"));
@@ -89,13 +89,14 @@ impl<'h> Observations<'h> {
         self.first_reads.push(u32::try_from(self.reads.len()).expect("fewer than steps"));
     }
 
-    /// Returns true if the level demands that reads observe only what was committed.
+    /// Returns true if the isolation level forbids dirty reads.
     pub(super) fn reads_are_committed(&self) -> bool {
         self.level != IsolationLevel::ReadUncommitted
     }
 
-    /// Adds a read to the transaction that is being examined. `shows_own` says whether it observed all that the transaction
-    /// had written to the key before. Records a contradiction to earlier steps, as far as the level forbids it.
+    /// Adds a read to the current transaction. `shows_own` is true if the read observed all of the transaction's
+    /// earlier writes to the key. Records an anomaly if the read contradicts earlier steps in a way that the level
+    /// forbids.
     pub(super) fn add_read(&mut self, read: ObservedRead<'h>, version: VersionRead, shows_own: bool) {
         let (id, writer) = (read.reader, version.writer);
         let is_repeated = writer == id || {
@@ -109,12 +110,12 @@ impl<'h> Observations<'h> {
         } else if !shows_own
             && [IsolationLevel::BiswasEneaReadCommitted, IsolationLevel::ReadYourWrites].contains(&self.level)
         {
-            self.anomalies.missed(self.level, read, &[id], "without what it had written to it before");
+            self.anomalies.missed(self.level, read, &[id], "without its own earlier write");
         }
         self.reads.push(version);
     }
 
-    /// Adds what the reads of registers observed.
+    /// Records the version observed by every register read.
     pub(super) fn observe_registers(&mut self) {
         // For each key, the last transaction that wrote it and the last step in which it did.
         let mut own = vec![(NONE, NONE); self.history.keys.len()];
@@ -135,7 +136,8 @@ impl<'h> Observations<'h> {
         });
     }
 
-    /// Adds what a read of a register observed. `own` is the last step before it in which the reader wrote the key.
+    /// Records the version that a register read observed. `own` is the reader's latest earlier write to the key, if
+    /// any.
     fn observe_register(&mut self, read: ObservedRead<'h>, step: u32, own: Option<u32>) {
         let value = read.observed.first().copied();
         let shows_own = own.is_none_or(|own| Some(self.history.written_value(own)) == value);
@@ -147,8 +149,8 @@ impl<'h> Observations<'h> {
         }
     }
 
-    /// Returns the transaction that wrote the value which a read of a register observed. `None` if it is unknown, or if no
-    /// level allows the read.
+    /// Returns the transaction whose write a register read observed. Returns `None` if the writer is unknown, or if the
+    /// read is illegal at every level.
     fn observed_writer(&mut self, read: ObservedRead<'h>, step: u32) -> Option<u32> {
         let (id, key) = (read.reader, read.key);
         let Some(value) = read.observed.first().copied() else { return Some(NONE) };

@@ -1,18 +1,18 @@
-//! The sessions of a history: the transactions of each process, in the order in which it issued them.
+//! Groups transactions into sessions, one per process, in issue order.
 //!
-//! An indeterminate transaction may take effect after the next one of its process. So it stands behind the committed ones
-//! before it, but before none of those that follow.
+//! An indeterminate transaction may take effect after its process's next transaction. It is therefore ordered after the
+//! session's earlier committed transactions, but not before any later ones.
 
 use super::observations::{NONE, Observations};
 use crate::hash::HashMap;
 
-/// The transactions that took effect, by process.
+/// The transactions that took effect, grouped by process.
 pub(super) struct Sessions {
-    /// The transactions of each process, one process after the other.
+    /// The transactions of all processes, stored contiguously per process.
     members: Vec<u32>,
-    /// For each process and one more, the index of its first transaction in `members`.
+    /// Each process's start offset in `members`, followed by the end offset.
     starts: Vec<u32>,
-    /// For each transaction, the last committed one that its process issued before, or [`NONE`].
+    /// For each transaction, the previous committed transaction in its session, or [`NONE`].
     pub(super) previous: Vec<u32>,
 }
 
@@ -55,7 +55,7 @@ impl Sessions {
         Self { members, starts, previous }
     }
 
-    /// Returns the transactions of each process, in the order in which it issued them.
+    /// Iterates over the sessions, yielding each process's transactions in issue order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &[u32]> {
         self.starts.windows(2).map(|range| &self.members[range[0] as usize..range[1] as usize])
     }

@@ -1,24 +1,24 @@
-//! Finds the writes that reads must not miss, as far as they follow from single transactions and sessions.
+//! Derives which writes must be visible to each read, based on individual transactions and sessions.
 //!
 //! ```text
 //! T0: write x 1, write y 2
 //! T1: write x 3
-//! T2: read y -> 2, read x -> 3      T2 observed T0, so it must not miss the 1 of T0: T0 stands before T1
+//! T2: read y -> 2, read x -> 3      T2 observed T0, so T0's write to x is visible to it: T0 precedes T1
 //! ```
 //!
-//! The number of steps is at most n to the power of 1.5 for a history of n steps (Møldrup and Pavlogiannis, "AWDIT: An
-//! Optimal Weak Database Isolation Tester", PLDI 2025): of two transactions that share a key, the shorter one is visited.
+//! This takes `O(n^1.5)` time for a history of `n` steps (Møldrup and Pavlogiannis, "AWDIT: An Optimal Weak Database
+//! Isolation Tester", PLDI 2025), because only the shorter of two transactions that share a key is scanned.
 
 use super::super::history::StepEffect;
 use super::demands::Demands;
 use super::observations::{NONE, Observations, VersionRead};
 use super::sessions::Sessions;
 
-/// The last transaction that touched a key, with what it left there.
+/// A key's latest write: the writing session (identified by its first transaction) and the writing transaction.
 type Latest = (u32, u32);
 
-/// Demands that no read of a transaction misses the writes of a transaction that the same transaction observed; if
-/// `in_order` is true, only those that it observed in earlier steps.
+/// Enforces atomic visibility: if a transaction observes a writer, all of that writer's writes must be visible to it.
+/// If `in_order` is true, this applies only to reads after the observation.
 pub(super) fn of_observed_transactions(
     observations: &Observations<'_>,
     in_order: bool,
@@ -62,7 +62,7 @@ pub(super) fn of_observed_transactions(
     }
 }
 
-/// Demands that the reads of a transaction in `next_reads` do not miss the writes of `seen`. `later` has all of them.
+/// Requires the writes of `seen` to be visible to the transaction's reads in `next_reads`, all of which are in `later`.
 fn of_transaction(
     observations: &Observations<'_>,
     (id, reads): (u32, &[VersionRead]),
@@ -94,14 +94,15 @@ fn of_transaction(
     }
 }
 
-/// Demands that no read misses the last write of its process to the key, and that these writes keep their order.
+/// Enforces read-your-writes: a process's last write to a key must be visible to its later reads, and its writes to the
+/// key stay in order.
 pub(super) fn of_own_writes(
     observations: &Observations<'_>,
     sessions: &Sessions,
     demands: &mut Demands<'_, '_>,
 ) {
     let history = observations.history;
-    // For each key, the first transaction of the session that wrote it last, and the last committed one that did.
+    // For each key, the last session to write it (identified by its first transaction) and the last committed writer.
     let mut latest: Vec<Latest> = vec![(NONE, NONE); history.keys.len()];
     for session in sessions.iter() {
         for id in session.iter().copied() {
@@ -127,13 +128,13 @@ pub(super) fn of_own_writes(
     }
 }
 
-/// Demands that no read misses what its process has observed of the key before.
+/// Enforces monotonic reads: a read must not observe an older version of a key than its process has already seen.
 pub(super) fn of_earlier_reads(
     observations: &Observations<'_>,
     sessions: &Sessions,
     demands: &mut Demands<'_, '_>,
 ) {
-    // For each key, the first transaction of the session that read it last, and that read.
+    // For each key, the last session to read it (identified by its first transaction) and that read.
     let mut latest: Vec<Option<(u32, VersionRead)>> = vec![None; observations.history.keys.len()];
     for session in sessions.iter() {
         for id in session.iter().copied() {
@@ -148,7 +149,7 @@ pub(super) fn of_earlier_reads(
     }
 }
 
-/// Lets the transactions of a process keep their order; if `of_writes` is true, only those that write.
+/// Adds session order edges between each process's transactions, or only its writing ones if `of_writes` is true.
 pub(super) fn keep_session_order(
     observations: &Observations<'_>,
     sessions: &Sessions,
@@ -167,8 +168,8 @@ pub(super) fn keep_session_order(
     }
 }
 
-/// Lets the writes of a process stand behind all that it had observed before. For each transaction, a helper node stands for
-/// what its process has observed so far.
+/// Enforces writes-follow-reads: a process's writes are ordered after everything that it previously observed. One
+/// helper node per transaction represents what the process has observed so far.
 pub(super) fn keep_writes_behind_reads(
     observations: &Observations<'_>,
     sessions: &Sessions,
@@ -184,7 +185,7 @@ pub(super) fn keep_writes_behind_reads(
             let is_later =
                 |writer: u32| writer > id && observations.history.stored(writer).process == process;
             let reads = observations.reads(id).iter().filter(|read| read.writer != NONE && read.writer != id);
-            // Nothing can stand behind itself.
+            // A transaction cannot be ordered after itself.
             reads
                 .clone()
                 .filter(|read| is_later(read.writer))

@@ -1,8 +1,9 @@
-//! The assumptions of a search, what follows from them, and the clauses that it learns when they contradict each other.
+//! The solver core of the event search: decisions, unit propagation and clause learning.
 //!
-//! This is conflict-driven clause learning (Marques-Silva and Sakallah, "GRASP", 1999), in which a true literal may be an
-//! edge, and a cycle of edges is a conflict. Consequences are found late, so a literal has the level of its reasons, which
-//! may be lower than that of the latest decision (Nadel and Ryvchin, "Chronological Backtracking", SAT 2018).
+//! This is conflict-driven clause learning (Marques-Silva and Sakallah, "GRASP", 1999), where a true literal may
+//! represent an edge and a cycle is a conflict. Implications are discovered lazily, so a literal takes the decision
+//! level of its reasons, which may be below the current level (Nadel and Ryvchin, "Chronological Backtracking", SAT
+//! 2018).
 
 use std::mem;
 
@@ -10,7 +11,7 @@ use super::event_order::EventOrder;
 use super::problem::{NONE, number};
 use crate::hash::HashMap;
 
-/// A statement or its negation: twice the number of its variable, plus 1 for the negation.
+/// A Boolean variable or its negation, encoded as `2 * variable`, plus 1 if negated.
 pub(super) type Literal = u32;
 
 /// Returns the negation of a literal.
@@ -18,33 +19,33 @@ pub(super) fn not(literal: Literal) -> Literal {
     literal ^ 1
 }
 
-/// A statement that may be true or false.
+/// A Boolean solver variable.
 #[derive(Debug)]
 struct Variable {
-    /// The events that the statement puts in order; [`NONE`] if it is about something else.
+    /// The pair of events that this variable orders; [`NONE`] if it is not an ordering variable.
     events: (u32, u32),
-    /// The literal of this variable that is true, or [`NONE`].
+    /// The literal that is currently true, or [`NONE`] if the variable is unassigned.
     assigned: Literal,
-    /// The number of the latest decision that the value depends on.
+    /// The decision level of the assignment: the latest decision that it depends on.
     level: u32,
     /// The false literals that forced the value. `None` for a decision.
     reasons: Option<Vec<Literal>>,
-    /// True while a conflict is traced back through this variable.
+    /// Marks the variable as visited during conflict analysis.
     is_seen: bool,
-    /// For both literals, the learned clauses that must be visited when it becomes false.
+    /// The watch list of each polarity: the learned clauses to visit when that literal becomes false.
     watches: [Vec<u32>; 2],
 }
 
-/// Literals that are true, with an order of the events that agrees with them.
+/// The solver's current partial assignment, and an event order consistent with it.
 pub(super) struct Assumptions {
     pub(super) order: EventOrder,
     variables: Vec<Variable>,
     of_events: HashMap<(u32, u32), Literal>,
     learned: Vec<Vec<Literal>>,
     learned_literals: usize,
-    /// The true literals, in the order in which they became true.
+    /// The true literals, in assignment order.
     trail: Vec<Literal>,
-    /// The number of literals of the trail whose edges are in the order.
+    /// The length of the trail prefix whose edges have been added to `order`.
     propagated: usize,
     /// For each decision, its index in the trail.
     decisions: Vec<usize>,
@@ -64,12 +65,12 @@ impl Assumptions {
         }
     }
 
-    /// Estimates the memory of the variables and the learned clauses.
+    /// Estimates the memory used by variables and learned clauses, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.variables.len() * 2 * size_of::<Variable>() + self.learned.len() * 64 + self.learned_literals * 4
     }
 
-    /// Returns a new statement that is no edge.
+    /// Creates a variable that does not represent an edge, and returns its literal.
     pub(super) fn new_literal(&mut self) -> Literal {
         let (events, watches) = ((NONE, NONE), [Vec::new(), Vec::new()]);
         self.variables.push(Variable {
@@ -83,9 +84,9 @@ impl Assumptions {
         number(2 * (self.variables.len() - 1))
     }
 
-    /// Returns the statement that one event stands before another.
+    /// Returns the literal meaning that event `one` precedes event `other`.
     pub(super) fn before(&mut self, one: u32, other: u32) -> Literal {
-        assert_ne!(one, other, "no event stands before itself");
+        assert_ne!(one, other, "no event precedes itself");
         let events = (one.min(other), one.max(other));
         let literal = self.of_events.get(&events).copied().unwrap_or_else(|| {
             let literal = self.new_literal();
@@ -104,7 +105,7 @@ impl Assumptions {
         &mut self.variables[literal as usize / 2]
     }
 
-    /// Returns the edge that a literal stands for.
+    /// Returns the edge that a literal represents, if any.
     pub(super) fn edge(&self, literal: Literal) -> Option<(u32, u32)> {
         let (one, other) = self.variable(literal).events;
         (one != NONE).then_some(if literal.is_multiple_of(2) { (one, other) } else { (other, one) })
@@ -118,13 +119,13 @@ impl Assumptions {
         self.is_true(not(literal))
     }
 
-    /// Assumes a literal that has no value yet.
+    /// Starts a new decision level by setting an unassigned literal to true.
     pub(super) fn decide(&mut self, literal: Literal) {
         self.decisions.push(self.trail.len());
         self.assign(literal, number(self.decisions.len()), None);
     }
 
-    /// Makes a literal true, because it forms a clause with these false ones.
+    /// Sets `literal` to true by unit propagation. `reasons` are the other literals in its clause, all false.
     pub(super) fn imply(&mut self, literal: Literal, reasons: Vec<Literal>) {
         self.assign(literal, self.level_of(&reasons), Some(reasons));
     }
@@ -140,14 +141,13 @@ impl Assumptions {
         literals.iter().map(|literal| self.variable(*literal).level).max().unwrap_or(0)
     }
 
-    /// Returns the false literals that rule out an edge, which would close a cycle.
+    /// For an edge that would close a cycle, returns the negated literals on the rest of that cycle.
     pub(super) fn reasons_against(&mut self, (from, to): (u32, u32)) -> Vec<Literal> {
         let is_free = |literal: Literal| self.variables[literal as usize / 2].level == 0;
         self.order.path(to, from, is_free).into_iter().map(not).collect()
     }
 
-    /// Adds the edges of new literals to the order, and the literals that learned clauses force. Returns a clause whose
-    /// literals are all false, if there is one.
+    /// Runs unit propagation and adds the edges of newly true literals to the order. Returns a conflict clause, if any.
     pub(super) fn propagate(&mut self) -> Option<Vec<Literal>> {
         while let Some(literal) = self.trail.get(self.propagated).copied() {
             if let Some((from, to)) = self.edge(literal)
@@ -194,7 +194,7 @@ impl Assumptions {
         conflict
     }
 
-    /// Learns from a clause whose literals are all false, and takes decisions back. Returns false if none is to blame.
+    /// Learns a clause from a conflict and backtracks. Returns false if the conflict does not depend on any decision.
     pub(super) fn resolve(&mut self, conflict: Vec<Literal>) -> bool {
         let level = self.level_of(&conflict);
         if level == 0 {
@@ -213,7 +213,7 @@ impl Assumptions {
         true
     }
 
-    /// Replaces literals of a conflict by their reasons until one of its level is left. Returns that one and the others.
+    /// Resolves a conflict until one literal at `level` remains (the first UIP). Returns that literal and the rest.
     fn trace_back(&mut self, mut reasons: Vec<Literal>, level: u32) -> (Literal, Vec<Literal>) {
         let (mut earlier, mut open, mut at) = (Vec::new(), 0, self.trail.len());
         loop {
@@ -248,7 +248,7 @@ impl Assumptions {
         }
     }
 
-    /// Takes back all decisions but the first `level`, with all that depends on them. No event moves.
+    /// Backtracks to decision level `level`, unassigning everything that depends on later decisions. No events move.
     fn take_back(&mut self, level: u32) {
         let Some(start) = self.decisions.get(level as usize).copied() else { return };
         self.decisions.truncate(level as usize);

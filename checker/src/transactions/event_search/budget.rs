@@ -1,11 +1,11 @@
-//! The bounds of a search: its steps, its memory, and the signal to stop.
+//! Resource limits for the event search: steps, memory and cancellation.
 
 use crate::verdict::StopSignal;
 
-/// The number of visited events, edges, literals or words that count as one step.
+/// The number of work units (visited events, edges, literals or bitset words) per search step.
 const WORK_PER_STEP: u64 = 32;
 
-/// The work that one or several searches may still do.
+/// The work budget for one or more searches.
 pub(super) struct Budget<'b> {
     work: u64,
     steps_max: u64,
@@ -18,18 +18,18 @@ impl<'b> Budget<'b> {
         Self { work: 0, steps_max, bytes_max, stop }
     }
 
-    /// Counts work that was done.
+    /// Charges `work` units against the budget.
     pub(super) fn spend(&mut self, work: usize) {
         self.work += work as u64;
         self.stop.is_set_after(work);
     }
 
-    /// Returns the number of steps so far.
+    /// Returns the number of search steps used so far.
     pub(super) fn steps(&self) -> u64 {
         self.work.div_ceil(WORK_PER_STEP)
     }
 
-    /// Returns true if the search must end without an answer.
+    /// Returns true if the step limit is exceeded or the search was cancelled.
     pub(super) fn is_spent(&self) -> bool {
         self.steps() > self.steps_max || self.stop.is_set()
     }

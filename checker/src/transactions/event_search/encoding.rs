@@ -1,8 +1,8 @@
 //! Turns transactions into a [`Problem`].
 //!
-//! An indeterminate transaction is an event like any other. No edge leaves it and its reads are unknown, so it can stand
-//! last, which is the same as never. A list is a register whose value is the last transaction that appended to it, and whose
-//! writes have the order of its longest read.
+//! An indeterminate transaction is an ordinary event. It has no outgoing edges and its reads are unknown, so it can be
+//! ordered last, which is equivalent to never executing. A list is encoded as a register that holds its last appender,
+//! with writes ordered by the list's longest read.
 
 use super::super::external_reads::ExternalReads;
 use super::super::graph::label;
@@ -14,29 +14,29 @@ use crate::hash::{HashMap, HashSet};
 use crate::history::OpId;
 use crate::isolation::{ConsistencyLevel, CycleScope};
 
-/// A problem that is being built from some transactions of a history.
+/// Builds a `Problem` from a subset of a history's transactions.
 pub(super) struct Encoding<'h> {
     history: &'h TransactionHistory,
     writes: &'h WriteIndex,
-    /// The transactions that count, in ascending order.
+    /// The transactions to encode, in ascending order.
     kept: &'h [u32],
-    /// For registers, the number of times that these transactions write each value to each key.
+    /// For registers, how many times the `kept` transactions write each `(key, value)` pair.
     kept_writes: HashMap<(u32, u32), u32>,
-    /// For lists, the longest one of each key that these transactions observed.
+    /// For lists, the longest read of each key among the `kept` transactions.
     longest: HashMap<u32, &'h [u32]>,
     problem: Problem,
     /// For each event, its transaction.
     transactions: Vec<Option<OpId>>,
-    /// For each transaction and helper node, the events in which it begins and commits.
+    /// The begin and commit events of each transaction and helper node.
     events: HashMap<u32, (u32, u32)>,
-    /// For each key of the history, its number in the problem.
+    /// Maps history key indices to problem key indices.
     keys: HashMap<u32, u32>,
-    /// For each key of the problem and value, the index of its writes in [`Problem::sources`].
+    /// Maps each `(problem key, value)` pair to the index of its writes in [`Problem::sources`].
     sources: HashMap<(u32, u32), u32>,
 }
 
 impl<'h> Encoding<'h> {
-    /// Returns the problem of the transactions in `kept` at a level, and the transaction of each event.
+    /// Encodes the `kept` transactions for `level`. Returns the problem and each event's transaction.
     pub(super) fn encode(
         history: &'h TransactionHistory,
         writes: &'h WriteIndex,
@@ -67,8 +67,8 @@ impl<'h> Encoding<'h> {
         (encoding.problem, encoding.transactions)
     }
 
-    /// Counts the writes and finds the longest lists. Returns the transactions that need a place in the order: the
-    /// committed ones, and those that wrote something which was read.
+    /// Counts the writes and finds the longest lists. Returns the transactions that must be ordered: those that
+    /// committed or whose writes were observed.
     fn survey(&mut self) -> Vec<u32> {
         let (history, mut observed) = (self.history, HashSet::default());
         for id in self.kept {
@@ -115,7 +115,7 @@ impl<'h> Encoding<'h> {
                 self.problem.reads.push(KeyRead { key, value, event: begin, sources });
             }
         }
-        // A transaction that only reads or only writes loses nothing if it commits at once.
+        // A read-only or write-only transaction can begin and commit in one event without loss of generality.
         let mut commit = begin;
         if has_snapshots && self.problem.reads.len() > reads_before && history.writes_any(id) {
             commit = self.add_event(Some(id));
@@ -133,7 +133,7 @@ impl<'h> Encoding<'h> {
         }
     }
 
-    /// Returns the value in the problem that a read observed. `None` if a transaction that is not kept may have written it.
+    /// Encodes the value that a read observed. Returns `None` if a transaction outside `kept` may have written it.
     fn observed_value(&self, key: u32, observed: &'h [u32]) -> Option<u32> {
         match (self.history.datatype(), observed) {
             (Datatype::ListAppend, _) => Some(self.appenders(key, observed).next_back().unwrap_or(NONE)),
@@ -156,7 +156,7 @@ impl<'h> Encoding<'h> {
         appenders.filter(move |id| kept.binary_search(id).is_ok())
     }
 
-    /// Returns the number of a key in the problem. A new key gets the write of its initial value.
+    /// Returns a key's index in the problem. On first use, also adds the write of its initial value.
     fn key(&mut self, of_history: u32) -> u32 {
         let next = number(self.keys.len());
         let key = *self.keys.entry(of_history).or_insert(next);
@@ -181,7 +181,7 @@ impl<'h> Encoding<'h> {
         self.problem.writes.push(write);
     }
 
-    /// Orders the appends to each list as its longest read shows them, and puts those that it lacks behind them.
+    /// Orders each list's appends according to its longest read, followed by the unobserved appends.
     fn add_order_of_appends(&mut self) {
         let (mut edges, mut observed) = (Vec::new(), HashSet::default());
         let mut last = vec![ORIGIN; self.keys.len()];
@@ -198,12 +198,12 @@ impl<'h> Encoding<'h> {
             self.problem.writes.iter().filter(|write| !observed.contains(&(write.key, write.commit)));
         edges.extend(unread.map(|write| (last[write.key as usize], write.begin)));
         edges.retain(|(from, to)| *from != ORIGIN && *to != ORIGIN);
-        // The order of a hash map must not decide the course of the search.
+        // Sort so that the search does not depend on hash map iteration order.
         edges.sort_unstable();
         self.problem.edges.extend(edges);
     }
 
-    /// Lets transactions begin after those have committed that their process, or real time, puts before them.
+    /// Adds session or real-time edges, so that each transaction begins after its predecessors commit.
     fn add_order_of_time(&mut self, placed: &[u32], scope: CycleScope) {
         let (history, mut nodes) = (self.history, self.history.count());
         let mut add = |from: u32, to: u32, label: u16| {

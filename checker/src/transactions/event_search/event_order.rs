@@ -1,39 +1,39 @@
-//! An order of all events that keeps a changing set of edges.
+//! Maintains a topological order of events as edges are added and removed.
 //!
-//! An edge against the order moves either the events that follow its end or those that lead to its start, whichever are
-//! fewer (Haeupler and others, "Incremental Cycle Detection, Topological Ordering, and Strong Component Maintenance",
-//! 2012). Removing an edge moves nothing, so the order remembers what earlier choices have achieved.
+//! Adding a back edge moves either the successors of its target or the predecessors of its source, whichever set is
+//! smaller (Haeupler et al., "Incremental Cycle Detection, Topological Ordering, and Strong Component Maintenance",
+//! 2012). Removing an edge moves nothing, so progress from earlier decisions survives backtracking.
 
 use std::collections::VecDeque;
 
 use super::problem::{NONE, number, positions};
 
-/// The index of what belongs to the search along the edges.
+/// Index of the forward (successor) direction in per-direction arrays.
 const FORWARD: usize = 0;
-/// The index of what belongs to the search against the edges.
+/// Index of the backward (predecessor) direction in per-direction arrays.
 const BACKWARD: usize = 1;
 
 /// A topological order of events.
 pub(super) struct EventOrder {
     pub(super) events: Vec<u32>,
     positions: Vec<u32>,
-    /// For both directions and each event, its neighbours with the labels of the edges. Known edges have [`NONE`].
+    /// Forward and backward adjacency lists of `(neighbour, label)` pairs. Fixed edges have the label [`NONE`].
     edges: [Vec<Vec<(u32, u32)>>; 2],
-    /// For each event, the last search that reached it, plus its direction.
+    /// Each event's visit mark: the ID of the last traversal that reached it, plus the direction index.
     marks: Vec<u64>,
     search: u64,
-    /// The events that the last search reached in both directions.
+    /// The events reached by the last traversal, per direction.
     reached: [Vec<u32>; 2],
-    /// For each event on a path, the event before it and the label of the edge.
+    /// Parent pointers for path reconstruction: each event's predecessor and the edge's label.
     parents: Vec<(u32, u32)>,
-    /// The number of events at the start of the order that have not moved since the caller set this.
+    /// The length of the order's prefix that is unchanged since the caller last set this field.
     pub(super) unmoved: usize,
-    /// The number of visited events and edges since the caller set this.
+    /// The number of events and edges visited since the caller last reset this counter.
     pub(super) work: usize,
 }
 
 impl EventOrder {
-    /// Begins with an order and the known edges, which it keeps.
+    /// Creates the order from `events`, which must already respect the `known` edges.
     pub(super) fn new(events: Vec<u32>, known: &[(u32, u32)]) -> Self {
         let count = events.len();
         let mut order = Self {
@@ -56,12 +56,12 @@ impl EventOrder {
     }
 
     fn link(&mut self, from: u32, to: u32, label: u32) {
-        debug_assert!(self.position(from) < self.position(to), "the order keeps its edges");
+        debug_assert!(self.position(from) < self.position(to), "the order respects its edges");
         self.edges[FORWARD][from as usize].push((to, label));
         self.edges[BACKWARD][to as usize].push((from, label));
     }
 
-    /// Adds an edge and moves events to keep it. Returns false, and changes nothing, if the edge would close a cycle.
+    /// Adds an edge, reordering events as needed. Returns false and changes nothing if the edge would close a cycle.
     pub(super) fn add(&mut self, from: u32, to: u32, label: u32) -> bool {
         if self.position(from) > self.position(to) {
             let Some(side) = self.smaller_side(from, to) else { return false };
@@ -86,13 +86,13 @@ impl EventOrder {
         debug_assert!(removed.is_some_and(|(one, other)| (other.0, one.0) == (from, to)));
     }
 
-    /// Returns true if an edge against the order would close a cycle.
+    /// Returns true if adding this back edge would close a cycle.
     pub(super) fn closes_cycle(&mut self, from: u32, to: u32) -> bool {
         self.smaller_side(from, to).is_none()
     }
 
-    /// Searches forward from `to` and backward from `from`, in turns, between their positions. Returns the direction that
-    /// ends first; `None` if the two meet.
+    /// Alternates a forward search from `to` with a backward search from `from`, limited to the positions between them.
+    /// Returns the direction that finishes first, or `None` if the searches meet.
     fn smaller_side(&mut self, from: u32, to: u32) -> Option<usize> {
         let window = self.position(to)..=self.position(from);
         self.search += 2;
@@ -123,8 +123,8 @@ impl EventOrder {
         }
     }
 
-    /// Returns the labels on a path from one event to another, which must exist. The path has as few labels as possible,
-    /// not counting those that are free.
+    /// Returns the edge labels on a path from `from` to `to`, which must exist. The path minimizes the number of labels
+    /// for which `is_free` is false.
     pub(super) fn path(&mut self, from: u32, to: u32, is_free: impl Fn(u32) -> bool) -> Vec<u32> {
         self.search += 2;
         let mut agenda = VecDeque::from([(from, (NONE, NONE))]);

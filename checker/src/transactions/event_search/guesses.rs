@@ -1,7 +1,7 @@
-//! Guesses when the events happened. The nearer the first order is to a solution, the less the search has to repair.
+//! Heuristics for the initial event order. The closer it is to a solution, the less the search has to repair.
 //!
-//! The order of invocations is a good guess if the history has times. If it has only sessions, the depth of an event in the
-//! graph of sessions and reads is a better one. The guess with fewer mistakes counts.
+//! Invocation order works well if the history has timestamps. If it has only sessions, an event's depth in the graph of
+//! session and reads-from edges works better. The order with fewer violations is used.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -9,7 +9,7 @@ use std::collections::BinaryHeap;
 use super::problem::{ORIGIN, Problem, Rows, number, positions};
 use super::replay::Replay;
 
-/// Adds an edge from each write to the reads that can have observed no other one, and chooses the guesses.
+/// Adds a reads-from edge for each read with a unique source, then picks the best initial order estimate.
 pub(super) fn improve(problem: &mut Problem) {
     let observed =
         problem.reads.iter().filter_map(|read| Some((problem.only_source(*read)?.commit, read.event)));
@@ -22,15 +22,15 @@ pub(super) fn improve(problem: &mut Problem) {
     problem.guesses = positions(&[sorted, centered].into_iter().min_by_key(mistakes).expect("two orders"));
 }
 
-/// Returns the order that keeps the edges and otherwise follows the guesses. `None` if the edges form a cycle.
+/// Returns a topological order that breaks ties by estimated time, or `None` if the edges form a cycle.
 pub(super) fn guessed_order(problem: &Problem) -> Option<Vec<u32>> {
     let (order, keeps_edges) =
         sort(&Rows::new(problem.events(), problem.edges.iter().copied()), &problem.guesses);
     keeps_edges.then_some(order)
 }
 
-/// Sorts the events topologically, and otherwise by their guesses. Where a cycle blocks all events that are left, the one
-/// with the lowest guess comes next. Also returns true if that never happened.
+/// Sorts events topologically, breaking ties by estimated time. If a cycle blocks all remaining events, the one with
+/// the lowest estimate goes next. The returned flag is true if there was no cycle.
 fn sort(later: &Rows, guesses: &[u32]) -> (Vec<u32>, bool) {
     let events = ORIGIN + 1..number(guesses.len());
     let mut incoming = vec![0u32; guesses.len()];
@@ -57,8 +57,8 @@ fn sort(later: &Rows, guesses: &[u32]) -> (Vec<u32>, bool) {
     (order, blocked.is_none())
 }
 
-/// Returns the order that puts each event halfway between the earliest and the latest place that the edges allow. Edges
-/// against the order `sorted` do not count.
+/// Orders events by the midpoint of their earliest and latest possible positions. Edges that point backwards in
+/// `sorted` are ignored.
 fn centered(later: &Rows, sorted: &[u32]) -> Vec<u32> {
     let positions = &positions(sorted);
     let next_of = |event: u32| {

@@ -1,29 +1,29 @@
-//! Adds the edges that every solution has, before the search makes any choice.
+//! Preprocessing that adds the edges implied in every solution, before the search makes any decision.
 //!
 //! ```text
 //! W: write x 1
 //! X: write x 2
-//! R: read x -> 1      X stands before W or behind R: if X precedes R, the first; if W precedes X, the second
+//! R: read x -> 1      X cannot come between W and R: X < R implies X < W, and W < X implies R < X
 //! ```
 //!
-//! New edges settle further cases, so the rules are applied in rounds (Tan and others, "Cobra", OSDI 2020). They only save
-//! work: the search finds whatever they miss.
+//! New edges can imply more edges, so the rules are applied in rounds (Tan et al., "Cobra", OSDI 2020). This is only an
+//! optimization: the search finds whatever the rules miss.
 
 use super::budget::Budget;
 use super::guesses::guessed_order;
 use super::problem::{KeyRead, KeyWrite, ORIGIN, Problem, Rows, number};
 use super::reachability::Reachability;
 
-/// The largest number of rounds.
+/// The maximum number of edge inference rounds.
 const ROUNDS_MAX: usize = 32;
-/// The number of writes of its key on either side that a read or a write is compared with.
+/// How many earlier and later writes to the same key each read or write is compared with.
 const NEIGHBOURS_MAX: usize = 256;
-/// The largest number of edges that one rule adds for one read or write in one round.
+/// The maximum number of edges that one rule adds per read or write in one round.
 const ADDED_MAX: usize = 16;
-/// The largest number of sources that are examined for one read.
+/// The maximum number of candidate source writes examined for one read.
 const SOURCES_MAX: usize = 256;
 
-/// Adds the known edges, and returns an order that keeps them. `None` if the problem has no solution.
+/// Adds the implied edges and returns a topological order. Returns `None` if the problem has no solution.
 pub(super) fn add(problem: &mut Problem, budget: &mut Budget<'_>) -> Option<Vec<u32>> {
     let mut order = guessed_order(problem)?;
     for _ in 0..ROUNDS_MAX {
@@ -45,19 +45,19 @@ pub(super) fn add(problem: &mut Problem, budget: &mut Budget<'_>) -> Option<Vec<
     Some(order)
 }
 
-/// One application of all rules.
+/// One round of applying all edge inference rules.
 struct Round<'r, 'b> {
     problem: &'r mut Problem,
     known: Reachability,
-    /// The writes of each key in the order of their commits, without the initial one.
+    /// Each key's writes in commit order, excluding the initial write.
     by_key: Rows,
     budget: &'r mut Budget<'b>,
-    /// The far ends of the edges that the current rule has added.
+    /// The opposite endpoints of the edges that the current rule has added.
     added: Vec<u32>,
 }
 
 impl Round<'_, '_> {
-    /// Returns `None` if a read has no source left.
+    /// Applies all rules once. Returns `None` if some read has no possible source write left.
     fn run(&mut self) -> Option<()> {
         for index in 0..self.problem.reads.len() {
             if self.budget.is_spent() {
@@ -84,32 +84,32 @@ impl Round<'_, '_> {
         Some(())
     }
 
-    /// Returns the number of writes of a key that commit before an event, or with it.
+    /// Returns the number of writes to `key` that commit at or before `event`.
     fn writes_until(&self, key: u32, event: u32) -> usize {
         let position = |write: &u32| self.known.position(self.problem.write(*write).commit);
         self.by_key.row(key).partition_point(|write| position(write) <= self.known.position(event))
     }
 
-    /// Returns the nearest writes of a key that commit before an event or with it, the nearest one first.
+    /// Iterates over nearby writes to `key` that commit at or before `event`, nearest first.
     fn earlier_writes(&self, key: u32, event: u32) -> impl Iterator<Item = KeyWrite> + '_ {
         let writes = self.by_key.row(key)[..self.writes_until(key, event)].iter().rev().take(NEIGHBOURS_MAX);
         let writes = writes.map(|write| self.problem.write(*write));
         writes.take_while(move |write| self.known.covers(write.commit, event))
     }
 
-    /// Returns the nearest writes of a key that commit behind an event, the nearest one first.
+    /// Iterates over nearby writes to `key` that commit after `event`, nearest first.
     fn later_writes(&self, key: u32, event: u32) -> impl Iterator<Item = KeyWrite> + '_ {
         let writes = self.by_key.row(key)[self.writes_until(key, event)..].iter().take(NEIGHBOURS_MAX);
         let writes = writes.map(|write| self.problem.write(*write));
         writes.take_while(move |write| self.known.covers(event, write.commit))
     }
 
-    /// Counts the comparisons with the neighbours of a read or a write.
+    /// Charges the budget for comparing one read or write with its neighbouring writes to `key`.
     fn spend_on(&mut self, key: u32) {
         self.budget.spend(1 + self.by_key.row(key).len().min(NEIGHBOURS_MAX));
     }
 
-    /// Removes the sources of a read that stand behind it, or that are overwritten before it.
+    /// Discards a read's candidate source writes that come after the read or are overwritten before it.
     fn narrow_sources(&mut self, index: usize) {
         let read = self.problem.reads[index];
         let count = self.problem.sources[read.sources as usize].len();
@@ -137,7 +137,8 @@ impl Round<'_, '_> {
         }
     }
 
-    /// Puts the writes that precede a read before its source. Returns `None` if the source is the initial value.
+    /// Orders the writes that precede `read` before its `source` write. Returns `None` if such a write would have to
+    /// precede the initial value.
     fn put_writes_before(&mut self, read: KeyRead, source: KeyWrite) -> Option<()> {
         let (known, mut added) = (&self.known, std::mem::take(&mut self.added));
         for write in self.earlier_writes(read.key, read.event) {
@@ -159,7 +160,7 @@ impl Round<'_, '_> {
         Some(())
     }
 
-    /// Puts the writes that follow the source of a read behind the read.
+    /// Orders `read` before the writes that follow its `source` write.
     fn put_writes_behind(&mut self, read: KeyRead, source: KeyWrite) {
         let (known, mut added) = (&self.known, std::mem::take(&mut self.added));
         for write in self.later_writes(read.key, source.commit) {
@@ -177,7 +178,8 @@ impl Round<'_, '_> {
         self.spend_on(read.key);
     }
 
-    /// Lets a write commit before those of its key begin that commit after it began: two writes never overlap.
+    /// Enforces that writes to a key never overlap: any write that commits after `first` begins must begin after
+    /// `first` commits.
     fn separate(&mut self, first: KeyWrite) {
         let (known, mut added) = (&self.known, std::mem::take(&mut self.added));
         for write in self.later_writes(first.key, first.begin) {

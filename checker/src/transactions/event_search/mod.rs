@@ -1,14 +1,14 @@
-//! Decides serializability and snapshot isolation where the reads leave the order of the writes open.
+//! Checks serializability and snapshot isolation when the reads do not determine the write order.
 //!
-//! Both ask for an order of *events*: each transaction begins, reads its snapshot, and commits. To decide whether one exists
-//! is NP-complete (Papadimitriou, JACM 1979; Biswas and Enea, OOPSLA 2019). The search
+//! Both levels require an order of *events* in which each transaction begins, reads its snapshot, and commits. Deciding
+//! whether such an order exists is NP-complete (Papadimitriou, JACM 1979; Biswas and Enea, OOPSLA 2019). The search:
 //!
-//! 1. turns the transactions into events, reads and writes (`encoding`, `problem`);
-//! 2. guesses an order (`guesses`) and adds the edges that every solution has (`known_edges`, `reachability`);
-//! 3. runs the order up to its first mistake (`replay`), repairs that by an assumption (`repair`, `event_order`), and learns
-//!    from assumptions that contradict each other (`assumptions`).
+//! 1. encodes the transactions as events, reads and writes (`encoding`, `problem`);
+//! 2. picks an initial order (`guesses`) and adds the edges implied in every solution (`known_edges`, `reachability`);
+//! 3. replays the order up to its first violation (`replay`), repairs it with a decision (`repair`, `event_order`), and
+//!    learns clauses from conflicts (`assumptions`).
 //!
-//! It does not verify its answer; [`super::verify`] does.
+//! The result is verified separately by [`super::verify`].
 
 mod assumptions;
 mod budget;
@@ -30,19 +30,19 @@ use budget::Budget;
 use encoding::Encoding;
 pub(super) use repair::Answer;
 
-/// Searches for orders of the transactions of one history, in which no single read proves an anomaly. Elements of lists
-/// must be unique.
+/// Searches for a valid order of a history's transactions. Requires unique list elements and no single-read anomalies.
 pub(super) struct EventSearch<'s> {
     pub(super) history: &'s TransactionHistory,
     pub(super) writes: &'s WriteIndex,
-    /// Serializability or snapshot isolation, with any scope.
+    /// The level to check: serializability or snapshot isolation, optionally with session or real-time order.
     pub(super) level: ConsistencyLevel,
     pub(super) bytes_max: usize,
     pub(super) stop: &'s StopSignal<'s>,
 }
 
 impl EventSearch<'_> {
-    /// Searches for an order of all transactions. It has a transaction twice if others come between its begin and its commit.
+    /// Searches for an order of all transactions. A transaction appears twice if others run between its begin and
+    /// commit.
     pub(super) fn search(&self, steps_max: u64) -> Answer<OpId> {
         self.search_among(&self.all(), &mut Budget::new(steps_max, self.bytes_max, self.stop))
     }
@@ -52,7 +52,7 @@ impl EventSearch<'_> {
         (0..self.history.count()).filter(|id| !self.history.is_aborted(*id)).collect()
     }
 
-    /// Searches for an order of some transactions. Reads of what the others wrote count as unknown.
+    /// Searches for an order of the `kept` transactions. Reads of other transactions' writes are treated as unknown.
     fn search_among(&self, kept: &[u32], budget: &mut Budget<'_>) -> Answer<OpId> {
         budget.spend(kept.iter().map(|id| 16 * (1 + self.history.steps(*id).len())).sum());
         if budget.is_spent() {
@@ -71,8 +71,8 @@ impl EventSearch<'_> {
         }
     }
 
-    /// Returns as few transactions as can be found in `steps_max` steps that have no order, given that all have none.
-    /// Removes ever smaller runs of transactions (Zeller and Hildebrandt, delta debugging, 2002).
+    /// Shrinks a history with no valid order to a small subset of transactions that still has none, within `steps_max`
+    /// steps. Uses delta debugging, removing progressively smaller chunks (Zeller and Hildebrandt, 2002).
     pub(super) fn reduce(&self, steps_max: u64) -> Vec<OpId> {
         let (mut kept, mut steps_left) = (self.all(), steps_max);
         let mut size = kept.len();
@@ -81,7 +81,7 @@ impl EventSearch<'_> {
             let mut at = 0;
             while at < kept.len() && steps_left > 0 && !self.stop.is_set() {
                 let fewer = [&kept[..at], &kept[kept.len().min(at + size)..]].concat();
-                // No single attempt may use up the steps of all others.
+                // Do not let a single attempt exhaust the whole budget.
                 let mut budget = Budget::new(steps_left / 16, self.bytes_max, self.stop);
                 match self.search_among(&fewer, &mut budget) {
                     Answer::Impossible => kept = fewer,

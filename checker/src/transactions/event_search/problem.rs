@@ -1,14 +1,15 @@
-//! The question that the search answers, in numbers: events, edges between them, reads and writes.
+//! The integer-encoded input to the event search: events, ordering edges, reads and writes.
 //!
-//! A transaction reads when it *begins* and writes when it *commits*. Under serializability both are one event. An order of
-//! the events is a solution if it keeps the edges, each read finds its value, and no two writes of a key overlap.
+//! A transaction reads when it *begins* and writes when it *commits*. Under serializability, these are the same event.
+//! An event order is a solution if it respects the edges, each read sees its recorded value, and no two writes to a key
+//! overlap.
 
-/// The event that writes the initial values. It stands first and has no edges.
+/// The event that writes the initial values. It always comes first and has no edges.
 pub(super) const ORIGIN: u32 = 0;
-/// The absence of an event, a write or a literal.
+/// Sentinel for "no event", "no write" or "no literal".
 pub(super) const NONE: u32 = u32::MAX;
 
-/// The value that a transaction leaves in a key.
+/// A transaction's final write to a key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyWrite {
     pub(super) key: u32,
@@ -17,7 +18,7 @@ pub(super) struct KeyWrite {
     pub(super) commit: u32,
 }
 
-/// The value that a transaction finds in a key when it begins.
+/// A transaction's read of a key from the snapshot taken when it begins.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyRead {
     pub(super) key: u32,
@@ -27,19 +28,19 @@ pub(super) struct KeyRead {
     pub(super) sources: u32,
 }
 
-/// Events, and the demands on their order.
+/// A set of events and the constraints on their order.
 #[derive(Debug, Default)]
 pub(super) struct Problem {
-    /// For each event, a guess of its time. Guesses change how long the search takes, never its answer.
+    /// Each event's estimated time. Estimates affect only search speed, never the result.
     pub(super) guesses: Vec<u32>,
     pub(super) edges: Vec<(u32, u32)>,
-    /// Edges that no solution has to keep, but that improve the guesses: the order of sessions, if the level ignores it.
+    /// Optional edges that only improve the initial order: session order, if the level does not require it.
     pub(super) likely_edges: Vec<(u32, u32)>,
     /// For each key, the write of its initial value by [`ORIGIN`].
     pub(super) initial: Vec<u32>,
     pub(super) writes: Vec<KeyWrite>,
     pub(super) reads: Vec<KeyRead>,
-    /// Lists of writes that leave the same value in the same key.
+    /// Groups of writes that store the same value under the same key.
     pub(super) sources: Vec<Vec<u32>>,
 }
 
@@ -52,20 +53,20 @@ impl Problem {
         self.writes[write as usize]
     }
 
-    /// Returns the writes that a read may have observed. That of its own transaction is not among them.
+    /// Returns the writes that a read may have observed, excluding its own transaction's write.
     pub(super) fn sources(&self, read: KeyRead) -> impl Iterator<Item = u32> + '_ {
         let all = self.sources[read.sources as usize].iter().copied();
         all.filter(move |write| self.write(*write).begin != read.event)
     }
 
-    /// Returns the write that a read observed, if there is exactly one that it may have observed.
+    /// Returns the write that a read observed, if there is exactly one candidate.
     pub(super) fn only_source(&self, read: KeyRead) -> Option<KeyWrite> {
         let mut sources = self.sources(read);
         sources.next().filter(|_| sources.next().is_none()).map(|write| self.write(write))
     }
 }
 
-/// A list of numbers for each number from 0, in compressed sparse rows.
+/// An array of integer lists in compressed sparse row format.
 #[derive(Debug)]
 pub(super) struct Rows {
     starts: Vec<u32>,
@@ -73,7 +74,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// Collects pairs of a row and an item. The items of a row keep their order.
+    /// Builds the rows from `(row, item)` pairs, preserving the order of items within each row.
     pub(super) fn new(rows: usize, pairs: impl Iterator<Item = (u32, u32)> + Clone) -> Self {
         let mut starts = vec![0u32; rows + 1];
         pairs.clone().for_each(|(row, _)| starts[row as usize + 1] += 1);
@@ -96,7 +97,7 @@ pub(super) fn number(index: usize) -> u32 {
     u32::try_from(index).expect("the memory of a search is bounded")
 }
 
-/// Returns the position of each event in an order of all events.
+/// Inverts an event order, returning each event's position.
 pub(super) fn positions(order: &[u32]) -> Vec<u32> {
     let mut positions = vec![0; order.len()];
     (0..).zip(order).for_each(|(position, event)| positions[*event as usize] = position);

@@ -1,24 +1,24 @@
-//! Which events the edges put before which others: the transitive closure, as far as it fits into memory.
+//! A memory-bounded transitive closure of the event graph.
 //!
-//! Each event has a row of bits for the events that follow it in a topological order. In long histories a row covers only
-//! the nearest ones, so that the answer "no" may be wrong. The answer "yes" never is.
+//! Each event has a bitset over the events that follow it in a topological order. In long histories, the bitset covers
+//! only the nearest events, so queries may return false negatives but never false positives.
 
 use super::budget::Budget;
 use super::problem::{ORIGIN, Problem, Rows, positions};
 
-/// The largest size of all rows together, in bytes.
+/// The maximum total size of the reachability matrix, in bytes.
 const BYTES_MAX: usize = 64 << 20;
 
-/// The transitive closure of the edges of a problem.
+/// The transitive closure of a problem's edges.
 pub(super) struct Reachability {
     positions: Vec<u32>,
-    /// The number of words in a row. The row of position `p` begins with the word that holds bit `p`.
+    /// The number of 64-bit words per row. The row for position `p` starts at the word that contains bit `p`.
     words: usize,
     bits: Vec<u64>,
 }
 
 impl Reachability {
-    /// Computes the closure along an order that keeps the edges, and removes the edges that follow from others.
+    /// Computes the closure along the topological `order`, and removes transitively implied edges from `problem`.
     pub(super) fn new(problem: &mut Problem, order: &[u32], budget: &mut Budget<'_>) -> Self {
         let (count, positions) = (order.len(), positions(order));
         let words = (BYTES_MAX.min(budget.bytes_max / 2) / 8 / count).clamp(1, count.div_ceil(64));
@@ -53,7 +53,7 @@ impl Reachability {
         self.positions[event as usize]
     }
 
-    /// Returns true if `one` is known to stand before `other`.
+    /// Returns true if `one` is known to precede `other`.
     pub(super) fn precedes(&self, one: u32, other: u32) -> bool {
         let (from, to) = (self.position(one) as usize, self.position(other) as usize);
         if from >= to {
@@ -63,7 +63,7 @@ impl Reachability {
         one == ORIGIN || (shift < self.words && self.bits[from * self.words + shift] >> (to % 64) & 1 == 1)
     }
 
-    /// Returns true if the closure can tell whether `one` stands before `other`.
+    /// Returns true if the two events are close enough for the closure to record whether `one` precedes `other`.
     pub(super) fn covers(&self, one: u32, other: u32) -> bool {
         ((self.position(other) / 64).saturating_sub(self.position(one) / 64) as usize) < self.words
     }

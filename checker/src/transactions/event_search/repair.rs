@@ -1,8 +1,8 @@
-//! Repairs an order of events, one mistake after the other, until it is a solution or none can exist.
+//! Repairs an event order one violation at a time, until it is a solution or none can exist.
 //!
-//! Each mistake is a clause that the order violates, such as "the write stands before the source of the read, or behind
-//! the read". The search assumes the literal whose events are nearest to each other. Clauses that no order violates are never
-//! made, so memory does not grow with the square of the writes of a key.
+//! Each violation yields a clause, such as "this write precedes the read's source or follows the read". The search
+//! picks the literal whose events are closest together. Clauses are generated lazily, so memory is not quadratic in the
+//! number of writes to a key.
 
 use std::mem;
 
@@ -14,17 +14,17 @@ use super::replay::{Mistake, Replay};
 use super::{guesses, known_edges};
 use crate::hash::HashMap;
 
-/// The factor by which the work of repairs counts more than that of known edges, which ends by itself.
+/// The budget cost multiplier for repair work relative to edge inference, which is already bounded.
 const REPAIR_COST: usize = 4;
 
-/// The answer of a search for an order.
+/// The result of searching for a valid order.
 #[derive(Debug, PartialEq, Eq)]
 pub(in super::super) enum Answer<T> {
-    /// This order is a solution.
+    /// A valid order was found.
     Found(Vec<T>),
-    /// No order is a solution.
+    /// No valid order exists.
     Impossible,
-    /// The search reached a bound.
+    /// The search hit a resource limit.
     Undecided,
 }
 
@@ -36,11 +36,12 @@ pub(super) fn solve(mut problem: Problem, budget: &mut Budget<'_>) -> Answer<u32
     Repair { problem: &problem, assumptions, choices: HashMap::default() }.run(budget)
 }
 
-/// A search in progress.
+/// The state of the order repair search.
 struct Repair<'p> {
     problem: &'p Problem,
     assumptions: Assumptions,
-    /// For reads with several sources, each source with the statement that the read observed it.
+    /// For each read with several candidate writes, `(literal, write)` pairs. The literal selects that write as the
+    /// source.
     choices: HashMap<u32, Vec<(Literal, u32)>>,
 }
 
@@ -69,7 +70,7 @@ impl Repair<'_> {
         }
     }
 
-    /// Returns a clause that every solution satisfies, and that has no true literal now. The best choices come first.
+    /// Returns a clause that every solution satisfies but that has no true literal yet. The best literals come first.
     fn clause(&mut self, mistake: Mistake) -> Vec<Literal> {
         let (index, found) = match mistake {
             Mistake::WrongRead { read, found } => (read, self.problem.write(found)),
@@ -96,8 +97,8 @@ impl Repair<'_> {
         clause
     }
 
-    /// Returns the source of a read, with the literal that chose it among several. If none is chosen, returns the
-    /// literals of all sources, the nearest one first.
+    /// Returns a read's source write, and the literal that selected it if there were several candidates. If none is
+    /// selected yet, returns `Err` with all candidates' literals, nearest first.
     fn source(&mut self, index: u32, read: KeyRead) -> Result<(Option<Literal>, KeyWrite), Vec<Literal>> {
         let Self { problem, assumptions, choices } = self;
         if let Some(only) = problem.only_source(read) {
@@ -116,8 +117,8 @@ impl Repair<'_> {
         Err(choices.iter().map(|(literal, _)| *literal).collect())
     }
 
-    /// Gives one literal of a clause a value: false if it would close a cycle, else true. Returns the clause if all its
-    /// literals are false.
+    /// Assigns one literal in `clause`: false if it would close a cycle, true otherwise. Returns the clause as a
+    /// conflict if all its literals are false.
     fn satisfy(&mut self, mut clause: Vec<Literal>) -> Option<Vec<Literal>> {
         let assumptions = &mut self.assumptions;
         let mut open: Vec<(u32, usize)> = Vec::new();

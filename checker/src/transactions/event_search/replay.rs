@@ -1,26 +1,26 @@
-//! Runs the events in their current order, and stops at the first one that is wrong there.
+//! Replays events in their current order and stops at the first violation.
 //!
-//! When events move, only the part of the order behind the first moved one is run again.
+//! After a reordering, only the suffix starting at the first moved event is replayed.
 
 use super::problem::{KeyRead, NONE, ORIGIN, Problem, Rows};
 
-/// The reason why an order is no solution.
+/// Why an event order is not a solution.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Mistake {
-    /// The read with this index finds the value of this write, which is another one than it returned.
+    /// In this order, `read` would observe the write `found`, whose value differs from the recorded one.
     WrongRead { read: u32, found: u32 },
-    /// A write begins while another one of its key has not committed.
+    /// A write begins while another write to the same key is still uncommitted.
     Overlap { open: u32, begun: u32 },
 }
 
-/// The state of all keys after the first events of an order.
+/// The state of all keys after replaying a prefix of an event order.
 pub(super) struct Replay<'p> {
     problem: &'p Problem,
-    /// For each event, its reads, the writes that begin with it, and those that it commits.
+    /// Each event's reads. `begins` and `commits` likewise hold the writes that the event begins and commits.
     reads: Rows,
     begins: Rows,
     commits: Rows,
-    /// The events that have run.
+    /// The events replayed so far.
     done: Vec<u32>,
     /// For each key, the write that committed last.
     latest: Vec<u32>,
@@ -28,7 +28,7 @@ pub(super) struct Replay<'p> {
     open: Vec<u32>,
     /// For each committed write, the one that it replaced.
     replaced: Vec<u32>,
-    /// The number of visited reads and writes since the caller set this.
+    /// The number of reads and writes visited since the caller last reset this counter.
     pub(super) work: usize,
 }
 
@@ -48,7 +48,7 @@ impl<'p> Replay<'p> {
         }
     }
 
-    /// Returns the first mistake of an order whose first `unmoved` events are those of the last call.
+    /// Returns the first violation in `order`. Its first `unmoved` events must be unchanged since the previous call.
     pub(super) fn first_mistake(&mut self, order: &[u32], unmoved: usize) -> Option<Mistake> {
         while self.done.len() > unmoved.max(1) {
             self.undo();
@@ -62,7 +62,7 @@ impl<'p> Replay<'p> {
         None
     }
 
-    /// Returns the number of mistakes in an order.
+    /// Returns the number of wrong reads and overlapping writes in `order`.
     pub(super) fn count_mistakes(mut self, order: &[u32]) -> usize {
         let count = |event: &u32| {
             let mistakes = self.mistakes(*event).count();
@@ -72,7 +72,7 @@ impl<'p> Replay<'p> {
         order[1..].iter().map(count).sum()
     }
 
-    /// Returns the mistakes of an event that runs next.
+    /// Returns the violations that running `event` next would cause.
     fn mistakes(&self, event: u32) -> impl Iterator<Item = Mistake> + '_ {
         let wrong = self.reads.row(event).iter().filter_map(|read| {
             let KeyRead { key, value, .. } = self.problem.reads[*read as usize];

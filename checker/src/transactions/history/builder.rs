@@ -1,4 +1,4 @@
-//! Builds histories of transactions: interns keys and values, and stores each observed list once.
+//! Builds transaction histories, interning keys and values and deduplicating observed lists.
 
 use std::sync::Arc;
 
@@ -22,15 +22,15 @@ pub(in super::super) enum StepInput<'v> {
     Read(Option<&'v Value>),
 }
 
-/// Collects transactions and makes a [`TransactionHistory`] of them.
+/// A builder for [`TransactionHistory`].
 #[derive(Debug)]
 pub struct TransactionHistoryBuilder {
     history: TransactionHistory,
-    /// The start and length of the longest observed list of each key, in the arena.
+    /// The arena offset and length of each key's longest observed list.
     longest: Vec<(u32, u32)>,
-    /// The values so far. The history gets them when it is built.
+    /// The value interner. Its values move into the history on `build`.
     values: ValueNumbers,
-    /// True if a step has written its initial value to a register.
+    /// True if some step writes a register's initial value back to that register.
     writes_initial_value: bool,
 }
 
@@ -51,7 +51,7 @@ impl TransactionHistoryBuilder {
         Self { history, longest: Vec::new(), values: ValueNumbers::default(), writes_initial_value: false }
     }
 
-    /// Sets the values of registers before the first transaction. Call it before any transaction is added.
+    /// Sets the initial register values. Must be called before any transaction is added.
     #[must_use]
     pub fn with_initial(mut self, initial: InitialValues) -> Self {
         assert!(
@@ -65,8 +65,8 @@ impl TransactionHistoryBuilder {
     /// Adds a transaction. Transactions may be added in any order.
     ///
     /// # Errors
-    /// [`TransactionHistoryError`] if the transaction returned before its invocation, has no stamp for its return, has
-    /// a step of another datatype, or exceeds what 32 bits can number. The history stays as it was.
+    /// [`TransactionHistoryError`] if the transaction returns before its invocation, is missing its return timestamp,
+    /// has a step of the wrong datatype, or overflows a 32-bit index. The history is left unchanged.
     pub fn push(&mut self, transaction: &Transaction) -> Result<(), TransactionHistoryError> {
         for step in &transaction.micro_operations {
             let (expected, input) = match step {
@@ -94,14 +94,14 @@ impl TransactionHistoryBuilder {
         self.history.datatype
     }
 
-    /// Makes room for this many further transactions and steps.
+    /// Reserves capacity for additional transactions and steps.
     #[cfg(feature = "formats")]
     pub(in super::super) fn reserve(&mut self, transactions: usize, steps: usize) {
         self.history.transactions.reserve(transactions);
         self.history.steps.reserve(steps);
     }
 
-    /// Makes a transaction of the steps that were added since the last call.
+    /// Finishes a transaction consisting of the steps added since the previous call.
     pub(in super::super) fn end_transaction(
         &mut self,
         process: ProcessId,
@@ -130,7 +130,7 @@ impl TransactionHistoryBuilder {
         Ok(())
     }
 
-    /// Returns the position of the first step that belongs to no finished transaction.
+    /// Returns the index of the first step of the transaction under construction.
     fn first_open_step(&self) -> u32 {
         self.history.transactions.last().map_or(0, |last| last.end_step)
     }
@@ -140,11 +140,11 @@ impl TransactionHistoryBuilder {
         self.history.steps.truncate(first);
     }
 
-    /// Sorts the transactions by their invocations and returns the history.
+    /// Sorts the transactions by invocation time and returns the history.
     ///
     /// # Errors
-    /// [`TransactionHistoryError`] if two transactions of one process overlap. One may begin at the stamp at which the
-    /// other returned.
+    /// [`TransactionHistoryError`] if two transactions from the same process overlap. One may begin at the timestamp at
+    /// which the other returned.
     pub fn build(mut self) -> Result<TransactionHistory, TransactionHistoryError> {
         let transactions = &mut self.history.transactions;
         let by_time = |stored: &StoredTransaction| (stored.invoked, stored.returned);
@@ -165,8 +165,8 @@ impl TransactionHistoryBuilder {
         Ok(self.history)
     }
 
-    /// Finds the registers to which a transaction that did not abort writes the initial value. A read of that value may have
-    /// observed the write, so it gets the number of the value.
+    /// Finds the registers whose initial value is also written by a non-aborted transaction. Reads of that value may
+    /// have observed the write, so they are given the value's interned ID.
     fn number_written_initial_values(&mut self) -> Result<(), TransactionHistoryError> {
         let history = &mut self.history;
         let valid = history.transactions.iter().filter(|stored| stored.completion != Completion::Fail);
@@ -189,7 +189,7 @@ impl TransactionHistoryBuilder {
         Ok(())
     }
 
-    /// Sorts the positions of the steps of each long transaction by key.
+    /// Builds the `by_key` index for transactions with more than `LONG` steps.
     fn sort_long_transactions(&mut self) {
         let TransactionHistory { transactions, steps, by_key, .. } = &mut self.history;
         let ranges = transactions.iter().map(|stored| stored.first_step as usize..stored.end_step as usize);
@@ -201,7 +201,7 @@ impl TransactionHistoryBuilder {
         }
     }
 
-    /// Adds a step to the transaction that [`Self::end_transaction`] makes next.
+    /// Adds a step to the current transaction, which [`Self::end_transaction`] finishes.
     pub(in super::super) fn push_step(
         &mut self,
         key: &str,
@@ -222,7 +222,7 @@ impl TransactionHistoryBuilder {
         }
     }
 
-    /// Adds a step that fits the datatype, on the key with this number.
+    /// Adds a step on an already interned key. The step must match the history's datatype.
     pub(in super::super) fn push_step_on(
         &mut self,
         key: u32,
@@ -260,7 +260,7 @@ impl TransactionHistoryBuilder {
         TransactionHistoryError::Step { place: self.history.transactions.len() as u64, step, expected }
     }
 
-    /// Returns the step that observed this list. A prefix of the longest list of the key shares its place in the arena.
+    /// Encodes a list read. If the list is a prefix of the key's longest list, the two share arena storage.
     fn list_read(&mut self, key: u32, elements: &[Value]) -> Result<StoredStep, TransactionHistoryError> {
         let start = self.history.arena.len();
         for element in elements {
@@ -282,7 +282,7 @@ impl TransactionHistoryBuilder {
         Ok(StoredStep { key, start, len })
     }
 
-    /// Returns the number of a key.
+    /// Interns a key and returns its ID.
     pub(in super::super) fn intern_key(&mut self, key: &str) -> Result<u32, TransactionHistoryError> {
         if let Some(index) = self.history.keys.get_index_of(key) {
             return number(index);

@@ -1,7 +1,8 @@
-//! Verifies a commit order: that each read observed a version which the order and the level allow it to observe.
+//! Verifies a commit order by checking that each read observed a version permitted by the order and the level.
 //!
-//! The order gives each key its versions. A read of a register names its version by the value, a read of a list by its last
-//! element. What is left is to compare places in the order: a read must not stand before a write that it must not miss.
+//! The order defines each key's sequence of versions. A register read identifies its version by value, and a list read
+//! by its last element. Verification then compares positions: the observed version must not precede any write that has
+//! to be visible to the read.
 
 mod causes;
 mod demands;
@@ -14,21 +15,21 @@ use crate::isolation::IsolationLevel;
 use crate::verdict::{Bounds, StopSignal};
 use versions::Versions;
 
-/// A read of a committed transaction, with the version that it observed.
+/// A committed read and the commit order position of the version that it observed.
 #[derive(Clone, Copy, Debug)]
 struct PlacedRead {
     key: u32,
-    /// The place in the order of the transaction that left the version, from 1; 0 for the initial state.
+    /// The 1-based commit order position of the version's writer; 0 for the initial state.
     place: u32,
-    /// The same with the reader's own writes on top.
+    /// Like `place`, but including the reader's own writes.
     last_place: u32,
 }
 
 /// The reads of all transactions.
 struct PlacedReads {
-    /// The reads of one transaction after those of the other.
+    /// All reads, stored contiguously per transaction.
     all: Vec<PlacedRead>,
-    /// For each transaction and one more, the index of its first read.
+    /// Each transaction's start offset in `all`, followed by the end offset.
     firsts: Vec<usize>,
 }
 
@@ -38,11 +39,11 @@ impl PlacedReads {
     }
 }
 
-/// Verifies that an order of transactions is a commit order of a level. It must contain every committed transaction once, no
-/// aborted one, and each indeterminate one at most once. Of the bounds, only [`Bounds::should_stop`] counts.
+/// Verifies that `order` is a valid commit order for `level`. It must contain every committed transaction once, no
+/// aborted one, and each indeterminate one at most once. All bounds except [`Bounds::should_stop`] are ignored.
 ///
 /// # Errors
-/// [`InvalidProof`] at the first read that could not have observed what it did.
+/// [`InvalidProof`] for the first read whose result is impossible in this order.
 pub fn commit_order(
     history: &TransactionHistory,
     level: IsolationLevel,
@@ -75,7 +76,7 @@ pub fn commit_order(
     }
     match demands::first_missed(history, level, (order, &versions.into_places()), &reads, &stop) {
         _ if stop.is_set() => invalid(STOPPED.to_owned()),
-        Some(id) => invalid(format!("T{id} misses a write there that {level} lets it not miss")),
+        Some(id) => invalid(format!("T{id} misses a write there that {level} requires it to see")),
         None => Ok(()),
     }
 }

@@ -1,6 +1,6 @@
-//! Verifies that a read must not miss a write, by the definition of a level that a commit order decides.
+//! Verifies claims that a write must be visible to a read, using the definitions of the commit-order-based levels.
 //!
-//! Every rule looks at the steps of the transactions that a violation names, one read after the other.
+//! Each rule inspects the steps of the transactions that the violation cites, one read at a time.
 
 use super::super::history::{Datatype, StepEffect, TransactionHistory};
 use crate::hash::HashMap;
@@ -8,19 +8,20 @@ use crate::history::OpId;
 use crate::isolation::{Anomaly, IsolationLevel};
 use crate::verdict::{Edge, EdgeKind, StopSignal, Violation};
 
-/// The transactions that a violation names, under the rules of one level.
+/// A claimed visibility violation: the cited transactions and the isolation level to check them against.
 pub(super) struct DemandClaim<'a> {
     history: &'a TransactionHistory,
     level: IsolationLevel,
-    /// The transactions that may prove the claim.
+    /// The transactions that the violation cites as evidence.
     named: Vec<u32>,
-    /// For each key and value that these transactions read or wrote, the only transaction that can have written it. `None` if
-    /// there are several.
+    /// The unique writer of each `(key, value)` pair that the cited transactions access, or `None` if there are
+    /// several.
     writers: HashMap<(u32, u32), Option<u32>>,
 }
 
 impl<'a> DemandClaim<'a> {
-    /// Returns the claim of a violation that names these transactions. It is empty if the verification is stopped.
+    /// Creates the claim for a violation that cites the `named` transactions. The claim is empty if verification is
+    /// stopped.
     pub(super) fn new(
         history: &'a TransactionHistory,
         level: IsolationLevel,
@@ -59,7 +60,7 @@ impl<'a> DemandClaim<'a> {
         self.writers.get(&(key, value)).copied().flatten()
     }
 
-    /// Returns the anomaly of a violation: a cycle, whose edges are verified later, or else a read that missed a write.
+    /// Returns the violation's anomaly if it is a cycle (whose edges are verified later) or a confirmed missed write.
     pub(super) fn anomaly(&self, violation: &Violation) -> Option<Anomaly> {
         let is_missed = || {
             let key = self.history.keys.get_index_of(violation.key.as_deref()?)?;
@@ -69,8 +70,8 @@ impl<'a> DemandClaim<'a> {
         is_shown.then_some(Anomaly::MissedWrite(self.level))
     }
 
-    /// Returns true if an edge follows from the rules of the level, and false if these rules have no such edge. `None` if the
-    /// edge is a dependency, which follows from the reads alone.
+    /// Returns whether the level's rules imply `edge`, or `None` for a data dependency, which follows from the reads
+    /// alone.
     pub(super) fn edge_follows(&self, edge: &Edge) -> Option<bool> {
         let (OpId(from), OpId(to)) = (edge.from, edge.to);
         match edge.kind {
@@ -81,7 +82,7 @@ impl<'a> DemandClaim<'a> {
         }
     }
 
-    /// Returns true if a named transaction read the key, but missed a write that the level lets it not miss.
+    /// Returns true if a cited transaction read `key` but missed a write that the level requires it to see.
     fn is_missed(&self, key: u32) -> bool {
         self.named.iter().filter(|id| self.history.is_committed(**id)).any(|reader| {
             self.reads(*reader, key).any(|(at, observed)| {
@@ -90,7 +91,7 @@ impl<'a> DemandClaim<'a> {
         })
     }
 
-    /// Returns true if a read missed a write of the transaction `seen`, which the level forbids.
+    /// Returns true if a read missed a write by transaction `seen` that the level requires it to see.
     fn misses(&self, reader: u32, (key, at, observed): (u32, usize, &[u32]), seen: u32) -> bool {
         if self.level == IsolationLevel::WritesFollowReads {
             return self.precedes(reader, seen) && self.observes_version(reader, (key, at, observed), seen);
@@ -109,7 +110,7 @@ impl<'a> DemandClaim<'a> {
         is_missing && self.must_see(reader, (key, at), seen)
     }
 
-    /// Returns true if a read of a key, in a step of its transaction, must not miss the write of `seen` to the key.
+    /// Returns true if `seen`'s write to `key` must be visible to the read at step `at` of `reader`.
     fn must_see(&self, reader: u32, (key, at): (u32, usize), seen: u32) -> bool {
         use IsolationLevel as Level;
         let is_own = seen == reader && !self.written_before(reader, key, at).is_empty();
@@ -131,8 +132,8 @@ impl<'a> DemandClaim<'a> {
         }
     }
 
-    /// Returns true if `from` stands before `to` in every commit order, because a named transaction must not miss `from`, but
-    /// observed the version of `to`, or because the process of `to` observed `from` before.
+    /// Returns true if `from` precedes `to` in every commit order. Either a cited transaction had to see `from` but
+    /// read `to`'s version, or `to`'s process had already observed `from`.
     fn orders(&self, from: u32, to: u32) -> bool {
         if self.level == IsolationLevel::WritesFollowReads {
             let is_reader = |id: &u32| self.precedes(*id, to) && self.observes(*id, None, usize::MAX, from);
@@ -153,7 +154,7 @@ impl<'a> DemandClaim<'a> {
             })
     }
 
-    /// Returns true if the level keeps the order of two transactions of one process.
+    /// Returns true if the level enforces session order between the two transactions.
     fn keeps_order(&self, from: u32, to: u32) -> bool {
         let writes_same = || {
             let mut steps =
@@ -170,14 +171,14 @@ impl<'a> DemandClaim<'a> {
             }
     }
 
-    /// Returns true if one process committed the first transaction before it issued the second.
+    /// Returns true if the same process committed `first` before it issued `second`.
     fn precedes(&self, first: u32, second: u32) -> bool {
         first < second
             && self.history.is_committed(first)
             && self.history.stored(first).process == self.history.stored(second).process
     }
 
-    /// Returns true if a path of named transactions leads from one transaction to another.
+    /// Returns true if there is a causal path from `from` to `to` through the cited transactions.
     fn leads_to(&self, from: u32, to: u32) -> bool {
         let mut reached = vec![from];
         let mut at = 0;
@@ -190,7 +191,7 @@ impl<'a> DemandClaim<'a> {
         reached.contains(&to)
     }
 
-    /// Returns the values that a transaction wrote to a key before a step.
+    /// Returns the values that a transaction wrote to `key` before step `before`.
     fn written_before(&self, id: u32, key: u32, before: usize) -> Vec<u32> {
         let written = self.history.steps_on(id, key, 0..before).filter_map(|at| {
             match self.history.effect(self.history.steps[at]) {
@@ -201,7 +202,7 @@ impl<'a> DemandClaim<'a> {
         written.collect()
     }
 
-    /// Returns the reads of a key in a committed transaction, each with its step.
+    /// Iterates over a committed transaction's reads of `key`, with their step indices.
     fn reads(&self, id: u32, key: u32) -> impl Iterator<Item = (usize, &[u32])> {
         let steps =
             self.history.steps_on(id, key, 0..usize::MAX).filter(move |_| self.history.is_committed(id));
@@ -211,7 +212,7 @@ impl<'a> DemandClaim<'a> {
         })
     }
 
-    /// Returns true if a transaction observed a version of `writer` before a step, of this key or of any.
+    /// Returns true if `reader` observed a write by `writer` before step `before`. A `key` of `None` matches any key.
     fn observes(&self, reader: u32, key: Option<u32>, before: usize, writer: u32) -> bool {
         if !self.history.is_committed(reader) {
             return false;
@@ -228,8 +229,9 @@ impl<'a> DemandClaim<'a> {
         })
     }
 
-    /// Returns true if a read observed the version that `writer` left. Of a list, that is the last element that is not the reader's
-    /// own. A register with the value that the reader wrote last has the reader's version, even if others write that value too.
+    /// Returns true if a read observed the version installed by `writer`. A list's version is determined by the last
+    /// element that the reader did not append itself. A register value equal to the reader's latest write is attributed
+    /// to the reader, even if others also wrote it.
     fn observes_version(&self, reader: u32, (key, at, observed): (u32, usize, &[u32]), writer: u32) -> bool {
         let own = self.written_before(reader, key, at);
         let is_list = self.history.datatype() == Datatype::ListAppend;

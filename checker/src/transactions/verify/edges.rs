@@ -1,13 +1,12 @@
-//! Verifies single edges of a cycle: that one transaction must precede another, by the steps of these two and of the
-//! transactions that are named as evidence.
+//! Verifies individual cycle edges, using the steps of the two endpoint transactions and of those cited as evidence.
 
 use super::super::history::{Datatype, StepEffect, TransactionHistory};
 use crate::history::OpId;
 use crate::isolation::{Anomaly, ConsistencyLevel, IsolationLevel};
 use crate::verdict::{Edge, EdgeKind, StopSignal};
 
-/// Returns true if an edge follows from its transactions and its evidence. It may use the rules that the
-/// level shares with all levels which forbid the anomaly. The result means nothing if the verification was stopped.
+/// Returns true if an edge follows from its transactions and evidence. The proof may use only rules that `level` shares
+/// with every level that forbids the anomaly. The result is meaningless if verification was stopped.
 pub(super) fn follows(
     history: &TransactionHistory,
     edge: &Edge,
@@ -67,25 +66,26 @@ struct EdgeClaim<'a> {
     from: u32,
     to: u32,
     evidence: &'a [OpId],
-    /// True if only strict serializability is said to be violated. Then the version order follows real-time order.
+    /// Whether the version order may be assumed to follow real time, because only strict serializability is being
+    /// refuted.
     real_time: bool,
-    /// True if only levels with snapshots are said to be violated. Then a transaction that read a version and wrote
-    /// stands right behind that version.
+    /// Whether a read-modify-write may be assumed to immediately follow the version that it read, because only snapshot
+    /// isolation or stronger levels are being refuted.
     snapshots: bool,
 }
 
 impl EdgeClaim<'_> {
-    /// Returns the transactions that are named as evidence, then `from`.
+    /// Iterates over the evidence transactions, followed by `from`.
     fn witnesses(&self) -> impl Iterator<Item = u32> + '_ {
         self.evidence.iter().map(|id| id.0).chain([self.from])
     }
 
-    /// Returns true if the values contain this one, or if the verification was stopped.
+    /// Returns true if `values` contains `value`, or if verification was stopped.
     fn contains(&self, values: &[u32], value: u32) -> bool {
         self.stop.is_set_after(1 + values.len()) || values.contains(&value)
     }
 
-    /// Returns the only transaction that can have written a value. `None` if the verification was stopped.
+    /// Returns the unique possible writer of a value, or `None` if there is none or verification was stopped.
     fn only_writer(&self, key: u32, value: u32) -> Option<u32> {
         if self.stop.is_set_after(self.history.len()) || self.history.initial_state(key) == [value] {
             return None;
@@ -95,7 +95,7 @@ impl EdgeClaim<'_> {
         writers.next().filter(|_| writers.next().is_none())
     }
 
-    /// Returns true if a read of `to` observed a version that only `from` can have written.
+    /// Returns true if `to` read a version that only `from` can have written.
     fn is_read_dependency(&self) -> bool {
         self.history.steps(self.to).iter().any(|step| {
             let own = self.history.writes(self.to, step.key);
@@ -121,8 +121,8 @@ impl EdgeClaim<'_> {
         self.history.is_committed(id) || self.witnesses().any(|reader| reader != id && seen(reader))
     }
 
-    /// Returns true if a key of `to` shows that `from` comes first: `from` read the list without an element of `to` (an
-    /// anti-dependency), or a list holds an element of `from`, and one of `to` only behind it (a write dependency).
+    /// Returns true if some list proves that `from` precedes `to`. For an anti-dependency, `from` read the list without
+    /// `to`'s element. For a write dependency, a read contains `from`'s element without `to`'s element before it.
     fn holds_on_lists(&self, kind: EdgeKind) -> bool {
         let missed_by_from = |key: u32, element: u32| {
             self.history.external_state(self.from, key).is_some_and(|state| !self.contains(&state, element))
@@ -150,8 +150,7 @@ impl EdgeClaim<'_> {
         }
     }
 
-    /// Returns true if `to` overwrote a state of a register that `from` read (an anti-dependency) or left (a write
-    /// dependency).
+    /// Returns true if `to` overwrote a register state that `from` read (anti-dependency) or wrote (write dependency).
     fn holds_on_registers(&self, kind: EdgeKind) -> bool {
         if !self.snapshots {
             return false;
@@ -167,7 +166,7 @@ impl EdgeClaim<'_> {
             let same = read.as_ref().is_some_and(unique) && read == self.history.external_state(self.to, key);
             let overwrote_left = left.is_some_and(|left| self.is_overwritten(key, &left));
             let overwrote_read = same || read.is_some_and(|read| self.is_overwritten(key, &read));
-            // The value that `from` wrote stands right behind the value that it read.
+            // The value that `from` wrote immediately follows the value that it read.
             if kind == EdgeKind::WriteWrite {
                 overwrote_left || (wrote && overwrote_read)
             } else {
@@ -176,9 +175,8 @@ impl EdgeClaim<'_> {
         })
     }
 
-    /// Returns true if `to` certainly wrote after a state of a register existed. Goes back from writer to writer, as
-    /// long as each of them read the value that it overwrote. The first one must have read nil, or a writer or reader
-    /// on the way must have finished before `to` began.
+    /// Returns true if `to`'s write must come after the register held `state`. This walks the read-modify-write chain
+    /// backwards until it reaches nil, or a writer or reader that finished before `to` began.
     fn is_overwritten(&self, key: u32, state: &[u32]) -> bool {
         let invoked = self.history.stored(self.to).invoked;
         let mut state = state.to_vec();

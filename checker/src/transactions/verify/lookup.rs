@@ -1,4 +1,4 @@
-//! Looks up what single transactions wrote and observed. Only the verifier uses these methods.
+//! Accessors for an individual transaction's reads and writes, used only by the verifier.
 
 use super::super::history::{Datatype, StepEffect, TransactionHistory};
 
@@ -17,7 +17,7 @@ impl TransactionHistory {
         written.collect()
     }
 
-    /// Returns what the reads of a transaction observed of a key. A transaction that did not commit observed nothing.
+    /// Iterates over a transaction's read results for `key`. Yields nothing unless the transaction committed.
     pub(super) fn reads(&self, id: u32, key: u32) -> impl Iterator<Item = &[u32]> {
         let committed = self.is_committed(id);
         self.effects(id, key).filter(move |_| committed).filter_map(|effect| match effect {
@@ -26,8 +26,8 @@ impl TransactionHistory {
         })
     }
 
-    /// Returns the state of a key before a committed transaction's own writes, as its first read determines it. `None`
-    /// if no read does, or if that read contradicts the transaction's own writes.
+    /// Returns a key's state before a committed transaction's own writes, as revealed by its first read. Returns `None`
+    /// if no read reveals it, or if that read contradicts the transaction's own writes.
     pub(super) fn external_state(&self, id: u32, key: u32) -> Option<Vec<u32>> {
         let mut own = Vec::new();
         for effect in self.effects(id, key).filter(|_| self.is_committed(id)) {

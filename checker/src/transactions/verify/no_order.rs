@@ -1,4 +1,4 @@
-//! Verifies that some transactions have no serial order, or no snapshot order, by trying all of their orders.
+//! Verifies by exhaustive search that a set of transactions has no serial order, or no snapshot order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,17 +12,17 @@ use crate::spec::Spec;
 use crate::verdict::StopSignal;
 use crate::verify::{NotProven, ReducedOperation, refute};
 
-/// The largest number of values in all states that are tried. It bounds the memory.
+/// The maximum total number of values across all explored states, which bounds memory use.
 const VALUES_MAX: usize = 32_000_000;
 
-/// Verifies that the transactions in `kept` have no order of a level, see
-/// [`Reduction::Transactions`](crate::Reduction::Transactions). Then neither has the history.
+/// Verifies that the `kept` transactions have no valid order at `level`, which implies that the full history has none.
+/// See [`Reduction::Transactions`](crate::Reduction::Transactions).
 ///
-/// Left out are aborted transactions, and from all lists the elements that other transactions appended. A read of a
-/// register that may show the write of another transaction counts as unknown.
+/// Aborted transactions are ignored, as are list elements appended by transactions outside `kept`. A register read that
+/// may have observed a transaction outside `kept` is treated as unknown.
 ///
 /// # Errors
-/// [`NotProven`] if there is an order, if there are too many to try, or if the level needs none.
+/// [`NotProven`] if a valid order exists, if there are too many orders to try, or if the level does not require one.
 pub(in super::super) fn no_order(
     history: &TransactionHistory,
     level: ConsistencyLevel,
@@ -30,7 +30,7 @@ pub(in super::super) fn no_order(
     positions_max: usize,
     stop: &StopSignal<'_>,
 ) -> Result<(), NotProven> {
-    // Repeatable read is serializability, if transactions name their keys.
+    // Without predicate reads, repeatable read is equivalent to serializability.
     let is_serial = level.base().implies(IsolationLevel::RepeatableRead);
     if !is_serial && level.base() != IsolationLevel::SnapshotIsolation {
         return Err(NotProven::NoCertificates("the level requires neither a serial order nor snapshots"));
@@ -65,18 +65,18 @@ pub(in super::super) fn no_order(
     refute(&execution, &operations, positions_max, stop)
 }
 
-/// The part of a transaction that has one place in an order.
+/// A phase of a transaction that executes atomically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Part {
     /// The transaction takes its snapshot and reads.
     Begin,
-    /// Its writes take effect.
+    /// The transaction's writes take effect.
     Commit,
-    /// Both at once.
+    /// The transaction begins and commits in one step.
     Whole,
 }
 
-/// The state of all keys and processes between two parts.
+/// The state of all keys and processes at one point in an execution.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Moment {
     /// The values of the keys that were written, ordered by key.
@@ -87,16 +87,16 @@ struct Moment {
     open: BTreeSet<u32>,
 }
 
-/// The specification of transactions that begin and commit. An operation is a transaction's number with a part.
+/// A sequential specification in which transactions begin and commit. An operation is a transaction ID and a phase.
 struct Execution<'h> {
     history: &'h TransactionHistory,
     scope: CycleScope,
-    /// The keys and values that transactions outside of the order wrote.
+    /// The `(key, value)` pairs written by transactions that are excluded from the search.
     hidden: HashSet<(u32, u32)>,
 }
 
 impl Execution<'_> {
-    /// Returns true if a transaction both writes and observes. Any other one may as well commit when it begins.
+    /// Returns true if a transaction both reads and writes. Any other transaction can begin and commit in one step.
     fn reads_and_writes(&self, id: u32) -> bool {
         let effects = || self.history.steps(id).iter().map(|step| self.history.effect(*step));
         self.history.is_committed(id)
@@ -116,7 +116,8 @@ impl Execution<'_> {
         })
     }
 
-    /// Returns a transaction with its interval, which is the same for all if the level does not keep real-time order.
+    /// Converts a transaction phase to an operation. Unless the level requires real-time order, all operations get the
+    /// same time interval.
     fn operation(&self, id: u32, part: Part) -> ReducedOperation<Self> {
         let stored = self.history.stored(id);
         let is_committed = self.history.is_committed(id);
@@ -132,7 +133,7 @@ impl Execution<'_> {
         (OpId(id), operation)
     }
 
-    /// Runs a step on the values of all keys. Returns false if it cannot have observed them.
+    /// Applies a step to `values`. Returns false if it is a read that does not match them.
     fn run(&self, step: StoredStep, observes: bool, values: &mut Vec<(u32, u32)>) -> bool {
         let is_hidden = |value: &u32| self.hidden.contains(&(step.key, *value));
         let is_register = self.history.datatype() == Datatype::Register;

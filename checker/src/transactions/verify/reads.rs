@@ -1,11 +1,11 @@
-//! Verifies anomalies of single reads, by the steps of the transactions that a violation names.
+//! Verifies single-read anomalies against the steps of the transactions that a violation cites.
 
 use super::super::history::{Datatype, StepEffect, TransactionHistory};
 use crate::hash::{HashMap, HashSet};
 use crate::isolation::Anomaly;
 use crate::verdict::Violation;
 
-/// The anomalies that reads of lists and of registers can prove.
+/// The anomalies that both list and register reads can prove.
 const OF_ALL_READS: [Anomaly; 5] = [
     Anomaly::PhantomElement,
     Anomaly::AbortedRead,
@@ -13,11 +13,11 @@ const OF_ALL_READS: [Anomaly; 5] = [
     Anomaly::FutureRead,
     Anomaly::Internal,
 ];
-/// The anomalies that only lists can prove, because a list also holds the earlier versions.
+/// The anomalies that only list reads can prove, because a list also reveals its earlier versions.
 const OF_LISTS: [Anomaly; 4] =
     [Anomaly::DuplicateElements, Anomaly::DirtyUpdate, Anomaly::IncompatibleOrder, Anomaly::RewrittenList];
 
-/// Returns the anomaly that a violation is named after, if its transactions prove it.
+/// Returns the anomaly that a violation claims, if the cited transactions prove it.
 pub(super) fn anomaly(history: &TransactionHistory, violation: &Violation) -> Option<Anomaly> {
     let key = u32::try_from(history.keys.get_index_of(violation.key.as_deref()?)?).ok()?;
     let ids: Vec<u32> = violation.operations.iter().map(|id| id.0).collect();
@@ -38,13 +38,12 @@ pub(super) fn anomaly(history: &TransactionHistory, violation: &Violation) -> Op
     claim.proves(anomaly).then_some(anomaly)
 }
 
-/// The evidence of a violation under verification: the reads of some transactions on one key, which are said to show an
-/// anomaly.
+/// A claim under verification: that the given transactions' reads of one key exhibit an anomaly.
 struct ReadClaim<'h> {
     history: &'h TransactionHistory,
     key: u32,
     ids: Vec<u32>,
-    /// For each value that transactions wrote to the key, how many of these writes did not abort. An initial value counts as one.
+    /// The number of non-aborted writes of each value to the key. An initial value counts as one write.
     valid_writes: HashMap<u32, usize>,
 }
 
@@ -83,17 +82,17 @@ impl<'h> ReadClaim<'h> {
         }
     }
 
-    /// Returns what the named transactions observed of the key.
+    /// Iterates over the cited transactions' read results for the key.
     fn reads(&self) -> impl Iterator<Item = &'h [u32]> + '_ {
         self.ids.iter().flat_map(|id| self.history.reads(*id, self.key))
     }
 
-    /// Returns the named transactions that did not abort.
+    /// Iterates over the cited transactions that did not abort.
     fn valid_ids(&self) -> impl Iterator<Item = u32> + '_ {
         self.ids.iter().copied().filter(|id| !self.history.is_aborted(*id))
     }
 
-    /// Returns how often committed and indeterminate transactions wrote a value to the key.
+    /// Returns how many times committed and indeterminate transactions wrote `value` to the key.
     fn valid_writes(&self, value: u32) -> usize {
         self.valid_writes.get(&value).copied().unwrap_or(0)
     }
@@ -116,14 +115,14 @@ impl<'h> ReadClaim<'h> {
         })
     }
 
-    /// Returns true if the reads of a transaction do not fit together with its own writes.
+    /// Returns true if a transaction's reads are inconsistent with its own writes.
     fn contradicts_itself(&self, id: u32) -> bool {
         if !self.history.is_committed(id) {
             return false;
         }
         let own: HashSet<u32> = self.history.writes(id, self.key).into_iter().collect();
         let is_unique = |value: &u32| self.valid_writes(*value) == 1;
-        // A transaction cannot observe its own value before it wrote that.
+        // A transaction cannot read its own value before writing it.
         let external = self.history.external_state(id, self.key);
         let mut observed = external.iter().flatten();
         if observed.any(|value| own.contains(value) && is_unique(value)) {
@@ -153,21 +152,21 @@ impl<'h> ReadClaim<'h> {
         self.reads().any(|observed| !longest.starts_with(observed))
     }
 
-    /// Returns true if a list holds a later append of a transaction without the earlier one before it.
+    /// Returns true if a read contains a transaction's later append without its earlier append before it.
     fn has_reordered_appends(&self) -> bool {
         let written: Vec<Vec<u32>> = self.valid_ids().map(|id| self.history.writes(id, self.key)).collect();
         self.reads().any(|observed| {
             let positions: HashMap<u32, usize> =
                 observed.iter().enumerate().rev().map(|(at, value)| (*value, at)).collect();
             let position = |value: u32| positions.get(&value).copied().unwrap_or(usize::MAX);
-            // An element that was appended twice may stand there because of either append.
+            // An element that was appended twice may come from either append.
             let mut pairs = written.iter().flat_map(|written| written.windows(2));
             pairs.any(|pair| position(pair[1]) < position(pair[0]) && self.valid_writes(pair[1]) == 1)
         })
     }
 
-    /// Returns true if a transaction observed a value that fits, and that it wrote only later. Of the others, at most aborted ones
-    /// wrote the value too.
+    /// Returns true if a transaction read a value, accepted by `fits`, that it only wrote afterwards and that no other
+    /// non-aborted transaction wrote.
     fn reads_future(&self, id: u32, fits: impl Fn(u32) -> bool) -> bool {
         let mut own = HashSet::default();
         let written: HashSet<u32> = self.history.writes(id, self.key).into_iter().collect();
@@ -191,8 +190,8 @@ impl<'h> ReadClaim<'h> {
         !others.any(|other| self.history.writes(other, self.key).contains(&value))
     }
 
-    /// Returns true if the committed elements of two lists, or those of one transaction, stand in no common order. Elements that
-    /// an indeterminate transaction appended may have been undone.
+    /// Returns true if committed elements are ordered inconsistently, either between two reads or within one
+    /// transaction's appends. Indeterminate appends are ignored, because they may have been rolled back.
     fn has_rewritten_list(&self) -> bool {
         let committed: HashSet<u32> = self
             .history

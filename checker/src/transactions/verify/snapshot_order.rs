@@ -5,27 +5,27 @@
 //! T1: read b -> nil, write a 1      the order T0 T1 T0: T0 begins, T1 begins and commits, T0 commits
 //! ```
 //!
-//! A transaction that stands there once commits right after it begins.
+//! A transaction that appears only once commits immediately after it begins.
 
 use super::super::history::{Datatype, StepEffect, TransactionHistory};
 use super::{InvalidProof, check_times, invalid, placed};
 use crate::history::OpId;
 use crate::isolation::CycleScope;
 
-/// Replays a snapshot order. Each transaction must read the state at its begin, and no other one may write one of its
-/// written keys until it commits.
+/// Replays a snapshot order. Each transaction must read the state as of its start, and no other transaction may write
+/// to its write set until it commits.
 pub(in super::super) fn snapshot_order(
     history: &TransactionHistory,
     scope: CycleScope,
     order: &[OpId],
 ) -> Result<(), InvalidProof> {
-    // For each transaction, the number of its events that are still to come.
+    // The number of remaining events for each transaction.
     let mut left = vec![0u8; history.len()];
     let mut begins = Vec::with_capacity(order.len());
     for OpId(id) in order {
         match left.get_mut(*id as usize) {
             Some(count @ 0..2) => *count += 1,
-            _ => return invalid(format!("T{id} does not exist, or stands in the order more than twice")),
+            _ => return invalid(format!("T{id} does not exist, or appears in the order more than twice")),
         }
         begins.extend((left[*id as usize] == 1).then_some(OpId(*id)));
     }
@@ -46,17 +46,17 @@ pub(in super::super) fn snapshot_order(
     Ok(())
 }
 
-/// The keys of a history while transactions begin and commit.
+/// The key-value state used to replay a snapshot order.
 struct SnapshotStore<'h> {
     history: &'h TransactionHistory,
-    /// For each key, the committed value of the register or the elements of the list.
+    /// Each key's committed register value or list elements.
     states: Vec<Vec<u32>>,
     /// For each key, the open transaction that has written it, and the values that it wrote.
     pending: Vec<Option<(u32, Vec<u32>)>>,
 }
 
 impl SnapshotStore<'_> {
-    /// Runs the steps of a transaction. No other one can observe its writes yet.
+    /// Executes a transaction's steps, buffering its writes until it commits.
     fn begin(&mut self, id: u32) -> Result<(), InvalidProof> {
         let history = self.history;
         for step in history.steps(id) {

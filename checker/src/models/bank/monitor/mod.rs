@@ -1,11 +1,11 @@
-//! Proposes linearizations of banks, without trying all orders of their operations.
+//! Heuristic search for a linearization of a bank history.
 //!
-//! Transfers commute, except if one overdraws an account. So between two reads only the set of transfers matters. The
-//! builder goes through the operations in the order of their returns, and places a transfer when it returns, or when
-//! a read needs it: the read's balances differ from the current ones by the sum of some pending transfers. These may
-//! be indeterminate. Every choice can be taken back.
+//! Transfers commute unless one overdraws an account, so only the set of transfers between two reads matters. The
+//! builder visits operations by return time. It places a transfer when the transfer returns, or earlier if a read
+//! requires it: that is, if the read differs from the current balances by the sum of some pending (possibly
+//! indeterminate) transfers. The builder can backtrack over every choice.
 //!
-//! A proposal need not be a linearization, so the caller replays it. Without a proposal nothing is known.
+//! The proposed order may be wrong, so the caller replays it. Failing to find an order proves nothing.
 
 use std::cmp::Reverse;
 use std::hash::{Hash, Hasher};
@@ -18,22 +18,22 @@ use crate::history::Completion;
 use crate::sort::SharedSort;
 use crate::value::Value;
 
-/// The greatest number of operations of a bank for which a linearization is proposed.
+/// The maximum history length, in operations, for which the heuristic is attempted.
 const OPERATIONS_MAX: usize = 20_000;
-/// The greatest number of pending operations, summed over all events, for which a linearization is proposed.
+/// The heuristic is skipped if the number of pending operations, summed over all events, exceeds this limit.
 const PENDING_MAX: usize = 1 << 25;
-/// The number of tried alternatives after which no linearization is proposed.
+/// The maximum number of alternatives to try before giving up on finding a linearization.
 const CHOICES_MAX: usize = 50_000;
-/// The number of steps in searches for subsets of transfers after which no linearization is proposed.
+/// The total step budget for all transfer subset searches. The heuristic gives up once it is spent.
 const SUBSET_STEPS_MAX: usize = 20_000_000;
-/// The number of steps after which one search for subsets of transfers ends.
+/// The step budget for a single transfer subset search.
 const STEPS_PER_SEARCH_MAX: usize = 20_000;
-/// The number of found subsets of transfers after which one search ends.
+/// The maximum number of transfer subsets that one search returns.
 const SUBSETS_MAX: usize = 12;
-/// The greatest number of pending transfers of which all subsets are tried before the first read.
+/// The maximum number of pending transfers whose subsets are enumerated before the first read.
 const TRANSFERS_BEFORE_READS_MAX: usize = 10;
 
-/// A transfer between two accounts, which are given by their position.
+/// A transfer between two accounts, identified by index.
 #[derive(Clone, Copy)]
 struct Transfer {
     from: usize,
@@ -54,22 +54,21 @@ enum BankStep {
     Read(Vec<i128>),
 }
 
-/// The point that the construction of a linearization has reached.
+/// The current state of the linearization builder.
 #[derive(Clone, Hash)]
 struct Progress {
-    /// The next event: an index into the completed operations in the order of their returns.
+    /// The next event, as an index into the completed operations sorted by return time.
     event: usize,
-    /// True once a read is placed. Before, the balances are relative to the unknown ones at the start.
+    /// True once a read is placed. Until then, `balances` is relative to the unknown initial balances.
     is_known: bool,
     balances: Vec<i128>,
 }
 
-/// A point in the construction of a linearization to which it can return, with the continuations that are not tried
-/// yet.
+/// A backtracking point: the saved builder state and the alternatives not yet tried.
 struct BranchPoint {
     progress: Progress,
     order_len: usize,
-    /// Sequences of operations that may come next. The next to try is the last one.
+    /// A stack of candidate operation sequences. The last one is tried next.
     alternatives: Vec<Vec<u32>>,
 }
 
@@ -79,20 +78,20 @@ struct LinearizationBuilder<'o> {
     /// The effects of the operations; `None` if an operation has none.
     steps: Vec<Option<BankStep>>,
     allows_negative: bool,
-    /// The completed operations in the order of their returns. An event is an index into this list.
+    /// The completed operations, sorted by return time. An event is an index into this list.
     returns: Vec<u32>,
     /// The operations that are pending at each event.
     pending: Vec<Vec<u32>>,
     is_placed: Vec<bool>,
     order: Vec<u32>,
     progress: Progress,
-    /// Hashes of the states that were tried.
+    /// Hashes of the visited states.
     tried: FxHashSet<u64>,
     subset_steps: usize,
 }
 
-/// Proposes a linearization of a bank's operations, which are in the order of their invocations. `None` if none is
-/// found soon.
+/// Proposes a linearization of `operations`, which must be sorted by invocation time. Returns `None` if none is found
+/// within the search limits.
 pub(super) fn propose(operations: &[&BankOperation], allows_negative: bool) -> Option<Vec<u32>> {
     let mut builder = LinearizationBuilder::new(operations, allows_negative)?;
     builder.build().then_some(builder.order)
@@ -142,7 +141,7 @@ impl<'o> LinearizationBuilder<'o> {
                 let (progress, order_len) = (self.progress.clone(), self.order.len());
                 branch_points.push(BranchPoint { progress, order_len, alternatives: self.alternatives() });
             }
-            // Go on with the next alternative of the last branch point that has one.
+            // Backtrack to the most recent branch point with an untried alternative.
             loop {
                 choices += 1;
                 let Some(branch_point) = branch_points.last_mut() else { return false };
@@ -163,8 +162,8 @@ impl<'o> LinearizationBuilder<'o> {
         }
     }
 
-    /// Places every pending read that returned the current balances, and moves on to the first return of an operation
-    /// that is not placed.
+    /// Linearizes every pending read that matches the current balances, then advances to the next return of an unplaced
+    /// operation.
     fn place_reads(&mut self) {
         while let Some(next) = self.returns.get(self.progress.event) {
             if self.is_placed[*next as usize] {
@@ -200,7 +199,7 @@ impl<'o> LinearizationBuilder<'o> {
         self.order.push(index);
     }
 
-    /// Returns true if the builder was never here with the same balances and the same operations placed.
+    /// Marks the current state (event, balances and placed operations) as visited. Returns true on the first visit.
     fn is_new(&mut self) -> bool {
         let mut hasher = FxHasher::default();
         self.progress.hash(&mut hasher);
@@ -239,7 +238,7 @@ impl<'o> LinearizationBuilder<'o> {
         found
     }
 
-    /// Returns true if a transfer does not overdraw the account that pays.
+    /// Returns true if the transfer does not overdraw its source account.
     fn is_covered(&self, balances: &[i128], transfer: Transfer) -> bool {
         self.allows_negative || !self.progress.is_known || balances[transfer.from] >= transfer.amount
     }
@@ -253,7 +252,7 @@ impl<'o> LinearizationBuilder<'o> {
         };
         let transfers: Vec<(u32, Transfer)> = pending.iter().filter_map(transfer).collect();
         if !self.progress.is_known {
-            // The balances at the start are unknown, so any subset is possible. The most likely one is empty.
+            // The initial balances are unknown, so any subset is possible. The empty subset is the most likely.
             let subsets = 1_usize << transfers.len().min(TRANSFERS_BEFORE_READS_MAX);
             let sequence = |subset: usize| {
                 let first = transfers.iter().take(TRANSFERS_BEFORE_READS_MAX).enumerate();
@@ -298,8 +297,7 @@ fn returned_balances(operation: &BankOperation) -> Option<&[(Value, i64)]> {
     }
 }
 
-/// Returns the effect of an operation. The inner `None` means that there is none, the outer one that the operation is
-/// on other accounts.
+/// Returns an operation's effect: `Some(None)` if it has none, or `None` if its accounts do not match `accounts`.
 fn step(operation: &BankOperation, accounts: &HashMap<&Value, usize>) -> Option<Option<BankStep>> {
     if operation.completion == Completion::Fail {
         return Some(None);
@@ -323,8 +321,7 @@ fn step(operation: &BankOperation, accounts: &HashMap<&Value, usize>) -> Option<
     }
 }
 
-/// Returns for each event the operations that were invoked before it and had not returned earlier. `None` if they are too
-/// many.
+/// Returns the operations in flight at each event, or `None` if there are too many.
 fn pending_at(
     operations: &[&BankOperation],
     steps: &[Option<BankStep>],
@@ -348,23 +345,23 @@ fn pending_at(
     returns.iter().map(at_event).collect()
 }
 
-/// A search for subsets of transfers. It decides about one transfer after the other, and goes back as soon as the
-/// remaining ones cannot make up the difference on some account.
+/// A backtracking subset-sum search over transfers. A branch is pruned as soon as the remaining transfers cannot make
+/// up the balance difference on some account.
 struct TransferSubsets<'t> {
     transfers: &'t [(u32, Transfer)],
-    /// True for the transfers that certainly took effect.
+    /// For each transfer, whether it is known to have taken effect.
     is_certain: Vec<bool>,
-    /// The least and the greatest amount that the transfers that are not decided can add to each account.
+    /// The minimum and maximum amount that the undecided transfers can add to each account.
     reach: Vec<(i128, i128)>,
-    /// For each transfer that is decided, true if it is in the subset.
+    /// For each transfer decided so far, whether it is in the subset.
     is_chosen: Vec<bool>,
     found: Vec<Vec<(u32, Transfer)>>,
     steps: usize,
 }
 
 impl<'t> TransferSubsets<'t> {
-    /// Returns subsets of transfers that change the balances by `difference`, and the number of steps that the search
-    /// took. Subsets with all certain transfers and no others come first.
+    /// Returns subsets of transfers that change the balances by `difference`, and the number of search steps used.
+    /// Subsets with exactly the transfers known to have taken effect come first.
     fn find(
         transfers: &'t [(u32, Transfer)],
         mut difference: Vec<i128>,
@@ -383,7 +380,7 @@ impl<'t> TransferSubsets<'t> {
         (search.found, search.steps)
     }
 
-    /// Adds what a transfer can do to the reach, or removes it if `sign` is negative.
+    /// Adds a transfer's possible effect to the bounds in `reach`, or removes it if `sign` is negative.
     fn widen(&mut self, transfer: Transfer, sign: i128) {
         for (account, change) in [(transfer.from, -transfer.amount), (transfer.to, transfer.amount)] {
             self.reach[account].0 += sign * change.min(0);
@@ -391,7 +388,7 @@ impl<'t> TransferSubsets<'t> {
         }
     }
 
-    /// Tries all subsets. Certain transfers are in the subset first, the others are not.
+    /// Enumerates all subsets, starting with the transfers that are known to have taken effect.
     fn run(&mut self, difference: &mut [i128]) {
         loop {
             self.steps += 1;
@@ -407,7 +404,7 @@ impl<'t> TransferSubsets<'t> {
                 let chosen = self.transfers.iter().zip(&self.is_chosen).filter(|(_, is_chosen)| **is_chosen);
                 self.found.push(chosen.map(|(transfer, _)| *transfer).collect());
             }
-            // Goes back to the last transfer whose other choice is left.
+            // Backtrack to the last transfer with an untried choice.
             loop {
                 let Some(is_chosen) = self.is_chosen.pop() else { return };
                 let (_, transfer) = self.transfers[self.is_chosen.len()];

@@ -1,4 +1,4 @@
-//! The monitor linearizes banks with many indeterminate transfers, and proposes nothing for illegal histories.
+//! Tests that the monitor linearizes histories with many indeterminate transfers, and gives up on illegal ones.
 
 use super::super::{Bank, BankAction, BankOperation, BankRet};
 use crate::history::{Completion, Operation, ProcessId};
@@ -44,7 +44,7 @@ fn account(position: usize) -> Value {
     Value::Int(i64::try_from(position).unwrap())
 }
 
-/// Applies an action. Returns `None` if the bank refuses it.
+/// Applies an action. Returns `None` if the bank rejects it.
 fn apply(action: &BankAction, balances: &mut [i64; ACCOUNTS]) -> Option<BankRet> {
     let position = |account: &Value| match account {
         Value::Int(position) => usize::try_from(*position).unwrap(),
@@ -65,8 +65,8 @@ fn apply(action: &BankAction, balances: &mut [i64; ACCOUNTS]) -> Option<BankRet>
     }
 }
 
-/// Returns a legal history of ten processes, in which `indeterminate` percent of the transfers are. They take effect
-/// late or never.
+/// Generates a legal ten-process history in which `indeterminate` percent of the transfers are indeterminate. Those
+/// transfers take effect late or never.
 fn legal(seed: u64, stamps: u64, indeterminate: u64) -> Vec<BankOperation> {
     let random = &mut Random(seed);
     let mut balances = [100; ACCOUNTS];
@@ -128,7 +128,7 @@ fn an_illegal_history_is_left_to_the_search() {
         });
         let balances = read.expect("a read completed");
         let mut wrong = balances.to_vec();
-        // More than all transfers together.
+        // More than the sum of all transfers.
         wrong[0].1 += 1_000;
         wrong[1].1 -= 1_000;
         *balances = wrong.into();

@@ -1,4 +1,4 @@
-//! The recheck refuses every refutation of a legal history.
+//! Tests that verification rejects every refutation of a legal history.
 
 use super::super::{Counter, CounterAction, CounterOperation, CounterRet};
 use super::{CounterRefutation, SumAnomaly};

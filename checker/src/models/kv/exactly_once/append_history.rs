@@ -1,7 +1,7 @@
-//! The appends and reads of one key, with the reads that show each append.
+//! An index of one key's appends and reads, linking each append to the reads that observed it.
 //!
-//! The check and the ledger both work on this table. It exists only for keys that are appended to and read, with unique
-//! elements. It judges nothing.
+//! The exactly-once check and the ledger share this index. It is built only for keys that see nothing but reads and
+//! appends of unique elements, and performs no checks itself.
 
 use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, Indexed, OpId};
@@ -17,23 +17,23 @@ pub(super) struct AppendRecord<'h> {
     pub(super) id: OpId,
     pub(super) operation: &'h KvOperation,
     pub(super) element: &'h Value,
-    /// The first read to return a list with the element.
+    /// The earliest-returning read that contains the element.
     pub(super) first_read: Option<u32>,
-    /// The last read to return a list with the element.
+    /// The latest-returning read that contains the element.
     last_read: Option<u32>,
-    /// The latest invocation of a read whose list has the element.
+    /// The latest invocation time of any read that contains the element.
     pub(super) last_read_invoked: Option<u64>,
     /// The first read whose list contains the element twice.
     pub(super) duplicated_in: Option<u32>,
 }
 
 impl AppendRecord<'_> {
-    /// Returns the stamp of the append's completion if it succeeded.
+    /// Returns the append's completion time if it succeeded.
     pub(super) fn acknowledged(&self) -> Option<u64> {
         self.operation.returned.filter(|_| matches!(self.operation.completion, Completion::Ok(_)))
     }
 
-    /// Records that a read shows the element. Returns true if the same read was recorded before.
+    /// Records that `read` contains the element. Returns true if the same read was already recorded.
     fn record_read(&mut self, read: u32, invoked: u64) -> bool {
         let again = self.last_read == Some(read);
         self.first_read = self.first_read.or(Some(read));
@@ -51,23 +51,23 @@ pub(super) struct ListRead<'h> {
     pub(super) items: &'h [Value],
     /// For each item of the list: the index of its append in [`AppendHistory::appends`], or `None` if there is none.
     pub(super) appends: Vec<Option<u32>>,
-    /// The first element that the list contains for the second time.
+    /// The first element that appears a second time in the list.
     pub(super) repeated: Option<&'h Value>,
 }
 
-/// All appends and reads of one list of a key-value store.
+/// All appends and reads of one list in a key-value store.
 pub(super) struct AppendHistory<'h> {
-    /// All appends in the order of their invocations.
+    /// All appends, sorted by invocation time.
     pub(super) appends: Vec<AppendRecord<'h>>,
-    /// All reads in the order of their returns.
+    /// All reads, sorted by return time.
     pub(super) reads: Vec<ListRead<'h>>,
     /// The first read that returned something other than a list.
     pub(super) not_a_list: Option<Indexed<'h, KvOp, KvRet>>,
 }
 
 impl<'h> AppendHistory<'h> {
-    /// Reads the operations of a key. Returns `None` if there are others than appends and reads, or if two appends have the same
-    /// element.
+    /// Indexes a key's operations. Returns `None` if any is neither an append nor a read, or if two appends have the
+    /// same element.
     pub(super) fn new(operations: &[Indexed<'h, KvOp, KvRet>]) -> Option<Self> {
         let (mut appends, mut reads, mut not_a_list) = (Vec::new(), Vec::new(), None);
         let mut by_element = HashMap::default();
@@ -115,13 +115,13 @@ impl<'h> AppendHistory<'h> {
         Some(Self { appends, reads, not_a_list })
     }
 
-    /// Iterates over the appends whose elements a read shows, in the order of the list.
+    /// Iterates over the appends that `read` observed, in list order.
     pub(super) fn appends_in(&self, read: &ListRead<'h>) -> impl Iterator<Item = &AppendRecord<'h>> {
         read.appends.iter().flatten().map(|append| &self.appends[*append as usize])
     }
 
-    /// Returns the stamp from which on every new read must show an append: its acknowledgement, or the return of the first
-    /// read that shows it. `None` if the append may not have taken effect.
+    /// Returns the time after which every new read must observe `append`: when it was acknowledged or first returned by
+    /// a read, whichever is earlier. Returns `None` if the append may not have taken effect.
     pub(super) fn effective_from(&self, append: &AppendRecord<'h>) -> Option<u64> {
         let shown = append.first_read.and_then(|read| self.reads[read as usize].operation.returned);
         append.acknowledged().into_iter().chain(shown).min()

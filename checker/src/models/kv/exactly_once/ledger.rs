@@ -1,8 +1,8 @@
-//! The ledger of appends: the status of each append, with the read that proves it.
+//! The append ledger, which lists the status of each append and the read that proves it.
 //!
-//! An acknowledged append must be in the list once, an indeterminate one at most once, and a failed one never. The ledger
-//! covers every key that is only appended to and read and whose elements can be distinguished: lists, and texts of
-//! prefix-free tokens. It ignores the order of elements and stale reads; those are reported by [`super::ExactlyOnce`].
+//! An acknowledged append must appear in the list once, an indeterminate one at most once, and a failed one never. The
+//! ledger covers every key that is only appended to and read, provided its elements can be distinguished: lists, and
+//! strings of prefix-free tokens. It ignores element order and stale reads, which [`super::ExactlyOnce`] reports.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use crate::value::Value;
 pub enum AppendStatus {
     /// The append was acknowledged, and the list contains its element once.
     Once,
-    /// The append was acknowledged or its element was read, and a later read of the list lacks the element.
+    /// The append was acknowledged or observed, but its element is missing from a later read.
     Missing,
     /// A read returned a list that contains the appended element twice.
     Duplicated,
@@ -39,7 +39,7 @@ pub enum AppendStatus {
 }
 
 impl AppendStatus {
-    /// All statuses that an append can have; those without an anomaly come first.
+    /// All append statuses, with the non-anomalous ones first.
     pub const ALL: [Self; 8] = [
         Self::Once,
         Self::Applied,
@@ -51,12 +51,12 @@ impl AppendStatus {
         Self::Phantom,
     ];
 
-    /// Returns true if the append was not applied exactly once.
+    /// Returns true if this status violates exactly-once semantics.
     pub fn is_anomaly(self) -> bool {
         self.anomaly().is_some()
     }
 
-    /// Returns the kind of the violation that [`super::ExactlyOnce`] reports for this status, for example `lost`.
+    /// Returns the violation kind that [`super::ExactlyOnce`] reports for this status, for example `lost`.
     pub fn anomaly(self) -> Option<&'static str> {
         match self {
             Self::Missing => Some("lost"),
@@ -82,7 +82,7 @@ impl fmt::Display for AppendStatus {
     }
 }
 
-/// An append with its status, as the [`Ledger`] lists it.
+/// A [`Ledger`] entry: one append and its status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerEntry {
     /// The id of the append in the history.
@@ -95,18 +95,18 @@ pub struct LedgerEntry {
     pub status: AppendStatus,
     /// The first read to return a list with this element.
     pub shown_by: Option<OpId>,
-    /// The read that proves the anomaly. Its list lacks the element, contains it twice, or must not contain it.
+    /// The read that proves the anomaly: it omits the element, repeats it, or contains it when it should not.
     pub evidence: Option<OpId>,
 }
 
-/// An element of a list that no operation appended.
+/// A list element that was read but never appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PhantomElement {
     /// The id of the first read to return the element.
     pub read: OpId,
     /// The key whose list the element belongs to.
     pub key: String,
-    /// The element. In a text, this is everything from the first unknown token on.
+    /// The unexpected element. For a string, this is the suffix starting at the first unknown token.
     pub element: Value,
 }
 
@@ -131,7 +131,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Determines the status of every append in a history of a key-value store.
+    /// Determines the status of every append in a key-value history.
     pub fn new(history: &History<KvOp, KvRet>) -> Self {
         let mut ledger = Self::default();
         for (key, ids) in history.partitions(|op| Some(Cow::Borrowed(op.key().as_ref()))) {
@@ -176,7 +176,7 @@ impl Ledger {
         Some(())
     }
 
-    /// Returns all appends with their statuses, in the order of their invocations.
+    /// Returns all appends and their statuses, in invocation order.
     pub fn entries(&self) -> &[LedgerEntry] {
         &self.entries
     }
@@ -197,13 +197,13 @@ impl Ledger {
         &self.phantoms
     }
 
-    /// Returns the keys whose appends could not be checked: other operations write them, elements repeat, or the tokens of
-    /// a text cannot be distinguished.
+    /// Returns the keys whose appends could not be checked because the key has other writes, elements repeat, or its
+    /// strings cannot be tokenized unambiguously.
     pub fn skipped_keys(&self) -> &[String] {
         &self.skipped_keys
     }
 
-    /// Returns the number of appends with each status that occurs.
+    /// Counts the appends by status, omitting statuses that do not occur.
     pub fn count(&self) -> BTreeMap<AppendStatus, usize> {
         let mut count = BTreeMap::new();
         for entry in &self.entries {
@@ -212,14 +212,14 @@ impl Ledger {
         count
     }
 
-    /// Returns true if no append and no element is an anomaly.
+    /// Returns true if there are no anomalous appends and no phantom elements.
     pub fn is_clean(&self) -> bool {
         self.phantoms.is_empty() && !self.entries.iter().any(|entry| entry.status.is_anomaly())
     }
 }
 
 impl fmt::Display for Ledger {
-    /// Writes for example `12 appends: 9 once; 2 indeterminate, absent; 1 missing`.
+    /// Writes a summary such as `12 appends: 9 once; 2 indeterminate, absent; 1 missing`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} appends", self.entries.len())?;
         let count = self.count();
@@ -237,18 +237,18 @@ impl fmt::Display for Ledger {
         }
         match self.skipped_keys.len() {
             0 => Ok(()),
-            1 => write!(f, " (key {} could not be judged)", self.skipped_keys[0]),
-            count => write!(f, " ({count} keys could not be judged)"),
+            1 => write!(f, " (key {} could not be checked)", self.skipped_keys[0]),
+            count => write!(f, " ({count} keys could not be checked)"),
         }
     }
 }
 
-/// The reads of a key, sorted so that the first read after an append is found by a binary search.
+/// A key's reads, sorted so that binary search can find the first read after an append.
 struct ReadOrder<'a, 'h> {
     history: &'a AppendHistory<'h>,
-    /// The stamp of each read's invocation, with the read, in ascending order.
+    /// `(invocation time, read)` pairs in ascending order.
     by_invocation: Vec<(u64, OpId)>,
-    /// Each read with the latest invocation of the appends that it shows.
+    /// Each read, keyed by the latest invocation time among the appends that it observed.
     by_latest_append: Vec<(u64, OpId)>,
 }
 
@@ -263,7 +263,7 @@ impl<'a, 'h> ReadOrder<'a, 'h> {
         }
     }
 
-    /// Returns the status of an append. An anomaly comes with the read that proves it.
+    /// Returns an append's status and, if it is an anomaly, the read that proves it.
     ///
     /// ```text
     /// append 1  |--|
@@ -302,8 +302,8 @@ impl<'a, 'h> ReadOrder<'a, 'h> {
     }
 }
 
-/// Splits the texts that reads returned into lists of the appended tokens. What follows the last known token becomes one
-/// element. Returns `None` if the tokens cannot be distinguished.
+/// Converts the strings returned by reads into lists of appended tokens. An unrecognized suffix becomes a single
+/// element. Returns `None` if the tokens are ambiguous.
 fn texts_as_lists<'h>(operations: &[Indexed<'h, KvOp, KvRet>]) -> Option<Vec<(OpId, Cow<'h, KvOperation>)>> {
     let mut tokens: HashMap<&str, &Value> = HashMap::default();
     let mut appends = 0;
@@ -316,7 +316,7 @@ fn texts_as_lists<'h>(operations: &[Indexed<'h, KvOp, KvRet>]) -> Option<Vec<(Op
         }
     }
     let has_tokens = !tokens.is_empty();
-    // Repeated tokens, or tokens next to other values.
+    // Tokens are repeated, or mixed with non-string values.
     if has_tokens && tokens.len() < appends || tokens.contains_key("") {
         return None;
     }

@@ -1,7 +1,7 @@
-//! Finds the violations of exactly-once appends on one key, each with the operations that show it.
+//! Finds exactly-once violations on one key, along with their witness operations.
 //!
-//! Each kind is reported at most once per key, with the read that returned first. Everything is linear in the history but
-//! the sentences, which are made only for what is reported.
+//! Each kind is reported at most once per key, for the read that returned first. Detection takes linear time.
+//! Formatting messages does not, so it is done only for reported violations.
 
 use super::NAME;
 use super::append_history::{AppendHistory, AppendRecord, ListRead};
@@ -15,7 +15,7 @@ use crate::phrases::{brief, by, edge, real_time};
 use crate::sort::sorted;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
-/// Finds the violations of exactly-once appends on one key.
+/// Finds exactly-once violations on one key.
 pub(super) struct KeyViolations<'a, 'h> {
     pub(super) spec: &'a KvSpec,
     pub(super) key: &'a str,
@@ -23,7 +23,7 @@ pub(super) struct KeyViolations<'a, 'h> {
 }
 
 impl<'h> KeyViolations<'_, 'h> {
-    /// Returns all violations of exactly-once appends on the key, in a fixed order of kinds.
+    /// Returns all exactly-once violations on the key, in a fixed order by kind.
     pub(super) fn find(&self) -> Vec<Violation> {
         let first = [self.duplicated(), self.phantom(), self.reordered()].into_iter().flatten();
         first.chain(self.missing()).chain(self.forked()).collect()
@@ -58,10 +58,10 @@ impl<'h> KeyViolations<'_, 'h> {
         Some(self.violation(Explanation { steps, ..anomaly }, operations, Vec::new()))
     }
 
-    /// Finds a read that shows an element without an append that can have written it.
+    /// Finds a read containing an element that no append can have written.
     fn phantom(&self) -> Option<Violation> {
         if let Some((id, operation)) = self.history.not_a_list {
-            let sentence = format!("{} is no list, though the key was only appended to", self.by(operation));
+            let sentence = format!("{} is not a list, though the key was only appended to", self.by(operation));
             return Some(self.violation(Explanation::new("phantom", sentence), vec![id], Vec::new()));
         }
         self.history.reads.iter().find_map(|read| {
@@ -87,10 +87,10 @@ impl<'h> KeyViolations<'_, 'h> {
         })
     }
 
-    /// Finds a read that shows two appends in the opposite order of real time.
+    /// Finds a read in which two appends appear in the reverse of their real-time order.
     fn reordered(&self) -> Option<Violation> {
         let (read, early, late) = self.history.reads.iter().find_map(|read| {
-            // The append that was invoked last among those of the elements so far.
+            // The most recently invoked append among the elements seen so far.
             let mut latest: Option<&AppendRecord<'h>> = None;
             for append in self.history.appends_in(read) {
                 if let Some(late) = latest.filter(|late| append.operation.precedes(late.operation)) {
@@ -113,7 +113,8 @@ impl<'h> KeyViolations<'_, 'h> {
         Some(self.violation(anomaly, vec![early.id, late.id, read.id], edges))
     }
 
-    /// Finds the first lost append and the first stale read: reads without an element that took effect before they began.
+    /// Finds the first lost append and the first stale read. In both, a read misses an append that took effect before
+    /// the read began.
     ///
     /// ```text
     /// append 1  |--|
@@ -159,7 +160,7 @@ impl<'h> KeyViolations<'_, 'h> {
         lost.or_else(|| self.overtaken()).into_iter().chain(stale).collect()
     }
 
-    /// Explains a read without an append that took effect before it began.
+    /// Explains a read that misses an append which took effect before the read began.
     fn missing_append(&self, read: &ListRead<'h>, append: &AppendRecord<'h>) -> Violation {
         let value = seen(read.operation).expect("it completed");
         let returned = returned(self.spec, read.operation, brief(&value.to_string()));
@@ -184,8 +185,8 @@ impl<'h> KeyViolations<'_, 'h> {
         self.violation(anomaly, vec![append.id, first.id, read.id], edges)
     }
 
-    /// Finds an acknowledged append that no read shows, although a read shows an append that began after it. That read may
-    /// have begun before the lost append was acknowledged.
+    /// Finds an acknowledged append that is never observed, although some read observes an append that began after it.
+    /// That read may have begun before the lost append was acknowledged.
     fn overtaken(&self) -> Option<Violation> {
         let appends = self.history.appends.iter();
         let unread = appends.filter(|append| append.first_read.is_none() && append.acknowledged().is_some());
@@ -205,7 +206,7 @@ impl<'h> KeyViolations<'_, 'h> {
         Some(self.violation(anomaly, vec![lost.id, later.id, read.id], edges))
     }
 
-    /// Finds two lists that exclude each other: neither begins with the other.
+    /// Finds two reads such that neither list is a prefix of the other.
     fn forked(&self) -> Option<Violation> {
         let mut longest = self.history.reads.first()?;
         for read in &self.history.reads[1..] {
@@ -229,7 +230,7 @@ impl<'h> KeyViolations<'_, 'h> {
                 return Some(self.violation(anomaly, vec![longest.id, read.id, one.id, other.id], edges));
             }
             let mut violation = self.violation(anomaly, vec![longest.id, read.id], Vec::new());
-            let rule = "a list only grows at its end, so one of two reads must begin with the other";
+            let rule = "a list only grows at its end, so one of the two reads must be a prefix of the other";
             violation.steps.push(rule.to_owned());
             return Some(violation);
         }
@@ -243,15 +244,16 @@ impl<'h> KeyViolations<'_, 'h> {
         edge(append.id, read.id, EdgeKind::ReadsFrom, reason, Vec::new())
     }
 
-    /// Returns the precedence edge from a read to an append whose element it lacks.
+    /// Returns the precedence edge from a read to an append that it missed.
     fn misses(&self, read: &ListRead<'h>, append: &AppendRecord<'h>) -> Edge {
         let reason = does_not_show(&self.by(read.operation), &append.element.to_string());
         edge(read.id, append.id, EdgeKind::MustPrecede, reason, Vec::new())
     }
 }
 
-/// Returns the stamp that separates stale reads from lost appends. A read without the element that began at this stamp or
-/// before is stale; one that began later shows that the append is lost. `u64::MAX` if the append was not acknowledged.
+/// Returns the cutoff time between stale reads and lost appends. A read that misses the element is stale if it began at
+/// or before the cutoff, and proves the append lost if it began later. Returns `u64::MAX` if the append was not
+/// acknowledged.
 fn stale_until(append: &AppendRecord<'_>) -> u64 {
     let last_read = append.last_read_invoked.map_or(0, |invoked| invoked.saturating_sub(1));
     append.acknowledged().unwrap_or(u64::MAX).max(last_read)

@@ -1,4 +1,4 @@
-//! Explains anomalies that the returned values show without real time: phantoms, duplicates, forks and lost updates.
+//! Explains anomalies that are evident from values alone, without timing: phantoms, duplicates, forks and lost updates.
 
 use super::KvOperation;
 use super::explain::Explainer;
@@ -14,8 +14,8 @@ use crate::value::Value;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
 impl<'h> Explainer<'_, '_, 'h> {
-    /// Returns the first recorded operation whose value satisfies a condition. A reduction removed it, or it began before
-    /// `reader` returned, and failed.
+    /// Finds a write of a matching value that is missing from the checked history: either a reduction removed it, or it
+    /// began before `reader` returned and then failed.
     fn unused_writer(
         &self,
         reader: u32,
@@ -89,7 +89,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         Some(self.with_effects(violation, &[reader]))
     }
 
-    /// Adds for each indeterminate operation the read that proves its effect.
+    /// Extends the violation with the reads which prove that its indeterminate operations took effect.
     fn with_effects(&self, mut violation: Violation, operations: &[u32]) -> Violation {
         let indeterminate = |operation: &&u32| !self.prefix.is_completed(**operation);
         for operation in operations.iter().rev().filter(indeterminate) {
@@ -105,7 +105,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         violation
     }
 
-    /// Explains a list that shows the element of one write twice.
+    /// Explains a read that contains two copies of an element which was written once.
     pub(super) fn duplicated(&self, reader: u32, writer: u32) -> Violation {
         let (read, element) = (self.by(reader), self.written(writer));
         let is_append = matches!(self.indexed(writer).1.op, KvOp::Append { .. });
@@ -118,10 +118,10 @@ impl<'h> Explainer<'_, '_, 'h> {
         self.proven(Explanation { steps, ..anomaly }, &[reader, writer], Vec::new())
     }
 
-    /// Explains a list that shows the value of a put behind other elements.
+    /// Explains a read in which a put's value appears after other list elements.
     pub(super) fn put_inside(&self, reader: u32, put: u32) -> Violation {
         let sentence = format!(
-            "{} shows {} behind other elements although {} overwrote the list",
+            "{} shows {} after other elements although {} overwrote the list",
             self.by(reader),
             self.written(put),
             self.by(put)
@@ -129,7 +129,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         self.proven(Explanation::new("not-linearizable", sentence), &[reader, put], Vec::new())
     }
 
-    /// Explains an element that two lists show although the key was overwritten between them.
+    /// Explains an element that appears in two reads although the key was overwritten between them.
     pub(super) fn appended_twice(&self, append: u32, one: u32, other: u32) -> Violation {
         let is_later = self.prefix.returned(other) < self.prefix.returned(one);
         let (first, second) = if is_later { (other, one) } else { (one, other) };
@@ -150,7 +150,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         self.proven(anomaly, &[append, first, second], Vec::new())
     }
 
-    /// Explains two lists that exclude each other: neither begins with the other.
+    /// Explains two reads where neither list is a prefix of the other.
     pub(super) fn forked(&self, one: u32, other: u32) -> Violation {
         let readers = [self.by(one), self.by(other)];
         let Some((index, first, second)) = self.first_difference(one, other) else {
@@ -165,7 +165,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         self.proven(anomaly, &[one, other], edges)
     }
 
-    /// Returns the index of the first element in which two lists differ, and the writers of both elements.
+    /// Returns the first index at which two lists differ, and the writers of the two elements there.
     fn first_difference(&self, one: u32, other: u32) -> Option<(usize, u32, u32)> {
         let list = |reader: u32| self.prefix.list(ValueRef::new(self.seen(reader)?));
         let (one, other) = (list(one)?, list(other)?);
@@ -197,7 +197,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         let sentence = match cas {
             [alone] => format!("{} found what only it wrote", self.by(*alone)),
             [first, second, ..] => format!(
-                "{} found what {} wrote, which goes on in a round: none of {} cas can be the first",
+                "{} found what {} wrote, and so on in a cycle: none of the {} cas operations can be first",
                 self.by(*first),
                 self.by(*second),
                 cas.len()
@@ -218,8 +218,8 @@ impl<'h> Explainer<'_, '_, 'h> {
         let operations: Vec<u32> = before.into_iter().chain([cas, after]).collect();
         let mut steps = vec![
             format!("{cas_id} {failed} finished before {after_id} {last} began"),
-            format!("{expected} was never written again, so it was there from the one to the other"),
-            format!("yet {failed}, so the value was another one"),
+            format!("{expected} was never written again, so the register held it throughout"),
+            format!("yet {failed}, so the value must have been different"),
         ];
         if let Some(before) = before {
             let before_id = self.indexed(before).0;

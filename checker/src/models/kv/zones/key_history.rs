@@ -1,7 +1,7 @@
-//! The reads and writes of one key, with the writer of every value.
+//! Indexes the reads and writes of one key, and maps every value to its writer.
 //!
-//! Reading is linear. Every written value is hashed once: the value of a register, the element of a list, the token of a
-//! text. The order of the operations plays no part here.
+//! Indexing takes linear time: each written register value, list element or string token is hashed once. The order of
+//! operations is not considered here.
 
 use std::borrow::Cow;
 
@@ -13,17 +13,17 @@ use crate::kv::access::{KeyAccess, KeyOperations, ValueRef};
 use crate::models::kv::tokenizer::Tokenizer;
 use crate::models::narrow;
 
-/// The maximum number of token lengths. With more of them, trying each length for each token takes too long.
+/// The maximum number of distinct token lengths. Beyond this, trying every length for every token is too slow.
 const TOKEN_LENGTHS_MAX: usize = 32;
 
-/// The way in which an operation writes.
+/// How a write modifies the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WriteKind {
-    /// The operation replaces any value.
+    /// Replaces the value unconditionally.
     Put,
     /// The operation appends an element to the value.
     Append,
-    /// The operation replaces only the value with this index in [`KeyHistory::expected`].
+    /// Replaces the value only if it equals the entry at this index in [`KeyHistory::expected`].
     Cas(u32),
 }
 
@@ -44,7 +44,7 @@ pub(super) struct KeyWrite<'h> {
 #[derive(Clone, Copy)]
 pub(super) struct ObservedValue<'h> {
     pub(super) operation: u32,
-    /// In a register: the first write of the value, or [`NONE`].
+    /// For a register, the first write of this value, or [`NONE`].
     pub(super) writer: u32,
     pub(super) value: ValueRef<'h>,
 }
@@ -53,32 +53,31 @@ pub(super) struct ObservedValue<'h> {
 pub(super) enum ValueType {
     Register,
     List,
-    /// A text of concatenated tokens.
+    /// A string of concatenated tokens.
     Text(Tokenizer),
 }
 
-/// The operations of one key, as far as zones can decide them.
+/// One key's operations, indexed for the zone algorithm.
 pub(super) struct KeyHistory<'h> {
     pub(super) spec: &'h KvSpec,
-    /// The stamps of each operation's invocation and completion. The second is [`u64::MAX`] if the operation did not
-    /// complete.
+    /// Each operation's invocation and completion time. The latter is [`u64::MAX`] if the operation did not complete.
     pub(super) intervals: Cow<'h, [(u64, u64)]>,
     pub(super) value_type: ValueType,
-    /// The values that completed operations returned, in the order of their invocations.
+    /// The values returned by completed operations, in invocation order.
     pub(super) reads: Vec<ObservedValue<'h>>,
-    /// In the order of their invocations.
+    /// The key's writes, in invocation order.
     pub(super) writes: Vec<KeyWrite<'h>>,
     pub(super) puts: usize,
-    /// The values that compare-and-sets replace.
+    /// The expected values of compare-and-sets.
     pub(super) expected: Vec<ObservedValue<'h>>,
-    /// Empty for a register, because the writers of its reads are looked up at once.
+    /// Maps values to their writers. Empty for a register, whose reads are resolved to writers up front.
     pub(super) writers: WriterTable,
-    /// The expected values of compare-and-sets that failed without returning a value, in the order of their invocations.
+    /// The expected values of compare-and-sets that failed without returning a value, in invocation order.
     pub(super) silent_mismatches: Vec<ObservedValue<'h>>,
 }
 
 impl<'h> KeyHistory<'h> {
-    /// Reads the operations of a key. Returns `None` if zones cannot decide them.
+    /// Indexes a key's operations. Returns `None` if the zone algorithm does not support them.
     pub(super) fn read<'e: 'h, E: KeyOperations<'e> + ?Sized>(
         spec: &'h KvSpec,
         operations: &'h E,
@@ -134,7 +133,7 @@ impl<'h> KeyHistory<'h> {
         matches!(self.value_type, ValueType::Register)
     }
 
-    /// Adds an operation. Returns `None` if zones do not cover it.
+    /// Adds an operation. Returns `None` if the zone algorithm does not support it.
     fn add(&mut self, operation: u32, access: KeyAccess<'h>) -> Option<()> {
         match access {
             KeyAccess::Failed | KeyAccess::UnknownRead => {}
@@ -188,10 +187,10 @@ impl<'h> KeyHistory<'h> {
         Some(())
     }
 
-    /// Looks up the writers of all values that operations on a register saw, once for all prefixes.
+    /// Resolves every observed register value to its writer. The result is shared by all history prefixes.
     fn find_writers(&mut self) {
         let writers = std::mem::take(&mut self.writers);
-        // Only reads have their values as they were recorded.
+        // Only read values are still in their recorded, unnormalized form.
         for (values, is_recorded) in
             [(&mut self.reads, true), (&mut self.expected, false), (&mut self.silent_mismatches, false)]
         {
@@ -208,7 +207,7 @@ impl<'h> KeyHistory<'h> {
         self.writers.get(value, &self.writes)
     }
 
-    /// Returns the prefix of the history that ends at a stamp. Operations that are pending then are indeterminate.
+    /// Returns the history prefix up to time `end`. Operations still in flight at that time become indeterminate.
     pub(super) fn until(&self, end: u64) -> KeyPrefix<'_, 'h> {
         let has_begun = |operation: u32| end == u64::MAX || self.intervals[operation as usize].0 <= end;
         KeyPrefix {

@@ -1,19 +1,19 @@
-//! The blocks of a key, and the position of each operation in its block.
+//! Assigns each operation on a key to a block and a position within that block.
 //!
-//! A block consists of versions: values that follow each other. A version is written by one operation and then read by any
-//! number of them, so a block is a sequence of groups: writer, readers, writer, readers. Time plays no part here.
+//! A block is a sequence of consecutive versions. Each version has one writer followed by any number of readers, so a
+//! block consists of alternating groups: writer, readers, writer, readers. Timestamps are not considered here.
 
 use super::NONE;
 
-/// The position of an operation: its block, and its group in the block.
+/// The block that an operation belongs to, and its writer or reader group within that block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BlockPosition {
     pub(super) block: u32,
-    /// Even for the writer of a version, odd for its readers.
+    /// The index within the block: `2 * version` for a version's writer, `2 * version + 1` for its readers.
     pub(super) group: u32,
 }
 
-/// The block of the initial state.
+/// The number of the block that starts from the initial state.
 pub(super) const INITIAL: u32 = 0;
 
 impl BlockPosition {
@@ -38,7 +38,7 @@ impl BlockPosition {
     }
 }
 
-/// The blocks of operations on one key that nothing else can interrupt.
+/// One key's operations grouped into blocks, each of which must be contiguous in any linearization.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Placement {
     /// The position of each operation in its block.
@@ -48,8 +48,7 @@ pub(super) struct Placement {
 }
 
 impl Placement {
-    /// Sorts the operations by their positions. A counting sort is enough, because blocks and groups are numbered almost
-    /// without gaps.
+    /// Sorts the operations by position. Block and group numbers are nearly dense, so this uses a counting sort.
     pub(super) fn new(positions: Vec<BlockPosition>) -> Self {
         let placed = || positions.iter().filter(|position| position.is_placed());
         let blocks = placed().map(|position| position.block as usize + 1).max().unwrap_or(0);
@@ -77,10 +76,11 @@ impl Placement {
         self.positions[operation as usize]
     }
 
-    /// Removes the operations that had not completed, except writers that a completed operation of their block follows.
+    /// Removes incomplete operations, except for writers that are followed by a completed operation in their block.
     ///
-    /// If the rest can be arranged, the shorter history has a linearization: it contains every completed operation, and no
-    /// other operation falls into a block. The converse does not hold. A second call must be for an earlier stamp.
+    /// If the remaining blocks can be ordered, the history prefix is linearizable: the order contains every completed
+    /// operation, and nothing interrupts a block. The converse does not hold. Each subsequent call must use an earlier
+    /// cutoff time.
     pub(super) fn retain_completed(&mut self, is_completed: impl Fn(u32) -> bool) {
         let (mut block, mut kept, mut end) = (NONE, 0, 0);
         for at in 0..self.operations.len() {
@@ -109,7 +109,7 @@ impl Placement {
     }
 }
 
-/// Replaces each size by the sum of the sizes before it. Returns the sum of all.
+/// Replaces `sizes` with its exclusive prefix sums and returns the total.
 fn sizes_to_starts(sizes: &mut [u32]) -> u32 {
     let mut sum = 0;
     for size in sizes {

@@ -1,4 +1,4 @@
-//! No interval refutes a legal history, wherever the monitor might stop.
+//! Tests that no interval refutes a legal history, regardless of where the monitor stops.
 
 use super::super::{MutexAction, MutexOperation};
 use super::MutexRefutation;

@@ -1,23 +1,23 @@
-//! Places the removals that found nothing at stamps at which the queue can be empty.
+//! Finds a linearization point for each empty removal: a time at which the queue can be empty.
 //!
-//! An element is certainly inside strictly between the end of its insertion and the beginning of its removal:
+//! An element is definitely present in the open interval from the end of its insertion to the start of its removal:
 //!
 //! ```text
-//! enqueue 1 |---|                  1 is certainly inside from here
+//! enqueue 1 |---|                  1 is definitely present from here
 //!                  dequeue -> nothing |---|       illegal
 //!                                            dequeue -> 1 |---|  to here
 //! ```
 //!
-//! The queue can be empty exactly at the stamps that no such interval covers, because every element can be placed
-//! wholly before or wholly after such a stamp (Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability
-//! proofs", CONCUR 2013). Stamps are whole numbers and the intervals are open, so whole stamps suffice.
+//! The queue can be empty at exactly those times that no such interval covers, because every element can be placed
+//! entirely before or after such a time (Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs",
+//! CONCUR 2013). Timestamps are integers and the intervals are open, so it suffices to consider integer times.
 
 use super::super::refutation::{ElementOperations, QueueRefutation};
 use super::sorted_indices;
 use super::unique_elements::{Element, EmptyRemoval};
 use crate::sort::sorted;
 
-/// Returns the earliest possible stamp of every removal that found nothing. The stamps do not restrict the order of
+/// Returns the earliest possible linearization point of each empty removal. These points do not constrain the order of
 /// the other operations.
 pub(super) fn stamps(
     elements: &[Element],
@@ -28,7 +28,7 @@ pub(super) fn stamps(
     }
     let certain = elements.iter().filter(|element| element.is_ever_certain());
     let covered = sorted(certain.map(|element| (element.insert_latest, element.remove_earliest)));
-    // First and last stamps of the times at which the queue can be empty.
+    // The inclusive time ranges during which the queue can be empty.
     let mut gaps = Vec::new();
     let mut end = 0;
     for (from, until) in covered {
@@ -47,16 +47,15 @@ pub(super) fn stamps(
     empty_removals.iter().map(stamp).collect()
 }
 
-/// Refutes a removal that found nothing by elements whose certain intervals overlap from before its invocation until
-/// after its return.
+/// Refutes an empty removal with a chain of elements that keep the queue non-empty for the removal's entire duration.
 fn never_empty(elements: &[Element], removal: &EmptyRemoval) -> QueueRefutation {
     let elements = elements.iter().filter(|element| element.is_ever_certain()).collect::<Vec<_>>();
     let chain = overlapping_chain(&elements, removal.invoked, removal.returned + 1);
     QueueRefutation::NeverEmpty { removal: removal.index, chain }
 }
 
-/// Returns as few elements as possible whose certain intervals overlap, from before the stamp `from` until `until` at
-/// least. At every stamp between, an element must be certainly inside.
+/// Returns a minimal chain of elements that keep the queue non-empty from before `from` until at least `until`.
+/// Requires that some element is definitely present at every time in between.
 pub(super) fn overlapping_chain(elements: &[&Element], from: u64, until: u64) -> Vec<ElementOperations> {
     let mut waiting = sorted_indices(elements.len(), &|index| elements[index as usize].insert_latest);
     let (mut chain, mut limit, mut reached) = (Vec::new(), from, 0);

@@ -7,21 +7,21 @@
 //!                                  dequeue -> 2 |---|  dequeue -> 1 |---|   2 precedes 1
 //! ```
 //!
-//! A queue is linearizable exactly if no two elements must precede each other, none is removed before its insertion,
-//! and every removal that found nothing has a stamp at which the queue can be empty (Henzinger, Sezgin and Vafeiadis,
-//! "Aspect-oriented linearizability proofs", CONCUR 2013).
+//! A queue history is linearizable if and only if no two elements must precede each other, no element is removed before
+//! its insertion, and every empty removal overlaps a time at which the queue can be empty (Henzinger, Sezgin and
+//! Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013).
 //!
-//! Pairs suffice because a shortest cycle of precedence alternates between the two reasons. Take two edges of the
-//! same kind in it: `a` ended before `b` began, and `c` ended before `d` began. Then `a` ended before `d` began, or
-//! `c` before `b`, which gives a shorter cycle.
+//! Checking pairs suffices, because a shortest precedence cycle alternates between enqueue and dequeue edges. Suppose
+//! it has two edges of the same kind: `a` ended before `b` began, and `c` ended before `d` began. Then `a` ended before
+//! `d` began, or `c` before `b`, which yields a shorter cycle.
 
 use super::super::refutation::{ElementOperations, NONE, QueueRefutation};
 use super::empty_removals;
 use super::sorted_indices;
 use super::unique_elements::{Element, EmptyRemoval};
 
-/// Returns a linearization in `O(n log n)` time. A removal that found nothing counts as an element that is enqueued
-/// and dequeued at one stamp.
+/// Returns a linearization in `O(n log n)` time. An empty removal is modeled as an element that is enqueued and
+/// dequeued at the same instant.
 pub(super) fn linearize(
     elements: &[Element],
     empty_removals: &[EmptyRemoval],
@@ -39,9 +39,8 @@ pub(super) fn linearize(
     Ok(merged(&items, &order))
 }
 
-/// Sorts elements so that none must precede an earlier one. The next element is always one whose insertion can take
-/// effect before the end of every remaining insertion, and whose removal can do so before the end of every remaining
-/// removal.
+/// Sorts the elements topologically by precedence. An element can go next if its insertion can precede all remaining
+/// insertions and its removal can precede all remaining removals.
 fn precedence_order(items: &[Element]) -> Result<Vec<u32>, QueueRefutation> {
     let item = |index: u32| &items[index as usize];
     let mut by_insert_earliest = sorted_indices(items.len(), &|index| item(index).insert_earliest);
@@ -50,7 +49,7 @@ fn precedence_order(items: &[Element]) -> Result<Vec<u32>, QueueRefutation> {
     let mut by_remove_latest = sorted_indices(items.len(), &|index| item(index).remove_latest);
     let mut order: Vec<u32> = Vec::with_capacity(items.len());
     let mut is_placed = vec![false; items.len()];
-    // True if an element can be next by its insertion or by its removal. If by both, it is ready.
+    // Set when either an element's insertion or its removal can go next. The element is ready once both can.
     let mut is_half_ready = vec![false; items.len()];
     let mut ready: Vec<u32> = Vec::new();
     loop {
@@ -91,7 +90,7 @@ fn precedence_order(items: &[Element]) -> Result<Vec<u32>, QueueRefutation> {
 fn merged(items: &[Element], order: &[u32]) -> Vec<u32> {
     let mut operations = Vec::with_capacity(2 * items.len());
     let item = |at: usize| &items[order[at] as usize];
-    // The next removal, and its earliest stamp: after earlier removals, and after the insertion of its element.
+    // The next removal and its earliest time: after all previous removals and after its own element's insertion.
     let (mut next, mut removed) = (0, 0);
     let mut inserted = 0;
     for at in 0..order.len() {

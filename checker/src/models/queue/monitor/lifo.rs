@@ -1,17 +1,18 @@
 //! Linearizes stacks in which every value is inserted at most once.
 //!
-//! In a linearization of a stack, pushes and pops nest like brackets. The history is cut at every stamp at which no
-//! element is certainly inside, and each piece is linearized by itself. In a piece that cannot be cut, one element
-//! lies below all others: its push can come first in the piece and its pop last. Without that element the rest may be
-//! cut again. If there is no such element, there is no linearization:
+//! In a stack linearization, pushes and pops nest like brackets. The history is split into segments wherever no element
+//! is definitely on the stack, and each segment is linearized separately. A segment that cannot be split must have a
+//! bottom element, whose push can come first and whose pop can come last. Removing that element may allow further
+//! splits. If there is no bottom element, the history is not linearizable:
 //!
 //! ```text
 //! push 1 |---|  push 2 |---|  pop -> 1 |---|  pop -> 2 |---|       neither can lie below the other
 //! ```
 //!
-//! This is the algorithm of Lee and Mathur, "Efficient decrease-and-conquer linearizability monitoring", 2025: remove
-//! a value whose removal preserves linearizability, until none is left or none can be found. Pieces are processed
-//! from left to right. So the elements that can be pushed first only increase, and each step takes logarithmic time.
+//! The algorithm is from Lee and Mathur, "Efficient decrease-and-conquer linearizability monitoring", 2025: repeatedly
+//! remove a value whose removal preserves linearizability, until none is left or none can be found. Segments are
+//! processed left to right, so the set of elements that can be pushed first only grows, and each step takes logarithmic
+//! time.
 
 use std::iter::Peekable;
 use std::vec::IntoIter;
@@ -34,7 +35,7 @@ pub(super) fn linearize(
         elements.iter().partition(|element| element.is_ever_certain());
     certain.sort_shared_by_key(|element| (element.insert_latest, element.operations.insert));
     let placed = Pieces::new(&certain).linearize(&empty_removals)?;
-    // An element that is never certainly inside is popped right after its push.
+    // An element whose push and pop overlap is popped right after its push.
     uncertain.sort_shared_by_key(|element| (element.remove_earliest, element.operations.insert));
     let mut uncertain = uncertain.into_iter().peekable();
     let mut operations = Vec::with_capacity(2 * elements.len() + empty_removals.len());
@@ -49,27 +50,27 @@ pub(super) fn linearize(
     Ok(operations)
 }
 
-/// A remaining step of the linearization of a stack.
+/// A work item in the stack linearization algorithm.
 enum Task {
-    /// Linearizes the elements between two points. The history was cut there from the start if `is_outermost`.
+    /// Linearize the history segment between two points. `is_outermost` is true for segments from the initial split.
     Piece { from: usize, until: usize, is_outermost: bool },
-    /// Places a pop at a stamp.
+    /// Linearize a pop at the given time.
     Pop { remove: u32, stamp: u64 },
 }
 
-/// The elements of a history that is cut into pieces. A point is an index into the stamps at which an element begins
-/// or ceases to be certainly inside.
+/// State for recursively splitting a stack history into segments. A point is an index into `points`, the times at which
+/// some element starts or stops being definitely on the stack.
 struct Pieces<'e> {
-    /// The elements that are certainly inside at some time, by their latest push.
+    /// The elements that are definitely on the stack at some time, sorted by latest possible push time.
     elements: &'e [&'e Element],
     points: Vec<u64>,
-    /// True for the elements that are not placed yet.
+    /// For each element, whether it still has to be linearized.
     is_left: Vec<bool>,
-    /// The intervals in which the elements that are left are certainly inside.
+    /// The intervals during which the remaining elements are definitely on the stack.
     certain: CoverTree,
-    /// The latest pops of the elements that are left and can be pushed at the beginning of the current piece.
+    /// The latest possible pop time of each remaining element that can be pushed at the start of the current segment.
     candidates: MaximumTree,
-    /// The elements that did not become candidates yet, by their earliest push.
+    /// The elements not yet in `candidates`, sorted by earliest possible push time.
     by_insert_earliest: Peekable<IntoIter<u32>>,
 }
 
@@ -95,15 +96,15 @@ impl<'e> Pieces<'e> {
     }
 
     fn point(&self, stamp: u64) -> usize {
-        self.points.binary_search(&stamp).expect("a stamp of an element")
+        self.points.binary_search(&stamp).expect("the timestamp belongs to an element")
     }
 
-    /// Returns the range of points at which an element is certainly inside.
+    /// Returns the index range in `points` during which an element is definitely on the stack.
     fn certain_points(&self, element: &Element) -> (usize, usize) {
         (self.point(element.insert_latest) + 1, self.point(element.remove_earliest))
     }
 
-    /// Returns the range of the elements whose latest push is in a piece.
+    /// Returns the index range of the elements whose latest possible push time falls in the given segment.
     fn elements_between(&self, from: usize, until: usize) -> (usize, usize) {
         let first_at = |point: usize| {
             let stamp = self.points[point];
@@ -112,12 +113,12 @@ impl<'e> Pieces<'e> {
         (first_at(from), first_at(until))
     }
 
-    /// Returns the operations in linearization order, each with a stamp at which it can take effect. `empty_removals`
-    /// are the pops that found nothing, with their stamps.
+    /// Returns the operations in linearization order with their linearization points. `empty_removals` lists the pops
+    /// that found the stack empty, with their linearization points.
     fn linearize(mut self, empty_removals: &[(u64, u32)]) -> Result<Vec<(u64, u32)>, QueueRefutation> {
         let mut placed = Vec::with_capacity(2 * self.elements.len() + empty_removals.len());
         let mut empty_removals = empty_removals.iter().copied().peekable();
-        // The next task is the last one.
+        // A work stack.
         let mut tasks = Vec::new();
         let cuts = self.certain.take_uncovered(0, self.points.len());
         push_pieces(&mut tasks, &cuts, true);
@@ -147,8 +148,8 @@ impl<'e> Pieces<'e> {
         Ok(placed)
     }
 
-    /// Removes the element of a piece that can lie below all others, and returns its index. `None` if the piece is
-    /// empty.
+    /// Removes the element that can stay at the bottom of the stack throughout a segment, and returns its index.
+    /// Returns `None` if the segment is empty.
     fn take_lowest(&mut self, from: usize, until: usize) -> Result<Option<usize>, QueueRefutation> {
         let (start, end) = (self.points[from], self.points[until]);
         let has_begun = |index: &u32| self.elements[*index as usize].insert_earliest <= start;
@@ -165,24 +166,24 @@ impl<'e> Pieces<'e> {
                 self.candidates.set(lowest, None);
                 Ok(Some(lowest))
             }
-            // If the piece had an element, that element would be a candidate.
+            // Any element in the segment would be a candidate.
             None if from + 1 == until => Ok(None),
             _ => Err(self.no_lowest(low, high, end)),
         }
     }
 
-    /// Refutes a piece in which no element can lie below all others, by as few elements as possible that overlap from
-    /// its beginning to its end. They suffice, because none of them can be the lowest one.
+    /// Refutes a segment that has no possible bottom element. The witness is a minimal chain of overlapping elements
+    /// that spans the segment, which suffices because none of them can be at the bottom.
     fn no_lowest(&self, low: usize, high: usize, end: u64) -> QueueRefutation {
         let left = (low..high).filter(|index| self.is_left[*index]);
         let elements: Vec<&Element> = left.map(|index| self.elements[index]).collect();
-        let first = elements.first().expect("a piece that cannot be cut has elements");
+        let first = elements.first().expect("a segment that cannot be split has elements");
         let chain = empty_removals::overlapping_chain(&elements, first.insert_latest + 1, end);
         QueueRefutation::NoLowest { chain }
     }
 }
 
-/// Adds the pieces between neighbouring cuts, so that the first one is processed first.
+/// Pushes a task for each segment between adjacent split points, in reverse so that the earliest runs first.
 fn push_pieces(tasks: &mut Vec<Task>, cuts: &[usize], is_outermost: bool) {
     let pieces = cuts.windows(2).map(|cut| Task::Piece { from: cut[0], until: cut[1], is_outermost });
     tasks.extend(pieces.rev());

@@ -1,4 +1,4 @@
-//! Decides queues, stacks and bags in `O(n log n)` time if every value is inserted at most once.
+//! Checks queue, stack and bag histories in `O(n log n)` time, provided that every value is inserted at most once.
 
 mod empty_removals;
 mod fifo;
@@ -24,10 +24,10 @@ impl Linearize for Queue {
 
     /// Returns a linearization, or the reason why there is none.
     ///
-    /// If removals are indeterminate and elements remain, it is open which removal removed which element. Then the
-    /// answer comes in two steps. If the history has no linearization although the first such removal may remove all
-    /// remaining elements, it has none. Otherwise each element that must leave gets a removal of its own; if that
-    /// gives no linearization, the search decides.
+    /// If there are both indeterminate removals and leftover elements, it is unknown which removal took which element.
+    /// The monitor first tries a relaxation in which the first such removal may take all leftover elements. If even
+    /// that fails, the history is not linearizable. Otherwise it assigns a separate removal to each element that must
+    /// leave, and falls back to the general search if that assignment does not work.
     fn linearize(&self, operations: &[&QueueOperation]) -> Result<Vec<u32>, MonitorFailure<QueueRefutation>> {
         let history = UniqueElements::from_operations(operations)?;
         let linearize = match self.discipline {
@@ -48,17 +48,17 @@ impl Linearize for Queue {
     }
 }
 
-/// Returns the numbers below `count` in the order of their stamps.
+/// Returns the indices `0..count`, sorted by timestamp.
 fn sorted_indices(count: usize, stamp: &dyn Fn(u32) -> u64) -> Peekable<IntoIter<u32>> {
     let mut indices: Vec<u32> = (0..narrow(count)).collect();
     indices.sort_shared_by_key(|index| (stamp(*index), *index));
     indices.into_iter().peekable()
 }
 
-/// Returns a linearization of a bag. Its elements do not affect each other, except where a removal found nothing.
+/// Linearizes a bag history. Elements are independent, except where a removal found the bag empty.
 ///
-/// At equal stamps, removals come first, then removals that found nothing, then insertions. An element that is never
-/// certainly inside is removed right after its insertion.
+/// At equal timestamps, successful removals come first, then empty removals, then insertions. An element whose
+/// insertion and removal overlap is removed right after its insertion.
 fn linearize_bag(elements: &[Element], empty_removals: &[EmptyRemoval]) -> Result<Vec<u32>, QueueRefutation> {
     let stamps = empty_removals::stamps(elements, empty_removals)?;
     let mut placed: Vec<(u64, u8, u32, u32)> = Vec::with_capacity(2 * elements.len() + empty_removals.len());

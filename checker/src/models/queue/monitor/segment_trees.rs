@@ -1,10 +1,10 @@
-//! Two segment trees over positions `0..n`: the maximum of a range, and the number of ranges that cover a position.
+//! Two segment trees over positions `0..n`: one for range maximum queries, and one for interval cover counts.
 //!
-//! They do not know the meaning of the positions.
+//! Both are independent of what the positions represent.
 
-/// Optional values at positions. Finds the maximum of a range in logarithmic time.
+/// A segment tree of optional values that answers range maximum queries in logarithmic time.
 pub(super) struct MaximumTree {
-    /// A binary tree in an array. The second half are the leaves.
+    /// An implicit binary tree. The leaves occupy the second half of the array.
     nodes: Vec<Option<u64>>,
     leaves: usize,
 }
@@ -53,17 +53,16 @@ impl MaximumTree {
     }
 }
 
-/// Ranges of positions. Returns each position that no range covers once.
+/// A segment tree that counts the ranges covering each position, and reports each uncovered position once.
 pub(super) struct CoverTree {
     /// For each node, the number of ranges that cover all of it but not all of its parent.
     added: Vec<i64>,
-    /// For each node, the least number of ranges that cover one of its positions, without those that cover its parent.
-    /// Positions that were returned do not count.
+    /// For each node, the minimum cover count over its unreported positions, excluding ranges that cover its parent.
     least: Vec<i64>,
     leaves: usize,
 }
 
-/// The cover of a position that was returned; it is never the least.
+/// Sentinel cover count for an already reported position, large enough never to be the minimum.
 const RETURNED: i64 = i64::MAX / 4;
 
 impl CoverTree {
@@ -118,7 +117,7 @@ impl CoverTree {
     /// returned before.
     pub(super) fn take_uncovered(&mut self, from: usize, until: usize) -> Vec<usize> {
         let mut found = Vec::new();
-        // A node, its first position, their number, and the number of ranges that cover its parent.
+        // Each entry is a node, its first position, its width, and the number of ranges that cover its parent.
         let mut todo = vec![(1, 0, self.leaves, 0)];
         while let Some((node, start, width, above)) = todo.pop() {
             if start >= until || start + width <= from || above + self.least[node] > 0 {

@@ -1,7 +1,7 @@
-//! Reads a history in which every value is inserted at most once as a list of elements.
+//! Converts a history in which every value is inserted at most once into a list of elements.
 //!
-//! An element that is wrong by itself refutes the history here: one that was never inserted, was removed twice, or was
-//! removed before its insertion. Reading does not depend on the discipline.
+//! This step detects single-element violations: an element that was never inserted, was removed twice, or was removed
+//! before its insertion. It is the same for queues, stacks and bags.
 
 pub(super) use super::super::refutation::Element;
 use super::super::refutation::{ElementOperations, NONE, QueueRefutation};
@@ -12,8 +12,8 @@ use crate::recheck::MonitorFailure;
 use crate::value::Value;
 
 impl Element {
-    /// Returns true if there is a time at which the element is certainly inside: strictly between its latest insertion
-    /// and its earliest removal.
+    /// Returns true if the element is definitely present at some time, because its insertion ends before its removal
+    /// begins.
     pub(super) fn is_ever_certain(&self) -> bool {
         self.insert_latest < self.remove_earliest
     }
@@ -23,18 +23,18 @@ impl Element {
         self.operations.remove == NONE
     }
 
-    /// Returns the element as if an indeterminate removal had removed it, however late.
+    /// Assigns an indeterminate removal to this element. The removal may take effect arbitrarily late.
     pub(super) fn removed_by(mut self, index: u32, removal: &QueueOperation) -> Self {
         assert!(self.is_remaining() && removal.returned.is_none(), "only one removal removes an element");
         self.operations.remove = index;
         self.remove_earliest = removal.invoked.max(self.insert_earliest);
-        // Late, but not never.
+        // Arbitrarily late; `u64::MAX` would mean never.
         self.remove_latest = u64::MAX - 1;
         self
     }
 }
 
-/// A removal that found nothing.
+/// A removal that found the collection empty.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EmptyRemoval {
     pub(super) index: u32,
@@ -45,11 +45,11 @@ pub(super) struct EmptyRemoval {
 /// A history in which every value is inserted at most once.
 pub(super) struct UniqueElements<'h> {
     pub(super) operations: &'h [&'h QueueOperation],
-    /// The elements that were certainly inserted: their insertion returned, or a removal returned them.
+    /// The elements known to be inserted, because their insertion completed or a removal returned them.
     pub(super) elements: Vec<Element>,
-    /// Removals that found nothing, in the order of their invocations.
+    /// Removals that found the collection empty, in invocation order.
     pub(super) empty_removals: Vec<EmptyRemoval>,
-    /// Indeterminate removals, in the order of their invocations.
+    /// Indeterminate removals, in invocation order.
     pub(super) unmatched_removals: Vec<u32>,
 }
 
@@ -102,8 +102,8 @@ impl<'h> UniqueElements<'h> {
         Ok(Self { operations, elements, empty_removals, unmatched_removals })
     }
 
-    /// Returns the elements as if the first indeterminate removal had removed all the remaining ones. There must be
-    /// such a removal.
+    /// Returns the elements, assuming that the first indeterminate removal took every leftover element. Requires at
+    /// least one indeterminate removal.
     pub(super) fn relaxed(&self) -> Vec<Element> {
         let first = self.unmatched_removals[0];
         let relax = |element: &Element| {
@@ -132,8 +132,9 @@ fn match_removal(
     premature.then_some(QueueRefutation::Premature { insert, remove })
 }
 
-/// Returns an element with its bounds, so tight that the insertion can precede the removal at any stamps within them. `None` if its insertion is indeterminate and no removal returned it: such an
-/// insertion may be left out, see [`Pruning::unobserved`](crate::spec::Pruning::unobserved) of [`Queue`](super::Queue).
+/// Computes an element's time bounds, tightened so that the insertion can always precede the removal. Returns `None` if
+/// the insertion is indeterminate and no removal returned the element, since such an insertion can be ignored (see
+/// [`Pruning::unobserved`](crate::spec::Pruning::unobserved) for [`Queue`](super::Queue)).
 fn element(operations: &[&QueueOperation], element: ElementOperations) -> Option<Element> {
     let insert = operations[element.insert as usize];
     let (insert_earliest, insert_latest) = (insert.invoked, insert.returned.unwrap_or(u64::MAX));

@@ -1,15 +1,15 @@
 //! Matches indeterminate removals with the elements that they must have removed.
 //!
-//! An element that no removal returned must be gone at its deadline, which another operation sets:
+//! An element that no removal returned must be gone by a deadline that another operation imposes:
 //!
 //! ```text
 //! enqueue 1 |---|  enqueue 2 |---|  dequeue (indeterminate) |------ …
 //!                                                  dequeue -> 2 |---|      the deadline of 1
 //! ```
 //!
-//! In a queue, that is the removal of an element behind it, in a stack of an element below it, and in both a removal
-//! that found nothing. The earliest removals go to the earliest deadlines. The result is a proposal: the monitor must
-//! find a linearization with it.
+//! The deadline is set by the removal of an element behind it (queue) or below it (stack), or by an empty removal.
+//! Removals are assigned earliest deadline first. The assignment is only a guess, which the monitor must confirm by
+//! finding a linearization.
 
 use super::super::Discipline;
 use super::sorted_indices;
@@ -17,12 +17,12 @@ use super::unique_elements::{Element, UniqueElements};
 use crate::models::earliest_end::EarliestEnd;
 use crate::sort::{SharedSort, sorted};
 
-/// Returns the elements, those with a deadline removed by one indeterminate removal each. `None` if there are too few
-/// removals.
+/// Returns the elements after assigning one indeterminate removal to each element that must be gone by some deadline.
+/// Returns `None` if there are too few removals.
 pub(super) fn matched(history: &UniqueElements<'_>, discipline: Discipline) -> Option<Vec<Element>> {
     let mut elements = history.elements.clone();
     let remaining: Vec<usize> = (0..elements.len()).filter(|index| elements[*index].is_remaining()).collect();
-    // The earliest end of an interval that began when the element was inside.
+    // The earliest end of an interval that began after the element was inserted.
     let ends_after_insertion = |intervals: Vec<(u64, u64)>| -> Vec<u64> {
         let ends = EarliestEnd::new(intervals);
         remaining.iter().map(|index| ends.since(elements[*index].insert_latest.saturating_add(1))).collect()
@@ -52,13 +52,13 @@ pub(super) fn matched(history: &UniqueElements<'_>, discipline: Discipline) -> O
     Some(elements)
 }
 
-/// Returns for each of the remaining elements the earliest removal of an element below it: one that was inserted
-/// before it, and removed after it was inserted.
+/// For each leftover element, returns the earliest pop of an element below it on the stack: one that was pushed before,
+/// and popped after, the leftover element's push.
 fn deadlines_in_stack(elements: &[Element], remaining: &[usize]) -> Vec<u64> {
     let mut removed: Vec<&Element> = elements.iter().filter(|element| !element.is_remaining()).collect();
     removed.sort_shared_by_key(|element| element.insert_latest);
     let ranks = sorted(removed.iter().map(|element| element.remove_earliest));
-    // A binary indexed tree over the ranks from the last to the first: the earliest `remove_latest`.
+    // A Fenwick tree over the reversed ranks that holds the minimum `remove_latest`.
     let mut earliest = vec![u64::MAX; ranks.len() + 1];
     let mut deadlines = vec![u64::MAX; remaining.len()];
     let mut removed = removed.into_iter().peekable();

@@ -1,4 +1,4 @@
-//! The recheck refuses every refutation of a legal history.
+//! Tests that verification rejects every refutation of a legal history.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ fn legal(random: &mut Random, discipline: Discipline) -> Vec<QueueOperation> {
     let mut elements: VecDeque<Value> = VecDeque::new();
     legal_history(random, size, |random, number, takes_effect| {
         if random.one_in(2) {
-            // Sometimes a value that was inserted before.
+            // Occasionally reuse a previously inserted value.
             let value = if random.one_in(6) { random.below(number + 1) } else { number };
             let value = Value::Int(value.cast_signed());
             if takes_effect {
@@ -32,7 +32,7 @@ fn legal(random: &mut Random, discipline: Discipline) -> Vec<QueueOperation> {
     })
 }
 
-/// Returns a random element, mostly with the removal that returned it.
+/// Returns a random element, usually paired with the removal that returned it.
 fn element(random: &mut Random, operations: &[QueueOperation]) -> ElementOperations {
     let insert = random.pick(operations.len());
     let returned = |operation: &QueueOperation| match operation.ret() {

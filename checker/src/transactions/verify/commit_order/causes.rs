@@ -1,45 +1,45 @@
-//! Checks causality on a commit order: no read may miss a write from which a path leads to the reader.
+//! Checks a commit order for causal consistency: no read may miss a write that causally precedes it.
 //!
-//! A read has missed exactly the writes of its key that stand between the version that it observed and its own transaction. Most
-//! reads have missed none. For the others, some sessions at a time are followed through the order, to see which of their
-//! transactions lead to the reader.
+//! A read misses exactly those writes to its key that lie between the observed version and its own transaction. Most
+//! reads miss none. For the rest, vector clocks are propagated through the order, one batch of sessions at a time, to
+//! find out whether a missed write causally precedes the reader.
 
 use super::demands::PlacedHistory;
 use crate::hash::HashMap;
 use crate::verdict::StopSignal;
 
-/// The number of sessions that are followed together.
+/// The number of sessions tracked by one vector clock.
 const WIDTH: usize = 16;
 
-/// For each of some sessions, the place of its last transaction from which a path leads to a place; 0 if there is none.
+/// A vector clock: for each session in a batch, the position of its last causally preceding transaction, or 0 if none.
 type LastCauses = [u32; WIDTH];
 
-/// The sessions and the writes of a history, by places in the order.
+/// A history's sessions and writes, indexed by commit order position.
 struct Causes<'a> {
     placed: &'a PlacedHistory<'a>,
-    /// For each place, the number of its session. Sessions are numbered in the order of their first places.
+    /// The session at each commit order position. Sessions are numbered by first appearance.
     sessions: Vec<usize>,
-    /// For each place, that of the last committed transaction that the same process had issued before.
+    /// For each commit order position, the position of the same process's previous committed transaction.
     previous: Vec<u32>,
-    /// For each key, the places of the transactions that write it, in ascending order.
+    /// For each key, the commit order positions of its writers, in ascending order.
     writes: Vec<Vec<u32>>,
-    /// The same places, each behind the number of its session, in ascending order.
+    /// For each key, its writers as sorted `(session, position)` pairs.
     writes_by_session: Vec<Vec<(usize, u32)>>,
 }
 
-/// A read that has missed some writes.
+/// A read that missed some of the writes committed before it.
 struct StaleRead<'a> {
     place: u32,
     key: u32,
-    /// The places of these writes.
+    /// The commit order positions of the missed writes.
     missed: &'a [u32],
 }
 
-/// Returns the first transaction that misses a write from which a path leads to it.
+/// Returns the first transaction that misses a causally preceding write.
 pub(super) fn first_missed(placed: &PlacedHistory<'_>, stop: &StopSignal<'_>) -> Option<u32> {
     let (causes, starts) = Causes::new(placed);
     let stale = causes.stale_reads();
-    // For each group of sessions, the last place at which a read can miss one of their writes.
+    // For each batch of sessions, the last position at which a read can miss one of their writes.
     let mut ends = vec![0; starts.len().div_ceil(WIDTH)];
     let mut last_reads = vec![0; causes.writes.len()];
     for (place, id) in (1..).zip(&placed.order) {
@@ -61,8 +61,8 @@ pub(super) fn first_missed(placed: &PlacedHistory<'_>, stop: &StopSignal<'_>) ->
 }
 
 impl<'a> Causes<'a> {
-    /// Returns also the first place of each session. An indeterminate transaction is a session of its own, because nothing has to
-    /// follow it.
+    /// Builds the index, and also returns each session's first position. An indeterminate transaction forms its own
+    /// session, because nothing has to follow it.
     fn new(placed: &'a PlacedHistory<'a>) -> (Self, Vec<u32>) {
         let (history, count) = (placed.history, placed.order.len() + 1);
         let (mut previous, mut latest) = (vec![0; count], HashMap::<u64, u32>::default());
@@ -94,7 +94,7 @@ impl<'a> Causes<'a> {
         (Self { placed, sessions, previous, writes, writes_by_session }, starts)
     }
 
-    /// Returns the reads that have missed a write, in the order of their places.
+    /// Returns the reads that missed a write, in commit order.
     fn stale_reads(&self) -> Vec<StaleRead<'_>> {
         let mut stale = Vec::new();
         // For each key, the number of its writes before the current place.
@@ -115,12 +115,13 @@ impl<'a> Causes<'a> {
         stale
     }
 
-    /// Returns the index in a group of the session at a place. `None` if it belongs to another group.
+    /// Returns the vector clock slot of the session at position `place`, or `None` if that session is not in `group`.
     fn member(&self, group: usize, place: u32) -> Option<usize> {
         self.sessions[place as usize].checked_sub(group * WIDTH).filter(|at| *at < WIDTH)
     }
 
-    /// Returns true if a read has missed a write of a group that leads to it. Many missed writes are looked up, not visited.
+    /// Returns true if `read` missed a causally preceding write from a session in `group`. Uses the per-session index
+    /// instead of a scan if many writes were missed.
     fn misses_cause(&self, read: &StaleRead<'_>, group: usize, led: &LastCauses) -> bool {
         if read.missed.len() <= 4 * WIDTH {
             return read
@@ -135,7 +136,8 @@ impl<'a> Causes<'a> {
         })
     }
 
-    /// Follows a group of sessions through some places, and returns the first transaction that misses one of their writes.
+    /// Propagates vector clocks for the sessions in `group` over a range of positions. Returns the first transaction
+    /// that misses a causally preceding write from those sessions.
     fn follow(
         &self,
         group: usize,

@@ -1,8 +1,8 @@
-//! Checks the demands of a level on a commit order: no read may observe a version that stands before a write which the read
-//! must not miss.
+//! Checks a commit order against a level's visibility rules: no read may observe a version older than a write that must
+//! be visible to it.
 //!
-//! For most levels, a *floor* per key says which place a version must at least have. It rises as a process, or a transaction,
-//! observes and writes. Causality is in `causes`.
+//! Most levels are checked with a per-key *floor*, the lowest commit order position that a read may observe. The floor
+//! rises as a process or transaction reads and writes. Causal consistency is checked in `causes`.
 
 use super::super::super::history::{StepEffect, TransactionHistory};
 use super::{PlacedRead, PlacedReads, causes};
@@ -11,22 +11,23 @@ use crate::history::OpId;
 use crate::isolation::IsolationLevel;
 use crate::verdict::StopSignal;
 
-/// The history, its order, and what was read.
+/// A history together with a commit order and the versions that its reads observed.
 pub(super) struct PlacedHistory<'a> {
     pub(super) history: &'a TransactionHistory,
     level: IsolationLevel,
-    /// For each transaction, its place in the order, from 1; 0 if it is not there.
+    /// Each transaction's 1-based position in the commit order, or 0 if it is absent.
     pub(super) places: &'a [u32],
     pub(super) reads: &'a PlacedReads,
-    /// The transactions in the order.
+    /// The transactions in commit order.
     pub(super) order: Vec<u32>,
 }
 
-/// For each key, the place that a version must at least have for the transaction that is being checked.
+/// For each key, the commit order position of the oldest version that the current transaction may read.
 struct Floors {
-    /// The place of that transaction, and the floor.
+    /// For each key, the position of the transaction that the entry is valid for, and its lower bound on versions.
     by_key: Vec<(u32, u32)>,
-    /// The place of that transaction, and that of the version which it observed first.
+    /// For each key, the position of the transaction that the entry is valid for, and of the first version that it
+    /// read.
     versions: Vec<(u32, u32)>,
 }
 
@@ -36,7 +37,8 @@ impl Floors {
         if of == own { floor } else { 0 }
     }
 
-    /// Returns true if the transaction has not observed another version of the key before.
+    /// Records the transaction's first read of a key, and returns true if `read` observed the same version as that
+    /// read.
     fn is_same_version(&mut self, read: &PlacedRead, own: u32) -> bool {
         let version = &mut self.versions[read.key as usize];
         if version.0 != own {
@@ -50,17 +52,17 @@ impl Floors {
     }
 }
 
-/// The highest places of the versions of one key that a process has read and has written.
+/// The commit order positions of the newest versions of one key that a process has read and written.
 #[derive(Clone, Copy, Default)]
 struct ProcessFloors {
-    /// The number of that process, from 1.
+    /// The 1-based index of the process that this entry belongs to.
     process: u32,
     read: u32,
     written: u32,
 }
 
 impl ProcessFloors {
-    /// Forgets the floors of any other process, and returns those of this one.
+    /// Returns the entry for `process`, first resetting it if it belongs to another process.
     fn of_process(&mut self, process: u32) -> &mut Self {
         if self.process != process {
             *self = Self { process, read: 0, written: 0 };
@@ -69,7 +71,7 @@ impl ProcessFloors {
     }
 }
 
-/// Returns a transaction that missed a write which it must not miss, or that stands at a wrong place.
+/// Returns a transaction that misses a write it must see, or that is out of order.
 pub(super) fn first_missed(
     history: &TransactionHistory,
     level: IsolationLevel,
@@ -104,7 +106,7 @@ impl PlacedHistory<'_> {
         writes.filter(|step| matches!(self.history.effect(**step), StepEffect::Write(_))).map(|step| step.key)
     }
 
-    /// Follows each process through its transactions, and returns the first one that breaks a rule about processes.
+    /// Checks every session and returns the first transaction that violates a session guarantee.
     fn first_missed_of_process(&self) -> Option<u32> {
         let mut processes: IndexMap<u64, Vec<u32>> = IndexMap::default();
         for id in (0..self.history.count()).filter(|id| self.places[*id as usize] != 0) {
@@ -115,13 +117,13 @@ impl PlacedHistory<'_> {
         sessions.filter_map(|(number, session)| self.first_missed_in(session, number, &mut floors)).min()
     }
 
-    /// Returns the first transaction of the process with this number that breaks a rule about processes.
+    /// Returns the first transaction in `session` that violates a session guarantee.
     fn first_missed_in(&self, session: &[u32], number: u32, floors: &mut [ProcessFloors]) -> Option<u32> {
         use IsolationLevel as Level;
         let keeps_all = self.level.implies(Level::BiswasEneaReadCommitted);
         let (keeps_reads, keeps_writes) =
             (self.level.implies(Level::MonotonicReads), self.level.implies(Level::ReadYourWrites));
-        // The places of the last transaction that keeps its order, and of the highest version that was observed.
+        // The positions of the last transaction subject to session order, and of the newest version observed.
         let (mut latest, mut observed) = (0, 0);
         session.iter().copied().find(|id| {
             let (place, is_committed) = (self.places[*id as usize], self.history.is_committed(*id));
@@ -154,12 +156,13 @@ impl PlacedHistory<'_> {
         })
     }
 
-    /// Returns true if a transaction misses a write of another one that it observed, in an earlier step or in any.
+    /// Returns true if a transaction observes a writer but misses another of its writes. Below read atomic, only
+    /// observations in earlier steps count.
     fn misses_observed(&self, id: u32, floors: &mut Floors) -> bool {
         let reads = self.reads.of(id);
         let is_atomic = self.level.implies(IsolationLevel::ReadAtomic);
         let own = self.places[id as usize];
-        // Transactions with more steps than this one has reads. They are looked up, not visited.
+        // Writers with more steps than this transaction has reads. They are queried by key instead of scanned.
         let mut long: Vec<u32> = Vec::new();
         for pass in 0..if is_atomic { 2 } else { 1 } {
             for read in reads.iter().filter(|read| read.place != own) {

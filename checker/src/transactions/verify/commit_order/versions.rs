@@ -1,4 +1,4 @@
-//! The versions that a commit order gives to each key, and the version that a read observed.
+//! Derives each key's versions from a commit order, and resolves which version each read observed.
 
 use super::super::super::history::{Datatype, StepEffect, TransactionHistory};
 use super::super::super::write_map::WriteMap;
@@ -10,9 +10,9 @@ use crate::isolation::IsolationLevel;
 /// A value that a transaction wrote to a key.
 #[derive(Clone, Copy, Debug)]
 struct WrittenValue {
-    /// The place of the transaction in the order, from 1; 0 if it is not there.
+    /// The writer's 1-based position in the commit order, or 0 if it is absent.
     place: u32,
-    /// True if the transaction wrote no other value to the key later.
+    /// True if this is the transaction's final write to the key.
     is_last: bool,
     /// The number of writes of the value in transactions that did not abort.
     writes: u32,
@@ -22,11 +22,11 @@ struct WrittenValue {
 pub(super) struct Versions<'h> {
     history: &'h TransactionHistory,
     level: IsolationLevel,
-    /// For each transaction, its place in the order, from 1; 0 if it is not there.
+    /// Each transaction's 1-based position in the commit order, or 0 if it is absent.
     places: Vec<u32>,
-    /// For each key and value, the write of it.
+    /// Maps each `(key, value)` pair to its write.
     written: WriteMap<WrittenValue>,
-    /// For each key, the elements of its list in the order, each with the place of its transaction.
+    /// Each key's list elements in commit order, paired with their writers' positions.
     lists: Vec<Vec<(u32, u32)>>,
 }
 
@@ -70,12 +70,12 @@ impl<'h> Versions<'h> {
         Self { history, level, places, written, lists }
     }
 
-    /// Returns for each transaction its place in the order, from 1; 0 if it is not there.
+    /// Returns each transaction's 1-based position in the commit order, or 0 if it is absent.
     pub(super) fn into_places(self) -> Vec<u32> {
         self.places
     }
 
-    /// Returns the version that a read observed. `None` if the reader could not observe it at its place in the order.
+    /// Returns the version that a read observed, or `None` if that is impossible at the reader's commit order position.
     pub(super) fn observed(&self, reader: u32, at: usize) -> Option<PlacedRead> {
         let step = self.history.steps[at];
         let StepEffect::Read(observed) = self.history.effect(step) else { return None };
@@ -97,14 +97,15 @@ impl<'h> Versions<'h> {
         found.map(|(version, last_place)| PlacedRead { key: step.key, place: version, last_place })
     }
 
-    /// Returns true if the level demands that a transaction observes what it wrote itself.
+    /// Returns true if the level requires a transaction to see its own writes.
     fn needs_own(&self) -> bool {
         [IsolationLevel::BiswasEneaReadCommitted, IsolationLevel::ReadAtomic, IsolationLevel::ReadYourWrites]
             .iter()
             .any(|level| self.level.implies(*level))
     }
 
-    /// Returns the place of the version that the transaction at `place` observed of a register, after it wrote `own`.
+    /// Returns the commit order position of the register version read by the transaction at `place` after writing
+    /// `own`.
     fn register_version(&self, key: u32, observed: &[u32], place: u32, own: &[u32]) -> Option<(u32, u32)> {
         let Some(value) = observed.first() else {
             return (own.is_empty() || !self.needs_own()).then_some((0, 0));
@@ -124,7 +125,7 @@ impl<'h> Versions<'h> {
         (is_allowed && (own.is_empty() || !self.needs_own())).then_some((write.place, write.place))
     }
 
-    /// Returns the place of the version that the transaction at `place` observed of a list, after it appended `own`.
+    /// Returns the commit order position of the list version read by the transaction at `place` after appending `own`.
     fn list_version(&self, key: u32, observed: &[u32], place: u32, own: &[u32]) -> Option<(u32, u32)> {
         let list = &self.lists[key as usize];
         let elements = list.get(..observed.len())?;
@@ -142,7 +143,8 @@ impl<'h> Versions<'h> {
         (is_whole && version < place).then_some((version, elements.last().map_or(0, |(_, writer)| *writer)))
     }
 
-    /// Returns true if a list holds only what was appended, and committed elements in their order.
+    /// Returns true if a list read is legal under read uncommitted: every element was appended, and the committed ones
+    /// are in order.
     fn is_uncommitted_list(&self, key: u32, observed: &[u32], place: u32, own: &[u32]) -> bool {
         let mut counts: HashMap<u32, u32> = HashMap::default();
         let is_possible = |element: &u32| {
