@@ -1,5 +1,5 @@
-//! Judges a recorded history and prints the verdict: `check FILE [THREADS [verify]]`. With `verify`, also verifies
-//! the certificates.
+//! Checks a recorded history and prints the verdict: `check FILE [THREADS [verify]]`. With `verify`, also verifies the
+//! certificates.
 
 use squall_checker::Bounds;
 use squall_checker::judge::{JudgeOptions, judge};

@@ -1,7 +1,7 @@
-//! Prints a correct history of a queue, stack, unordered queue, set or counter as JSON Lines, to measure how the time
-//! for judging it grows: `objects MODEL OPERATIONS CLIENTS [UNKNOWN]`. One in UNKNOWN operations is indeterminate.
+//! Prints a valid history of a queue, stack, unordered queue, set or counter as JSON Lines, to measure how checking
+//! time scales: `objects MODEL OPERATIONS CLIENTS [UNKNOWN]`. One in UNKNOWN operations is indeterminate.
 //!
-//! Every thousand operations begin a new set, because a read returns all elements.
+//! A new set is started every 1,000 operations, because each read returns all elements.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufWriter, Write};
@@ -30,7 +30,7 @@ struct Object {
 }
 
 impl Object {
-    /// Draws the next operation. `number` is its unique number.
+    /// Generates a random operation. `number` must be unique per operation.
     fn invoke(&self, model: &str, number: u64, random: &mut Random) -> Pending {
         let first = random.below(2) == 0;
         let (function, value) = match model {
@@ -56,7 +56,7 @@ impl Object {
         Pending { function, key, value, output: None }
     }
 
-    /// Lets an operation take effect and sets its output.
+    /// Applies an operation to the object and sets its output.
     fn apply(&mut self, pending: &mut Pending) {
         let number = |value: Option<u64>| value.map_or("null".to_owned(), |value| value.to_string());
         let output = match pending.function {

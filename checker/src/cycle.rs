@@ -1,5 +1,5 @@
-//! The cycle that proves a violation, as data for other programs: each operation must precede the next one, and the
-//! last must precede the first.
+//! The machine-readable cycle that proves a violation: each operation must precede the next, and the last must precede
+//! the first.
 //!
 //! ```json
 //! {"kind": "cycle", "nodes": [4, 8],
@@ -7,8 +7,8 @@
 //!            {"from": 8, "to": 4, "why": "must-precede", "evidence": [2]}]}
 //! ```
 //!
-//! Operations are numbered in the order of their invocations. [`Cycle::is_cycle_of`] checks what needs no
-//! specification; a [`crate::Certificate`] proves the verdict itself.
+//! Operations are numbered in invocation order. [`Cycle::is_cycle_of`] validates the parts that need no specification;
+//! a [`crate::Certificate`] proves the verdict itself.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +23,7 @@ pub use crate::certificate::CycleEdge;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename = "cycle")]
 pub struct Cycle {
-    /// The operations, in the order of the cycle.
+    /// The operations, in cycle order.
     pub nodes: Vec<OpId>,
     /// The edge from each operation to the next, and from the last to the first.
     pub edges: Vec<CycleEdge>,
@@ -74,8 +74,8 @@ impl From<&Violation> for ProvenAnomaly {
 }
 
 impl Cycle {
-    /// Returns true if the edges form a cycle of operations of this history, and its edges of real-time order and
-    /// session order agree with the history. Other edges are not checked.
+    /// Returns true if the edges form a cycle over operations in `history`, and the real-time and session-order edges
+    /// agree with it. Other edges are not checked.
     pub fn is_cycle_of<O, R>(&self, history: &History<O, R>) -> bool {
         let exists = |id: &OpId| id.index() < history.len();
         let closed =

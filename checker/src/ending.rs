@@ -1,8 +1,8 @@
-//! The ways in which an operation ends, without its return value.
+//! The completion status of an operation, without its return value.
 
 use crate::history::Completion;
 
-/// The way in which an operation ended, as it was recorded.
+/// The recorded completion status of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Ending {
     /// The operation completed.

@@ -1,19 +1,19 @@
 //! Hash maps for keys that come from recorded histories.
 //!
-//! A file could be written so that all its keys have the same hash, and then every lookup would visit all of them. So the
-//! hash function has a secret key, which differs from process to process. Results stay the same, because nothing depends
-//! on the order of a [`HashMap`] or a [`HashSet`]. An [`IndexMap`] is iterated in the order of insertion.
+//! A crafted file could make all keys collide, so that every lookup scans them all. The hasher is therefore randomly
+//! seeded in each process. Results stay deterministic because nothing depends on the iteration order of a [`HashMap`]
+//! or [`HashSet`]. An [`IndexMap`] iterates in insertion order.
 
-/// Hashes with a key that no file can know.
+/// A randomly seeded hasher, so that input files cannot force collisions.
 pub(crate) type KeyedState = foldhash::fast::RandomState;
 
-/// A map whose order must not matter.
+/// A hash map. Results must not depend on its iteration order.
 #[expect(clippy::disallowed_types, reason = "no result depends on its order")]
 pub(crate) type HashMap<K, V> = std::collections::HashMap<K, V, KeyedState>;
-/// A set whose order must not matter.
+/// A hash set. Results must not depend on its iteration order.
 #[expect(clippy::disallowed_types, reason = "no result depends on its order")]
 pub(crate) type HashSet<K> = std::collections::HashSet<K, KeyedState>;
-/// A map in the order of insertion.
+/// A map that preserves insertion order.
 pub(crate) type IndexMap<K, V> = indexmap::IndexMap<K, V, KeyedState>;
-/// A set in the order of insertion.
+/// A set that preserves insertion order.
 pub(crate) type IndexSet<K> = indexmap::IndexSet<K, KeyedState>;

@@ -23,7 +23,7 @@ impl fmt::Display for ProcessId {
     }
 }
 
-/// The id of an operation: its position in the history, in the order of invocations.
+/// An operation's id: its index in the history, in invocation order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct OpId(pub u32);
@@ -41,7 +41,7 @@ impl fmt::Display for OpId {
     }
 }
 
-/// The way in which an operation ended.
+/// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Completion<R> {
@@ -53,19 +53,19 @@ pub enum Completion<R> {
     Info,
 }
 
-/// An operation with its interval. Intervals are closed: an operation invoked at the stamp at which another returned
-/// is concurrent with it.
+/// An operation with its interval. Intervals are closed: if one operation is invoked at the timestamp at which another
+/// returns, the two are concurrent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation<O, R> {
     /// The process that invoked the operation.
     pub process: ProcessId,
     /// The operation as it was invoked, with its arguments.
     pub op: O,
-    /// The stamp of the invocation: its position in the total order of events, not a time.
+    /// The logical timestamp of the invocation: its position in the total order of events, not a wall-clock time.
     pub invoked: u64,
-    /// The stamp of the return. `None` for [`Completion::Info`].
+    /// The logical timestamp of the return. `None` for [`Completion::Info`].
     pub returned: Option<u64>,
-    /// The way in which the operation ended.
+    /// How the operation ended.
     pub completion: Completion<R>,
 }
 
@@ -83,7 +83,7 @@ impl<O, R> Operation<O, R> {
         self.returned.is_some_and(|returned| returned < other.invoked)
     }
 
-    /// Returns the parts of the operation whose types do not depend on a specification.
+    /// Returns a type-erased copy of the operation, without its arguments and return value.
     pub(crate) fn outline(&self) -> Outline {
         let completion = match self.completion {
             Completion::Ok(_) => Completion::Ok(()),
@@ -94,13 +94,13 @@ impl<O, R> Operation<O, R> {
     }
 }
 
-/// The process, the stamps and the ending of an operation, without its arguments and its return value.
+/// An operation's process, timestamps and completion status, without its arguments and return value.
 pub(crate) type Outline = Operation<(), ()>;
 
 /// An operation with its id.
 pub type Indexed<'h, O, R> = (OpId, &'h Operation<O, R>);
 
-/// An operation with its id, as a reduction left it.
+/// An operation after reductions have been applied, with its id.
 pub type Reduced<O, R> = (OpId, Operation<O, R>);
 
 /// An event of a recorded history: an invocation or a completion.
@@ -119,11 +119,11 @@ pub struct Event<O, R> {
 pub enum EventKind<O, R> {
     /// The process invokes an operation.
     Invoke(O),
-    /// The outstanding operation of the process ends.
+    /// The process's outstanding operation ends.
     Complete(Completion<R>),
 }
 
-/// The reason why events do not form a history.
+/// The error returned when events do not form a well-formed history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// A completion has no invocation.
@@ -151,9 +151,9 @@ pub enum Malformed {
     Backwards {
         /// The line or index of the operation in its source.
         place: u64,
-        /// The stamp of the invocation.
+        /// The invocation timestamp.
         invoked: u64,
-        /// The stamp of the return.
+        /// The return timestamp.
         returned: u64,
     },
     /// Two operations of a process overlap.
@@ -166,7 +166,7 @@ pub enum Malformed {
         /// The process whose operations overlap.
         process: ProcessId,
     },
-    /// A completed operation has no stamp for its return.
+    /// A completed operation has no return timestamp.
     #[error(
         "operation at {place}: it completed, but the time of its return is missing; add it, or mark the operation as indeterminate"
     )]
@@ -177,27 +177,26 @@ pub enum Malformed {
     /// The history has too many operations.
     #[error("the history has more than {max} operations; split it by key")]
     TooLarge {
-        /// The largest number of operations.
+        /// The maximum number of operations.
         max: usize,
     },
 }
 
-/// A well-formed history. The operations are in the order of their invocations, so an [`OpId`] is an index.
+/// A well-formed history. Operations are stored in invocation order and indexed by [`OpId`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History<O, R> {
     operations: Vec<Operation<O, R>>,
 }
 
-/// The operations of a history by partition, in the order in which the partitions are first used.
+/// A history's operations grouped by partition, with partitions in order of first use.
 pub type Partitions<'h> = IndexMap<Cow<'h, str>, Vec<OpId>>;
 
 impl<O, R> History<O, R> {
-    /// The largest number of operations of a history.
+    /// The maximum number of operations in a history.
     pub const OPERATIONS_MAX: usize = u32::MAX as usize - 1;
 
-    /// Builds a history from events. Event number `i` has the stamp `i`. An operation without a completion is
-    /// indeterminate. A process may continue after an indeterminate completion, because some recorders reuse process
-    /// ids.
+    /// Builds a history from events. Event `i` gets timestamp `i`. An operation without a completion is indeterminate.
+    /// A process may continue after an indeterminate completion, because some recorders reuse process ids.
     ///
     /// # Errors
     /// Returns [`Malformed`] for a completion without an invocation, and for an invocation while another operation of
@@ -232,12 +231,13 @@ impl<O, R> History<O, R> {
         Ok(Self { operations })
     }
 
-    /// Builds a history from operations with stamps, each with its line or index in the source for error messages.
-    /// Sorts the operations by their stamps, which may tie. Ignores the stamp of an indeterminate operation's return.
+    /// Builds a history from timestamped operations, each paired with its source line or index for error messages.
+    /// Sorts the operations by timestamp; ties are allowed. The return timestamp of an indeterminate operation is
+    /// ignored.
     ///
     /// # Errors
-    /// Returns [`Malformed`] for a return before the invocation, a completed operation without a return, and two
-    /// operations of a process that overlap. They may touch.
+    /// Returns [`Malformed`] if a return precedes its invocation, a completed operation has no return, or two
+    /// operations of a process overlap. Sharing an endpoint is allowed.
     pub fn from_intervals(mut operations: Vec<(u64, Operation<O, R>)>) -> Result<Self, Malformed> {
         if operations.len() > Self::OPERATIONS_MAX {
             return Err(Malformed::TooLarge { max: Self::OPERATIONS_MAX });
@@ -274,15 +274,15 @@ impl<O, R> History<O, R> {
         Self { operations }
     }
 
-    /// Returns all operations in the order of their invocations.
+    /// Returns all operations in invocation order.
     pub fn operations(&self) -> &[Operation<O, R>] {
         &self.operations
     }
 
-    /// Returns the operation with an id.
+    /// Returns the operation with the given id.
     ///
     /// # Panics
-    /// Panics if the id belongs to a longer history.
+    /// Panics if `id` is out of bounds.
     pub fn get(&self, id: OpId) -> &Operation<O, R> {
         &self.operations[id.index()]
     }
@@ -297,7 +297,7 @@ impl<O, R> History<O, R> {
         self.operations.is_empty()
     }
 
-    /// Iterates over the operations and their ids, in the order of their invocations.
+    /// Iterates over the operations and their ids in invocation order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (OpId, &Operation<O, R>)> + Clone {
         self.operations.iter().enumerate().map(|(index, operation)| (op_id(index), operation))
     }
@@ -311,7 +311,7 @@ impl<O, R> History<O, R> {
         partitions
     }
 
-    /// Returns the history of some of the operations. They keep their stamps and get new ids.
+    /// Returns the subhistory containing only `ids`. Operations keep their timestamps but get new ids.
     #[must_use]
     pub fn restricted(&self, ids: &[OpId]) -> Self
     where
@@ -332,7 +332,8 @@ pub(crate) fn without_ids<O, R>(operations: &[Reduced<O, R>]) -> Vec<&Operation<
     operations.iter().map(|(_, operation)| operation).collect()
 }
 
-/// Returns copies of the reduced operations for which `stays` returns true. It is compiled once for all reductions.
+/// Clones the operations for which `stays` returns true. Uses dynamic dispatch so that all reductions share one
+/// instantiation.
 #[inline(never)]
 pub(crate) fn retained<O: Clone, R: Clone>(
     operations: &[Reduced<O, R>],

@@ -1,32 +1,32 @@
-//! Isolation levels, the anomalies of transactions, and which anomaly violates which level.
+//! Isolation levels, transaction anomalies, and which anomalies each level forbids.
 //!
-//! Two definitions are in use. Adya ("Weak Consistency", MIT 1999) forbids anomalies, which have the names that Elle prints
-//! here (Kingsbury and Alvaro, VLDB 2020). Biswas and Enea ("On the Complexity of Checking Transactional Consistency", OOPSLA
-//! 2019) say which transactions a read must not miss, and also count the order in which a process issued its transactions. Where
-//! they differ, the name of a level says it. Transactions name their keys. A list is a value like any other: a read of it
-//! observes the transaction that appended its last element.
+//! Two families of definitions are supported. Adya ("Weak Consistency", MIT 1999) defines levels by forbidden
+//! anomalies, named here as in Elle (Kingsbury and Alvaro, VLDB 2020). Biswas and Enea ("On the Complexity of Checking
+//! Transactional Consistency", OOPSLA 2019) define which transactions a read must not miss, and also take session order
+//! into account. Where the two differ, the level's name says which applies. Transactions access explicit keys. A list
+//! is treated like any other value: reading it observes the transaction that appended its last element.
 //!
-//! | level | definition | forbids, beside what the weaker levels forbid |
+//! | level | definition | forbids, in addition to what weaker levels forbid |
 //! |---|---|---|
-//! | read-uncommitted | Adya, PL-1 | G0; elements that no transaction wrote, or that a list holds too often |
+//! | read-uncommitted | Adya, PL-1 | G0; elements that no transaction wrote, or that are duplicated in a list |
 //! | read-committed | Adya, PL-2 | G1a, G1b, G1c; lists that contradict each other |
-//! | monotonic-reads | Terry and others | a read of a key misses what its process observed of the key before |
-//! | monotonic-writes | Terry and others | the writes of a process change places |
-//! | read-your-writes | Terry and others | a read misses the last write of its process to the key |
-//! | writes-follow-reads | Terry and others | a write comes before what its process had observed |
-//! | biswas-enea-read-committed | Biswas and Enea | a read misses a transaction that its own transaction has observed before |
-//! | read-atomic | Bailis and others | reads that contradict their own transaction; fractured reads |
+//! | monotonic-reads | Terry et al. | a read misses what its process previously observed for the key |
+//! | monotonic-writes | Terry et al. | a process's writes are reordered |
+//! | read-your-writes | Terry et al. | a read misses its process's last write to the key |
+//! | writes-follow-reads | Terry et al. | a write is ordered before what its process had observed |
+//! | biswas-enea-read-committed | Biswas and Enea | a read misses a transaction that its own transaction already observed |
+//! | read-atomic | Bailis et al. | reads that contradict their own transaction; fractured reads |
 //! | biswas-enea-read-atomic | Biswas and Enea | also: a read misses an earlier transaction of its process |
-//! | causal | Biswas and Enea | a read misses a transaction that led to it, over processes and reads |
+//! | causal | Biswas and Enea | a read misses a transaction that precedes it via session order and reads |
 //! | snapshot-isolation | Adya | G-single, G-nonadjacent, lost updates |
-//! | repeatable-read, serializable | Adya | G2-item, so every cycle of dependencies (the two differ only for predicates) |
+//! | repeatable-read, serializable | Adya | G2-item, and thus every dependency cycle (the two differ only for predicates) |
 //! | strong-session-serializable | | cycles of dependencies and session order (`-process`) |
 //! | strict-serializable | | cycles of dependencies, session order and real-time order (`-realtime`) |
 //!
-//! The four session guarantees are those of Terry and others ("Session Guarantees for Weakly Consistent Replicated Data", PDIS
-//! 1994), on top of read committed. Read atomic is from Bailis and others ("Scalable Atomic Visibility with RAMP Transactions",
-//! SIGMOD 2014). [`ConsistencyLevel`] has these levels and the further ones that Elle names. An [`IsolationLevel`] names one of
-//! those in the table, and converts to it.
+//! The four session guarantees follow Terry et al. ("Session Guarantees for Weakly Consistent Replicated Data", PDIS
+//! 1994), on top of read committed. Read atomic follows Bailis et al. ("Scalable Atomic Visibility with RAMP
+//! Transactions", SIGMOD 2014). [`ConsistencyLevel`] covers these levels plus the others that Elle defines.
+//! [`IsolationLevel`] covers only the table, and converts to `ConsistencyLevel`.
 
 mod level;
 mod statuses;
@@ -40,7 +40,8 @@ use crate::quote::UnknownName;
 pub use level::ConsistencyLevel;
 pub use statuses::LevelStatuses;
 
-/// An isolation level that a history of transactions can be checked against. No level is weaker than one before it.
+/// An isolation level that a transaction history can be checked against. Each level is declared after all weaker
+/// levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum IsolationLevel {
@@ -48,38 +49,38 @@ pub enum IsolationLevel {
     ReadUncommitted,
     /// Transactions read committed values only, and no two depend on each other (PL-2).
     ReadCommitted,
-    /// Read committed, and what a process observes of a key never goes back.
+    /// Read committed, and a process's reads of a key never go back to an older version.
     MonotonicReads,
-    /// Read committed, and the writes of a process keep their order.
+    /// Read committed, and a process's writes are applied in order.
     MonotonicWrites,
     /// Read committed, and a process observes its own writes.
     ReadYourWrites,
     /// Read committed, and the writes of a process are ordered after the writes that it has read.
     WritesFollowReads,
-    /// Read committed as Biswas and Enea define it: a transaction that has observed another one misses none of its writes
-    /// from then on. The order in which a process issued its transactions counts.
+    /// Read committed as defined by Biswas and Enea: once a transaction has observed another, it misses none of that
+    /// transaction's writes. Session order is taken into account.
     BiswasEneaReadCommitted,
     /// A transaction reads its own writes, and all or none of the writes of another transaction.
     ReadAtomic,
     /// Read atomic as Biswas and Enea define it: a process also observes its own earlier transactions.
     BiswasEneaReadAtomic,
-    /// A transaction observes all that led to what it observes, and to its process.
+    /// A transaction observes everything that causally precedes it, through reads or session order.
     Causal,
-    /// Each transaction reads from one snapshot, and of two concurrent transactions only one writes a key.
+    /// Each transaction reads from one snapshot, and concurrent transactions never write the same key.
     SnapshotIsolation,
-    /// No transaction overwrites a value that another one read before that other one is done (PL-2.99).
+    /// A value read by a transaction is not overwritten by another until the reader finishes (PL-2.99).
     RepeatableRead,
     /// A serial order explains all reads (PL-3).
     Serializable,
-    /// A serial order that keeps session order explains all reads.
+    /// A serial order that respects session order explains all reads.
     StrongSessionSerializable,
-    /// A serial order that keeps real-time order explains all reads.
+    /// A serial order that respects real-time order explains all reads.
     #[default]
     StrictSerializable,
 }
 
 impl IsolationLevel {
-    /// All levels. None is weaker than one before it.
+    /// All levels, each listed after the levels weaker than it.
     pub const ALL: [Self; 15] = [
         Self::ReadUncommitted,
         Self::ReadCommitted,
@@ -98,18 +99,18 @@ impl IsolationLevel {
         Self::StrictSerializable,
     ];
 
-    /// Returns the level's name, as printed and as read from the command line.
+    /// Returns the level's name, as used in output and on the command line.
     pub fn name(self) -> &'static str {
         ConsistencyLevel::from(self).name()
     }
 
-    /// Returns a description of the level in one line, with the source of its definition.
+    /// Returns a one-line description of the level, including the source of its definition.
     pub fn description(self) -> &'static str {
         ConsistencyLevel::from(self).description()
     }
 
-    /// Returns true if a commit order decides the level: an order of the transactions that says which versions a read may
-    /// observe, although the transactions need not run in that order.
+    /// Returns true if the level is defined by a commit order: an order that determines which versions a read may
+    /// observe, although the transactions need not execute in that order.
     pub fn has_commit_order(self) -> bool {
         self <= Self::Causal
     }
@@ -136,15 +137,15 @@ impl IsolationLevel {
         }
     }
 
-    /// Returns true if every history of this level also has the level `weaker`. A level implies itself. Snapshot
-    /// isolation and repeatable read do not imply each other.
+    /// Returns true if every history that satisfies this level also satisfies `weaker`. A level implies itself.
+    /// Snapshot isolation and repeatable read are incomparable.
     #[inline]
     pub fn implies(self, weaker: Self) -> bool {
         IMPLIED[self as usize] & (1 << weaker as u32) != 0
     }
 }
 
-/// For each level, the set of those that it implies. Checks ask for it at every read.
+/// For each level, a bit set of the levels it implies. Precomputed because checks query it on every read.
 const IMPLIED: [u32; IsolationLevel::ALL.len()] = {
     let (mut implied, mut level) = ([0; IsolationLevel::ALL.len()], 0);
     while level < implied.len() {
@@ -183,34 +184,34 @@ static LEVELS: [IsolationLevel; IsolationLevel::ALL.len()] = IsolationLevel::ALL
 pub enum CycleScope {
     /// Dependencies alone: write dependencies, read dependencies and anti-dependencies.
     Dependencies,
-    /// Also session order: the order in which one process issued its transactions.
+    /// Dependencies plus session order, the order in which a process issued its transactions.
     SessionOrder,
-    /// Also real-time order: one transaction finished before the other began.
+    /// Dependencies and session order plus real-time order: one transaction finished before the other began.
     RealTimeOrder,
 }
 
-/// An anomaly of a history of transactions.
+/// An anomaly in a transaction history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Anomaly {
-    /// A list holds an element more often than it was appended.
+    /// An element appears in a list more times than it was appended.
     DuplicateElements,
     /// A read observed a value that no transaction wrote.
     PhantomElement,
     /// A read observed a value that an aborted transaction wrote.
     AbortedRead,
-    /// A read observed a state from the middle of another transaction.
+    /// A read observed an intermediate state of another transaction.
     IntermediateRead,
-    /// A committed append stands behind the append of an aborted transaction.
+    /// A committed append follows an aborted transaction's append in a list.
     DirtyUpdate,
-    /// Two reads observed lists of which neither is a prefix of the other.
+    /// Two reads observed lists where neither is a prefix of the other.
     IncompatibleOrder,
     /// A transaction observed a value that it wrote only later.
     FutureRead,
-    /// Committed appends changed their places in a list, whatever was undone.
+    /// Committed appends were reordered in a list, in a way that no rollback explains.
     RewrittenList,
-    /// The reads of a transaction contradict its own earlier reads and writes.
+    /// A transaction's reads contradict its own earlier reads and writes.
     Internal,
-    /// A read missed a write that this level lets no such read miss, or would do so in every order of the transactions.
+    /// A read missed a write that this level requires it to see, or would miss one in every transaction order.
     MissedWrite(IsolationLevel),
     /// Two transactions read the same version of a key, and both overwrote it.
     LostUpdate,
@@ -269,7 +270,7 @@ impl Anomaly {
         }
     }
 
-    /// Returns the kinds of edges that the anomaly needs. An anomaly without a cycle needs none beyond dependencies.
+    /// Returns the edge kinds that the anomaly involves. Non-cyclic anomalies involve only dependencies.
     fn scope(self) -> CycleScope {
         match self {
             Self::LostAppend(scope)
@@ -283,7 +284,7 @@ impl Anomaly {
         }
     }
 
-    /// Returns the same anomaly among dependencies alone.
+    /// Returns the same anomaly with its scope reset to dependencies only.
     fn without_scope(mut self) -> Self {
         if let Self::LostAppend(scope)
         | Self::G0(scope)

@@ -1,8 +1,8 @@
-//! Splits JSON into its parts without converting them, so that numbers of any size and the order of fields stay as they are.
+//! Splits JSON into raw slices without decoding it, which preserves field order and arbitrarily large numbers.
 
 use serde::de::IgnoredAny;
 
-/// Splits a text into the JSON value at its beginning and the rest, both without blanks in front.
+/// Splits `text` into its first JSON value and the remainder, trimming leading whitespace from both.
 pub(crate) fn split_value(text: &str) -> Result<(&str, &str), serde_json::Error> {
     let text = text.trim_start();
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
@@ -11,7 +11,7 @@ pub(crate) fn split_value(text: &str) -> Result<(&str, &str), serde_json::Error>
     Ok((value, rest.trim_start()))
 }
 
-/// Returns the items of an array. `None` if the text does not begin with one.
+/// Returns the raw items of a JSON array, or `None` if the input does not start with one.
 pub(crate) fn items(array: &str) -> Option<Vec<&str>> {
     let (mut rest, mut items) = (array.strip_prefix('[')?.trim_start(), Vec::new());
     while !rest.starts_with(']') {
@@ -23,7 +23,8 @@ pub(crate) fn items(array: &str) -> Option<Vec<&str>> {
     Some(items)
 }
 
-/// Returns the fields of an object: each name without its quotes, and its value. `None` if the text does not begin with an object.
+/// Returns the unquoted names and raw values of a JSON object's fields, or `None` if the input does not start with an
+/// object.
 pub(crate) fn fields(object: &str) -> Option<Vec<(&str, &str)>> {
     let (mut rest, mut fields) = (object.strip_prefix('{')?.trim_start(), Vec::new());
     while !rest.starts_with('}') {
@@ -36,7 +37,7 @@ pub(crate) fn fields(object: &str) -> Option<Vec<(&str, &str)>> {
     Some(fields)
 }
 
-/// Returns a JSON value without the blanks and line breaks between its parts.
+/// Removes insignificant whitespace from a JSON value.
 pub(crate) fn compact(value: &str) -> String {
     let (mut is_quoted, mut is_escaped) = (false, false);
     let mut bytes = value.as_bytes().to_vec();

@@ -1,4 +1,4 @@
-//! The operations of a judged history, in the terms of its model but without its types.
+//! A type-erased interface to a history that a model has interpreted.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, Verdict, Violation};
 use crate::verify::NotProven;
 
-/// A history in the terms of the model that judges it. Hides the types of the model's specification.
+/// A history as interpreted by a model. Erases the types of the model's specification.
 pub trait JudgedHistory: Debug + Send + Sync {
     /// Returns the number of operations.
     fn len(&self) -> usize;
@@ -22,20 +22,21 @@ pub trait JudgedHistory: Debug + Send + Sync {
         self.len() == 0
     }
 
-    /// Runs every check of the model.
+    /// Runs all of the model's checks.
     fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome;
 
     /// Describes an operation and its return value, for example `read k3 -> [4, 17]`.
     fn describe(&self, id: OpId) -> String;
 
-    /// Returns how an operation ended for the model. One that failed but proves something has [`Ending::Ok`].
+    /// Returns an operation's completion status as the model sees it. A failure that reveals state counts as
+    /// [`Ending::Ok`].
     fn ending(&self, id: OpId) -> Ending;
 
-    /// Returns the parts of an operation that the drawing of a violation shows.
+    /// Returns the data needed to draw an operation in a violation timeline.
     fn lane(&self, id: OpId) -> Lane;
 
-    /// Sets the level of a history of transactions, which was read for the [`ConsistencyLevel::base`] of it. `has_times` is false if the
-    /// recording has only the order of each process. Returns false if the operations are no transactions.
+    /// Sets the level of a transaction history that was read at that level's [`ConsistencyLevel::base`]. `has_times` is
+    /// false if only per-process order was recorded. Returns false if the operations are not transactions.
     #[doc(hidden)]
     fn set_level(&mut self, _level: ConsistencyLevel, _has_times: bool) -> bool {
         false
@@ -47,7 +48,8 @@ pub trait JudgedHistory: Debug + Send + Sync {
         Vec::new()
     }
 
-    /// Returns the number of keys if they are judged together, so that the partitions of an outcome do not count them.
+    /// Returns the number of keys if they are checked together, in which case the outcome's partitions do not reflect
+    /// it.
     #[doc(hidden)]
     fn key_count(&self) -> Option<usize> {
         None
@@ -63,31 +65,31 @@ pub trait JudgedHistory: Debug + Send + Sync {
         (0..self.len()).map(|index| self.ending(op_id(index))).collect()
     }
 
-    /// Verifies that every verdict of an outcome is proven by its certificate, see [`crate::certificate`]. Of the
-    /// bounds, only [`Bounds::should_stop`] counts.
+    /// Verifies each verdict in an outcome against its certificate; see [`crate::certificate`]. Ignores all bounds
+    /// except [`Bounds::should_stop`].
     ///
     /// # Errors
-    /// Returns [`NotProven`] if one is not, or if the verdict has no certificate.
+    /// Returns [`NotProven`] if a certificate is missing or does not prove its verdict.
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven>;
 }
 
-/// A history together with the specification that judges it.
+/// A history and the specification it is checked against.
 #[derive(Debug)]
 pub struct TypedHistory<S: Spec> {
-    /// The specification that judges the history.
+    /// The specification to check against.
     pub spec: S,
-    /// The operations as that specification has them.
+    /// The history, using the specification's operation types.
     pub history: Arc<History<S::Op, S::Ret>>,
-    /// Runs every check of the model.
+    /// The function that runs all of the model's checks.
     pub checker: Checker<S>,
-    /// Verifies the verdicts: [`verify_all`](crate::verify_all) if they are about linearizability.
+    /// The function that verifies certificates. For linearizability, this is [`verify_all`](crate::verify_all).
     pub verifier: Verifier<S>,
 }
 
-/// Runs every check of a model on a history.
+/// A function that runs all of a model's checks on a history.
 pub type Checker<S> = fn(&S, &History<<S as Spec>::Op, <S as Spec>::Ret>, &Bounds<'_>) -> CheckOutcome;
 
-/// Verifies the verdicts on a history, as [`verify_all`](crate::verify_all) does.
+/// A function that verifies the verdicts for a history, like [`verify_all`](crate::verify_all).
 pub type Verifier<S> =
     fn(&S, &History<<S as Spec>::Op, <S as Spec>::Ret>, &CheckOutcome, &Bounds<'_>) -> Result<(), NotProven>;
 
@@ -122,7 +124,7 @@ impl<S: Spec + Debug + Send + Sync> JudgedHistory for TypedHistory<S> {
     }
 }
 
-/// The number of operations by how they ended.
+/// Operation counts by completion status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OperationCounts {
     /// Operations that completed.
@@ -139,13 +141,13 @@ impl OperationCounts {
         self.ok + self.fail + self.info
     }
 
-    /// Makes the outcome of a history vacuous if none of its operations completed.
+    /// Marks `outcome` as vacuous if no operation completed.
     pub(crate) fn mark_vacuous(self, outcome: &mut CheckOutcome) {
         if self.ok == 0 {
             outcome.verdict = outcome.verdict.max(Verdict::Vacuous);
             outcome.reason = Some(match self.total() {
-                0 => "the history is empty: nothing to judge".to_owned(),
-                total => format!("none of {total} operations completed: nothing to judge"),
+                0 => "the history is empty: nothing to check".to_owned(),
+                total => format!("none of {total} operations completed: nothing to check"),
             });
         }
     }

@@ -1,15 +1,16 @@
 //! Finds the longest legal order of a partition that has no linearization, or whose verdict is unknown.
 //!
-//! A legal order respects real time: with an operation, it has all completed ones that returned before that one was invoked.
+//! A legal order respects real time: if it contains an operation, it also contains every completed operation that
+//! returned before that operation was invoked.
 
 use crate::history::{History, OpId};
 use crate::search::Search;
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, Verdict};
 
-/// The search steps that the partitions of a history share.
+/// The search step budget shared by all partitions of a history.
 const SHARED_STEPS: u64 = 200_000;
-/// The further steps for each operation of a partition.
+/// The additional step budget per operation in a partition.
 const STEPS_PER_OPERATION: u64 = 20;
 
 /// The longest legal order that was found for a partition.
@@ -21,11 +22,11 @@ pub struct LongestOrder {
     pub key: String,
     /// The operations in their legal order.
     pub operations: Vec<OpId>,
-    /// False if the search reached its bound, so that a longer order may exist.
+    /// False if the search hit its limit, in which case a longer order may exist.
     pub is_longest: bool,
 }
 
-/// Returns an order for each partition that is invalid or unknown in the outcome of a check for linearizability.
+/// Returns the longest legal order for each partition that a linearizability check found invalid or unknown.
 pub(crate) fn longest_orders<S: Spec>(
     spec: &S,
     history: &History<S::Op, S::Ret>,

@@ -1,33 +1,34 @@
-//! Operations and states of a specification as numbers, without their types.
+//! A type-erased view of a specification that represents operations and states as integers.
 //!
-//! Searches and explanations ask [`NumberedOperations`] for everything that depends on the specification. So they are compiled once,
-//! and not again for every specification.
+//! Searches and explanations access the specification only through [`NumberedOperations`], so they are compiled once
+//! instead of being monomorphized for each specification.
 
 use crate::hash::IndexSet;
 use crate::history::{Operation, Outline};
 use crate::spec::{Call, Effect, Pruning, Spec, initial_state};
 
-/// Tables above this capacity are dropped after a partition instead of cleared.
+/// Tables above this capacity are freed after each partition rather than cleared for reuse.
 pub(crate) const KEPT_CAPACITY_MAX: usize = 1 << 14;
 
-/// The way in which an operation uses the state.
+/// How an operation accesses the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     /// The operation never changes the state.
     ReadOnly,
-    /// The operation is legal in every state, and the next state does not depend on the one before.
+    /// The operation is legal in every state, and the resulting state does not depend on the previous one.
     Overwrite,
-    /// The operation may change the state in a way that depends on the state before it.
+    /// The operation may change the state, and the result depends on the previous state.
     Update,
 }
 
-/// A list of operations with their specification. An operation is its index in the list, and equal states have the same number.
+/// A type-erased list of operations with their specification. Operations are identified by index, and states by
+/// interned id.
 pub(crate) trait NumberedOperations {
     /// Returns the number of operations.
     fn count(&self) -> u32;
     fn outline(&self, operation: u32) -> Outline;
     fn access(&self, operation: u32) -> Access;
-    /// Returns the first state of the partition to which an operation belongs.
+    /// Returns the initial state of an operation's partition.
     fn initial_state(&mut self, operation: u32) -> u32;
     /// Returns the state after an operation, or `None` if the operation is not legal in `state`.
     fn step(&mut self, state: u32, operation: u32) -> Option<u32>;
@@ -45,13 +46,13 @@ pub(crate) trait NumberedOperations {
     fn state_bytes(&self, state: u32) -> usize;
     /// Estimates the memory of all states in bytes.
     fn memory_bytes(&self) -> usize;
-    /// Forgets all states. Their numbers lose their meaning.
+    /// Clears the state table, invalidating all state ids.
     fn forget_states(&mut self);
     fn describe(&self, operation: u32) -> String;
     fn describe_state(&self, state: u32) -> String;
 }
 
-/// The states of a specification that were reached so far.
+/// Interns the specification states reached so far.
 #[derive(Debug)]
 pub(crate) struct StateTable<'s, S: Spec> {
     spec: &'s S,
@@ -64,7 +65,7 @@ impl<'s, S: Spec> StateTable<'s, S> {
         Self { spec, states: IndexSet::default(), heap_bytes: 0 }
     }
 
-    /// Numbers a list of operations. The states that they reach are added to this table.
+    /// Returns a type-erased view of `operations` that interns its states in this table.
     pub(crate) fn number(&mut self, operations: &[&Operation<S::Op, S::Ret>]) -> impl NumberedOperations {
         TypedOperations { spec: self.spec, table: self, operations }
     }
@@ -74,7 +75,7 @@ impl<'s, S: Spec> StateTable<'s, S> {
         if is_new {
             self.heap_bytes += self.spec.pruning().state_bytes(&self.states[index]);
         }
-        // The largest number stands for a missing state in searches.
+        // Searches reserve `u32::MAX` to mean "no state".
         u32::try_from(index + 1).expect("the memory bound is reached earlier") - 1
     }
 }

@@ -1,11 +1,11 @@
-//! The operations of a partition without their types, for code that shrinks and explains.
+//! A type-erased view of a partition's operations, used for shrinking and explanations.
 //!
-//! That code is large and rarely runs, so it is compiled once, and not again for every specification.
+//! That code is large and rarely runs, so it is compiled once instead of being monomorphized for each specification.
 
 use crate::history::{Indexed, OpId, Outline};
 use crate::spec::Spec;
 
-/// Operations in the order of their invocations, which is that of their ids. Methods take an operation by its index.
+/// A list of operations in invocation order, which is also id order. Methods identify operations by index.
 pub(crate) trait OperationList {
     fn count(&self) -> usize;
     fn id(&self, at: usize) -> OpId;
@@ -17,7 +17,7 @@ pub(crate) trait OperationList {
         (0..self.count()).map(|at| self.id(at)).collect()
     }
 
-    /// Returns the index of an operation. `None` if the list does not have it.
+    /// Returns the index of an operation, or `None` if it is not in the list.
     fn position(&self, id: OpId) -> Option<usize> {
         let (mut low, mut high) = (0, self.count());
         while low < high {

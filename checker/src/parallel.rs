@@ -1,11 +1,11 @@
-//! Runs the same work on many items, on several threads. The results do not depend on the number of threads.
+//! Helpers for processing items in parallel. Results do not depend on the number of threads.
 
 use std::panic::resume_unwind;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// Calls `work` once on each of `threads` threads. Passes on a panic.
+/// Calls `work` once on each of `threads` threads. Propagates panics.
 fn run_threads(threads: usize, work: &(dyn Fn() + Sync)) {
     thread::scope(|scope| {
         let others: Vec<_> = (1..threads).map(|_| scope.spawn(work)).collect();
@@ -16,7 +16,8 @@ fn run_threads(threads: usize, work: &(dyn Fn() + Sync)) {
     });
 }
 
-/// Calls `work` once on each of `threads` threads and joins the results, in no particular order. Passes on a panic.
+/// Calls `work` once on each of `threads` threads and concatenates the results in no particular order. Propagates
+/// panics.
 pub(crate) fn on_each_thread<R: Send>(threads: usize, work: impl Fn() -> Vec<R> + Sync) -> Vec<R> {
     let all = Mutex::new(Vec::new());
     run_threads(threads, &|| {
@@ -26,14 +27,13 @@ pub(crate) fn on_each_thread<R: Send>(threads: usize, work: impl Fn() -> Vec<R> 
     all.into_inner().expect("appending does not panic")
 }
 
-/// Calls `work` for each number below `count` and returns the results in order. Uses at most `threads` threads and
-/// passes on a panic.
+/// Maps `work` over `0..count` on at most `threads` threads, and returns the results in order. Propagates panics.
 pub(crate) fn map_range<R: Send>(count: usize, threads: usize, work: impl Fn(usize) -> R + Sync) -> Vec<R> {
     let threads = threads.min(count);
     if threads <= 1 {
         return (0..count).map(work).collect();
     }
-    // Each thread takes the next number when it is free, because some items take much longer than others.
+    // Threads claim items one at a time, because some items take much longer than others.
     let next = AtomicUsize::new(0);
     let all = on_each_thread(threads, || {
         let mut done = Vec::new();

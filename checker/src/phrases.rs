@@ -1,14 +1,14 @@
-//! The phrases that all explanations share: operations, precedence edges, and the steps of an argument.
+//! Shared formatting for explanations: operations, precedence edges and proof steps.
 
 use crate::history::{Indexed, OpId, Operation, ProcessId};
 use crate::operation_list::OperationList;
 use crate::spec::Spec;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
-/// The largest number of characters of a description. A longer one is cut in the middle.
+/// The maximum length of a description in characters. Longer ones are elided in the middle.
 const CHARACTERS_MAX: usize = 160;
 
-/// Cuts a text in the middle if it is very long.
+/// Elides the middle of a very long string.
 pub(crate) fn brief(text: &str) -> String {
     let count = text.chars().count();
     if count <= CHARACTERS_MAX {
@@ -35,7 +35,7 @@ pub(crate) fn asked_by<S: Spec>(spec: &S, operation: &Operation<S::Op, S::Ret>) 
     by_process(&spec.describe(&operation.op, None), operation.process)
 }
 
-/// Returns the edge that `from` returned before `to` was invoked.
+/// Builds the real-time edge stating that `from` returned before `to` was invoked.
 pub(crate) fn real_time<S: Spec>(
     spec: &S,
     from: (OpId, &Operation<S::Op, S::Ret>),
@@ -51,16 +51,16 @@ pub(crate) fn edge(from: OpId, to: OpId, kind: EdgeKind, reason: String, evidenc
     Edge { from, to, kind, reason, evidence }
 }
 
-/// Writes an edge as a step of an argument.
+/// Formats an edge as one step of an explanation.
 pub(crate) fn step(edge: &Edge) -> String {
     format!("{}, so {} comes before {}", edge.reason, edge.from, edge.to)
 }
 
-/// The beginning of the step that says since when a history is impossible.
+/// The prefix of the explanation step that says when the history became impossible.
 pub(crate) const IMPOSSIBLE: &str = "the history is impossible once ";
 
-/// Adds the step that a history is impossible since the return at `stamp`, if that is the return of one of the
-/// operations.
+/// Adds a step saying that the history became impossible at `stamp`, if one of the violation's operations returned
+/// then.
 pub(crate) fn impossible_since(violation: &mut Violation, operations: &dyn OperationList, stamp: u64) {
     let named: Vec<usize> = violation.operations.iter().filter_map(|id| operations.position(*id)).collect();
     let Some(last) = named.iter().rfind(|at| operations.outline(**at).returned == Some(stamp)) else {
@@ -74,7 +74,7 @@ pub(crate) fn impossible_since(violation: &mut Violation, operations: &dyn Opera
     violation.steps.push(format!("{IMPOSSIBLE}{words} has returned, whatever follows"));
 }
 
-/// Describes an operation like [`by`], with its id if another of the operations has the same description.
+/// Describes an operation like [`by`], adding its id if another operation has the same description.
 pub(crate) fn by_of<'h, S: Spec>(
     spec: &S,
     (id, operation): Indexed<'h, S::Op, S::Ret>,
@@ -85,10 +85,10 @@ pub(crate) fn by_of<'h, S: Spec>(
     if several { format!("{id} {words}") } else { words }
 }
 
-/// The beginning of the last step of an argument that follows a cycle of edges.
+/// The prefix of the concluding step in a cycle explanation.
 pub(crate) const TOGETHER: &str = "together ";
 
-/// Writes a cycle of edges as the steps of an argument.
+/// Formats a cycle of edges as the steps of an explanation.
 pub(crate) fn steps(edges: &[Edge]) -> Vec<String> {
     let mut steps: Vec<String> = edges.iter().map(step).collect();
     if let Some(first) = edges.first() {

@@ -1,11 +1,11 @@
-//! Quotes pieces of input in messages, so that a message stays short and has no control characters.
+//! Quotes input in error messages, keeping them short and free of control characters.
 
 use std::fmt::Write as _;
 
-/// The number of characters of a quoted piece of input.
+/// The maximum length of quoted input, in characters.
 const QUOTE_CHARS: usize = 40;
 
-/// The error for an unknown name, with the known ones.
+/// The error for an unrecognized name. Lists the valid names.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown {what} {name}; expected one of {expected}")]
 pub struct UnknownName {
@@ -23,12 +23,12 @@ impl UnknownName {
     }
 }
 
-/// Quotes a piece of input for a message: in backquotes, shortened, without control characters.
+/// Quotes input for a message: truncates it, escapes control characters and wraps it in backticks.
 pub(crate) fn quote(text: &str) -> String {
     format!("`{}`", shortened(text, QUOTE_CHARS))
 }
 
-/// Returns the first characters of a text, with control characters escaped.
+/// Truncates `text` to `chars_max` characters and escapes control characters.
 pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
     let mut shown = String::new();
     for (index, character) in text.chars().enumerate() {

@@ -1,19 +1,19 @@
-//! Rechecks what monitors return, so that a mistake in a monitor costs time but never changes a verdict.
+//! Validates monitor results, so that a monitor bug costs time but never changes a verdict.
 //!
-//! A linearization is replayed through the specification. A refutation is checked against the operations alone, by
-//! code that the monitor does not use. If the recheck fails, the search decides.
+//! A linearization is replayed against the specification. A refutation is validated from the operations alone, by code
+//! that the monitor does not use. If validation fails, the check falls back to the search.
 
 use std::fmt::Debug;
 
 use crate::history::{Completion, Operation};
 use crate::spec::{MonitorVerdict, Spec, initial_state};
 
-/// The reason why a monitor returns no linearization. `R` is the refutation type of its model.
+/// Why a monitor returned no linearization. `R` is the model's refutation type.
 #[derive(Debug)]
 pub(crate) enum MonitorFailure<R> {
     /// There is no linearization.
     Refuted(R),
-    /// The monitor cannot decide this history, for example because it writes a value twice.
+    /// The monitor cannot decide this history, for example because a value is written twice.
     Unclear,
 }
 

@@ -1,7 +1,7 @@
-//! The names of released items that have another name or place today. Nothing in Squall uses them.
+//! Compatibility aliases for public items that were renamed or moved. Squall itself does not use them.
 //!
-//! A module `in_NAME` holds those of the module `NAME`, which exports them, hidden. The compiler warns of a deprecated type
-//! alias, but cannot warn of a re-export.
+//! Each `in_NAME` module holds the aliases that module `NAME` re-exports as `#[doc(hidden)]`. The compiler can warn
+//! about a deprecated type alias, but not about a re-export.
 
 #![expect(missing_docs, reason = "each item is documented under today's name")]
 
@@ -75,10 +75,11 @@ pub(crate) mod in_judge {
     pub use crate::judge::judge_recording as judge_recorded;
     pub use crate::verdict::merge_outcomes as merged;
 
-    /// Gives programs of the first release `Options::default()`, and their `history.verify(&outcome)`.
+    /// Keeps `Options::default()` and `history.verify(&outcome)` compiling in code written for the first release.
     ///
-    /// Today's `verify` also takes bounds, and a method cannot be overloaded. The method of an imported trait is found first, and
-    /// `Options` is the one name that only those programs import. So it is a trait, not an alias.
+    /// The current `verify` also takes bounds, and methods cannot be overloaded. Method resolution finds an imported
+    /// trait's method first, and only first-release code imports `Options`, so this is a trait rather than a type
+    /// alias.
     #[deprecated(note = "use `JudgeOptions`, and give `verify` its bounds")]
     pub trait Options: Sized {
         fn default() -> Self
@@ -200,7 +201,7 @@ pub(crate) mod in_verify {
     pub use crate::verify::apply_reductions as left;
 }
 
-/// Released methods that have another name today.
+/// Deprecated aliases for renamed methods.
 mod methods {
     use crate::exactly_once::{AppendStatus, Ledger, LedgerEntry, PhantomElement};
     use crate::kv::{KvOp, KvRet};
@@ -302,7 +303,7 @@ mod methods {
     }
 }
 
-/// The same for recorded histories.
+/// Deprecated aliases for renamed items related to recorded histories.
 #[cfg(feature = "formats")]
 mod methods_of_recordings {
     use crate::format::{Ending, Format, InvalidOperation, RawOperation, Recording};

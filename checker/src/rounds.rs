@@ -1,9 +1,9 @@
 //! Searches many partitions in rounds, on several threads.
 //!
-//! In each round every undecided partition gets the same number of steps, eight times as many as in the last one. So
-//! a hard partition cannot keep an easy illegal one from being found. Decisions depend on the bounds, not on threads
-//! or time: the steps are shared out before a round, and a partition that runs out of its thread's share of the
-//! memory is searched again with all of it. Only [`Bounds::should_stop`] may depend on time.
+//! Each round gives every undecided partition the same step budget, eight times that of the previous round, so a hard
+//! partition cannot starve an easy illegal one. Results depend only on the bounds, not on threads or timing: steps are
+//! allocated before each round, and a partition that exhausts its thread's share of memory is retried with the full
+//! amount. Only [`Bounds::should_stop`] may depend on time.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -16,19 +16,19 @@ use crate::verdict::Bounds;
 const STEPS_FIRST: u64 = 20_000;
 /// The factor by which the steps per partition grow from round to round.
 const STEPS_GROWTH: u64 = 8;
-/// The most steps per partition once a partition is known to be illegal.
+/// The maximum steps per partition once any partition is known to be illegal.
 const STEPS_AFTER_ILLEGAL_MAX: u64 = 160_000;
 
-/// Searches the partition with an index. Returns the decision and the number of steps.
+/// A function that searches the partition at an index, and returns the decision and the number of steps taken.
 pub(crate) type PartitionSearch<'s> = Box<dyn FnMut(usize, &Bounds<'_>) -> (Decision, u64) + 's>;
 
-/// Creates the search of one thread.
+/// A factory that creates one search per thread.
 type NewSearch<'n, 's> = &'n (dyn Fn() -> PartitionSearch<'s> + Sync);
 
 /// A partition that needs a search.
 #[derive(Clone, Copy)]
 pub(crate) struct UndecidedPartition {
-    /// The index by which a [`PartitionSearch`] knows the partition.
+    /// The index to pass to [`PartitionSearch`].
     pub(crate) index: usize,
     pub(crate) operations: usize,
 }
@@ -40,7 +40,7 @@ pub(crate) struct SearchedPartitions {
     pub(crate) decisions: Vec<Decision>,
     /// The number of search steps over all partitions and rounds.
     pub(crate) steps: u64,
-    /// True if the search ended before its bound because a partition is illegal.
+    /// True if the search stopped early because a partition is illegal.
     pub(crate) cut_short: bool,
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn search_partitions(
         let numbers: Vec<usize> = (0..partitions.len()).filter(undecided).collect();
         let left = bounds.steps_max.saturating_sub(steps);
         let share = budget.min(left.checked_div(numbers.len() as u64).unwrap_or(0));
-        // With no more steps than in the last round, no partition gets further than before.
+        // Unless the budget has grown since the last round, no partition can make progress.
         if share <= share_before {
             break;
         }
@@ -85,10 +85,10 @@ pub(crate) fn search_partitions(
     SearchedPartitions { decisions, steps, cut_short }
 }
 
-/// The number of a partition, its decision, and the steps that the search took.
+/// A partition's index, its decision, and the number of search steps taken.
 type NumberedDecision = (usize, Decision, u64);
 
-/// Searches each of the numbered partitions, with the same bound on the steps for each.
+/// Runs one round: searches the partitions listed in `numbers`, each with the same step limit.
 fn search_round(
     new_search: NewSearch<'_, '_>,
     partitions: &[UndecidedPartition],
@@ -103,7 +103,7 @@ fn search_round(
         let mut search = new_search();
         let (mut searched, mut steps_since_check) = (Vec::new(), 0);
         while let Some(number) = next() {
-            // A search checks `should_stop` only after many steps, so many short searches need a check of their own.
+            // A search polls `should_stop` only after many steps, so a series of short searches must poll it here.
             if steps_since_check > STEPS_FIRST {
                 steps_since_check = 0;
                 if (bounds.should_stop)() {

@@ -1,11 +1,11 @@
 //! A stable sort that is compiled once for all types.
 //!
-//! The sorts of the standard library are compiled again for each type of item and for each closure. They once made up a sixth
-//! of this crate. Use them only where a profile shows that sorting matters.
+//! The standard library's sorts are monomorphized for each item type and closure, and would make up a sixth of this
+//! crate's code. Use them only where profiling shows that sorting matters.
 
 use std::cmp::Ordering;
 
-/// Stable sorts of slices that share their code.
+/// Stable slice sorts that share one compiled implementation.
 pub(crate) trait SharedSort<T> {
     /// Sorts the items by a key. Items with equal keys keep their order.
     fn sort_shared_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K);
@@ -38,14 +38,14 @@ pub(crate) fn sorted<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     items
 }
 
-/// Returns the different items in ascending order.
+/// Returns the distinct items in ascending order.
 pub(crate) fn sorted_unique<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut items = sorted(items);
     items.dedup();
     items
 }
 
-/// Returns the indices below `count` in the order of their items.
+/// Returns the indices `0..count`, sorted by `compare`.
 #[inline(never)]
 fn sorted_indices(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut indices: Vec<usize> = (0..count).collect();
@@ -57,7 +57,7 @@ fn sorted_indices(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> V
 #[inline(never)]
 fn permute(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     for start in 0..order.len() {
-        // The first item of a cycle moves along it, and each swap leaves one other item at its place.
+        // The first item travels around its cycle, and each swap puts one other item in its final position.
         let mut place = start;
         loop {
             let source = std::mem::replace(&mut order[place], place);

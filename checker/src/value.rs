@@ -1,51 +1,52 @@
-//! Values: what a key holds, an operation writes, or a read returns.
+//! The dynamically typed values that keys hold, operations write and reads return.
 //!
-//! All formats and models share this type. Maps and sets are sorted lists, see [`Value::map`] and [`Value::set`]; the model
-//! knows which of them a list stands for.
+//! All formats and models share this type. Maps and sets are represented as sorted lists (see [`Value::map`] and
+//! [`Value::set`]), and the model decides how to interpret a list.
 
 use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// A value of a history.
+/// A dynamically typed value in a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(untagged)]
 pub enum Value {
     /// An absent key, JSON `null`, or EDN `nil`.
     #[default]
     Nil,
-    /// A whole number.
+    /// An integer.
     Int(i64),
-    /// A boolean, a number with a fraction, or a whole number of 64 bits, as JSON writes it. See [`Value::boolean`] and [`Value::number`].
+    /// A boolean, a fractional number, or a 64-bit integer too large for `Int`, stored as JSON text. See
+    /// [`Value::boolean`] and [`Value::number`].
     #[serde(serialize_with = "serialize_literal")]
     Literal(Arc<str>),
-    /// A text. It is shared, because histories repeat texts.
+    /// A string. Reference-counted, because histories repeat strings.
     Text(Arc<str>),
-    /// A list. It is shared, because the lists that append workloads read are long.
+    /// A list. Reference-counted, because append workloads read long lists.
     List(Arc<[Value]>),
 }
 
 impl Value {
-    /// Returns a value that is a list of whole numbers.
+    /// Creates a list of integers.
     pub fn list(items: impl IntoIterator<Item = i64>) -> Self {
         Self::List(items.into_iter().map(Self::Int).collect())
     }
 
-    /// Returns a value that is a whole number of up to 64 bits.
+    /// Creates a value from a `u64`.
     pub fn unsigned(number: u64) -> Self {
         i64::try_from(number).map_or_else(|_| Self::Literal(number.to_string().into()), Self::Int)
     }
 
-    /// Returns a value that is true or false.
+    /// Creates a boolean value.
     pub fn boolean(value: bool) -> Self {
         Self::Literal(Arc::from(if value { "true" } else { "false" }))
     }
 
-    /// Returns a value that is a number. A whole number is the same with and without a fraction. `None` if the number is
-    /// not finite, or may be a whole number of 64 to 128 bits: JSON gives those as floats, so different ones would be equal.
+    /// Creates a value from a float, so that `1.0` equals `1`. Returns `None` if the number is not finite, or could be
+    /// a 64- to 128-bit integer: JSON parsing turns those into floats, so distinct integers could compare equal.
     pub fn number(number: f64) -> Option<Self> {
-        /// From here on, a float may stand for several whole numbers.
+        /// The magnitude (2^53) at which an `f64` stops identifying a unique integer.
         const WHOLE_MAX: f64 = 9_007_199_254_740_992.0;
         const BITS_64_TO_128: std::ops::Range<f64> = 9.2e18..3.5e38;
         if number.fract() == 0.0 && number.abs() < WHOLE_MAX {
@@ -56,14 +57,14 @@ impl Value {
         is_kept.then(|| Self::Literal(format!("{number:?}").into()))
     }
 
-    /// Returns a set: the sorted list of its elements, without repetitions.
+    /// Creates a set, represented as a sorted list without duplicates.
     pub fn set(mut items: Vec<Self>) -> Self {
         items.sort_unstable();
         items.dedup();
         Self::List(items.into())
     }
 
-    /// Returns a map: the sorted list of its pairs `[key value]`. `None` if a key is there twice.
+    /// Creates a map, represented as a sorted list of `[key value]` pairs. Returns `None` if a key is duplicated.
     pub fn map(mut entries: Vec<(Self, Self)>) -> Option<Self> {
         entries.sort_unstable();
         if entries.windows(2).any(|pair| pair[0].0 == pair[1].0) {
@@ -72,7 +73,7 @@ impl Value {
         Some(Self::List(entries.into_iter().map(|(key, value)| Self::List([key, value].into())).collect()))
     }
 
-    /// Returns a value that is a text.
+    /// Creates a string value.
     pub fn text(text: impl Into<Arc<str>>) -> Self {
         Self::Text(text.into())
     }
@@ -86,8 +87,8 @@ impl Value {
         }
     }
 
-    /// Returns the value after an append of `element`. Texts are concatenated. A list gets one more element. Any
-    /// other value becomes the first element of a new list.
+    /// Returns the result of appending `element`. Strings are concatenated, and a list gains one element. Any other
+    /// value becomes the first element of a new list.
     #[must_use]
     pub fn appended(&self, element: &Value) -> Self {
         match (self, element) {
@@ -115,7 +116,7 @@ impl From<&str> for Value {
 }
 
 impl fmt::Display for Value {
-    /// Writes `nil`, `17`, `"text"` with escaped control characters, or `[4, 17]`.
+    /// Formats the value as `nil`, `17`, `"text"` (with control characters escaped) or `[4, 17]`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Nil => f.write_str("nil"),
@@ -136,7 +137,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// Serializes a boolean or a number as such, not as a text.
+/// Serializes a literal as a boolean or number rather than as a string.
 fn serialize_literal<S: serde::Serializer>(literal: &str, serializer: S) -> Result<S::Ok, S::Error> {
     match (literal.parse::<u64>(), literal.parse::<f64>()) {
         (Ok(number), _) => serializer.serialize_u64(number),
@@ -151,7 +152,7 @@ impl<'de> Deserialize<'de> for Value {
         impl<'de> serde::de::Visitor<'de> for Visitor {
             type Value = Value;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("null, a number, a boolean, a text, or a list of these")
+                f.write_str("null, a number, a boolean, a string, or a list of these")
             }
             fn visit_unit<E>(self) -> Result<Value, E> {
                 Ok(Value::Nil)
@@ -167,7 +168,7 @@ impl<'de> Deserialize<'de> for Value {
             }
             fn visit_f64<E: serde::de::Error>(self, number: f64) -> Result<Value, E> {
                 Value::number(number)
-                    .ok_or_else(|| E::custom("the number has more than 64 bits; write it as a text"))
+                    .ok_or_else(|| E::custom("the number has more than 64 bits; write it as a string"))
             }
             fn visit_str<E>(self, text: &str) -> Result<Value, E> {
                 Ok(Value::text(text))

@@ -1,29 +1,29 @@
-//! Gives numbers to values, in the order in which they first occur.
+//! Interns values, assigning ids in order of first occurrence.
 //!
-//! Most recorded keys and values are counters. They are found by their position in a list, which needs no hash, and in which
-//! successive ones share a line of the CPU's cache.
+//! Most recorded keys and values are counters. These are looked up in a directly indexed array, which avoids hashing
+//! and keeps consecutive values on the same cache line.
 
 use crate::hash::HashMap;
 use crate::value::Value;
 
-/// The list covers the whole numbers from zero up to this many for each value, so that it takes no more room than a hash map.
+/// The maximum number of array slots per interned value, so that the array uses no more memory than a hash map.
 const SLOTS_PER_VALUE: usize = 8;
-/// The number of slots that the list may have in any case.
+/// The number of array slots allowed regardless of how many values are interned.
 const SLOTS_MIN: usize = 1 << 12;
 
-/// Different values with their numbers. There must be fewer than 2^32 - 1.
+/// A value interner. Holds fewer than 2^32 - 1 distinct values.
 #[derive(Debug, Default)]
 pub(crate) struct ValueNumbers {
     values: Vec<Value>,
-    /// For each small whole number, its number plus one. Zero if it has not occurred since the list has covered it.
+    /// Maps each small integer to its id plus one, or to zero if it has not been seen since the array grew to cover it.
     small: Vec<u32>,
-    /// The numbers of the whole numbers that the list did not cover when they first occurred.
+    /// The ids of integers that were outside the array's range when first seen.
     integers: HashMap<i64, u32>,
     others: HashMap<Value, u32>,
 }
 
 impl ValueNumbers {
-    /// Returns the number of a value, which is added if it is new.
+    /// Returns the id of `value`, interning it if it is new.
     #[inline]
     pub(crate) fn number(&mut self, value: &Value) -> u32 {
         let slot = if let Value::Int(integer) = value { usize::try_from(*integer).ok() } else { None };
@@ -53,12 +53,12 @@ impl ValueNumbers {
         number
     }
 
-    /// Returns the values in the order of their numbers.
+    /// Returns the values in id order.
     pub(crate) fn values(&self) -> &[Value] {
         &self.values
     }
 
-    /// Returns the values in the order of their numbers, and frees the rest.
+    /// Consumes the interner and returns the values in id order.
     pub(crate) fn into_values(self) -> Vec<Value> {
         self.values
     }

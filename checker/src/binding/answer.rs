@@ -1,4 +1,5 @@
-//! The answer to a check: the verdict, its explanation, and the longest legal orders. Operations are positions in the request.
+//! The response to a check request: the verdict, its explanation, and the longest legal orders. Operations are
+//! identified by their index in the request.
 
 use serde::Serialize;
 
@@ -10,15 +11,15 @@ use crate::judged_history::JudgedHistory;
 use crate::longest_order::LongestOrder;
 use crate::verdict::{CheckOutcome, Verdict, Violation};
 
-/// The largest number of violations that are explained and drawn.
+/// The maximum number of violations to explain and draw.
 const VIOLATIONS_MAX: usize = 5;
 
-/// The result of a check, as the caller gets it.
+/// The check result returned to the caller.
 #[derive(Debug, Serialize)]
 pub struct CheckAnswer {
     check: String,
     verdict: Verdict,
-    /// The reason for an unknown or vacuous verdict, or what the verdict rests on.
+    /// Why the verdict is unknown or vacuous, or the assumptions behind it.
     reason: Option<String>,
     violations: Vec<ExplainedViolation>,
     orders: Vec<PartitionOrder>,
@@ -28,23 +29,24 @@ pub struct CheckAnswer {
 struct ExplainedViolation {
     text: String,
     operations: Vec<usize>,
-    /// The violation for a later request to draw it. The caller does not look into it.
+    /// The raw violation. It is opaque to the caller, which passes it back in a draw request.
     evidence: Violation,
 }
 
 #[derive(Debug, Serialize)]
 struct PartitionOrder {
-    /// The key of a built-in model, or the number of a partition.
+    /// The key for a built-in model, otherwise the partition number.
     key: String,
     operations: Vec<usize>,
-    /// True if the order is a linearization.
+    /// True if the order is a complete linearization.
     is_complete: bool,
     /// False if a longer order may exist.
     is_longest: bool,
 }
 
 impl CheckAnswer {
-    /// `longest` has the orders of the partitions without a linearization. Without it, the answer has no orders at all.
+    /// Builds the response. `longest` holds the longest legal order of each partition that has no linearization. If it
+    /// is `None`, the response contains no orders.
     pub(super) fn new(
         recording: &Recording<'_>,
         history: &dyn JudgedHistory,
@@ -80,7 +82,7 @@ impl CheckAnswer {
         Self { check: outcome.check, verdict: outcome.verdict, reason: outcome.reason, violations, orders }
     }
 
-    /// Returns the answer as one line of JSON.
+    /// Serializes the response as a single line of JSON.
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("plain data")
     }

@@ -1,5 +1,5 @@
-//! Judges the operations of a request by a built-in model. Nothing is detected: the model and the initial values are given, and each
-//! result has one meaning or is an error.
+//! Checks a request against a built-in model. Nothing is auto-detected: the caller specifies the model and the initial
+//! values, and ambiguous results are rejected.
 
 use super::{BindingError, CheckAnswer, CheckTask, plain_values};
 use crate::format::{Ending, ExactValue, InvalidOperation, RawOperation, Recording, Signature, read_exact};
@@ -13,12 +13,12 @@ use crate::models::counter::recorded::{COUNTER, read_with_new_sums};
 use crate::value::Value;
 use crate::verdict::{Bounds, Verdict};
 
-/// The models of registers and lists.
+/// The register and list models.
 const KEY_VALUE: [Model; 4] = [Model::REGISTER, Model::CAS_REGISTER, Model::APPEND, Model::KEY_VALUE];
-/// The other models whose check at the strongest level looks for a legal order of the operations.
+/// The non-key-value models that search for a legal order when checked at their strongest level.
 const WITH_ORDERS: &str = "versioned-register multi-register queue unordered-queue stack set counter unique-ids mutex \
                            named-mutex fenced-mutex strict-bank list-append rw-register";
-/// A counter in which the result of an addition is always the sum after it.
+/// A counter model in which every add returns the updated total.
 const EXACT_COUNTER: ModelDefinition = ModelDefinition { read: read_with_new_sums, ..COUNTER };
 
 pub(super) fn check(
@@ -45,7 +45,7 @@ pub(super) fn check(
     let options =
         JudgeOptions { model: Some(model), initial: Some(initial.clone()), ..JudgeOptions::default() };
     let judged = judge_one_reading(&recording, &options, level, bounds)?;
-    // A drain is several operations in an order.
+    // A drain expands to several operations in a linearization.
     let has_orders = (is_key_value || WITH_ORDERS.split(' ').any(|name| name == model.name()))
         && recording.operations().all(|raw| &*raw.function != "drain");
     let longest = match () {
@@ -59,7 +59,7 @@ pub(super) fn check(
     Ok(CheckAnswer::new(&recording, &*judged.history, judged.outcome, longest))
 }
 
-/// Returns an error for the first operation that the model could only judge by a guess.
+/// Returns an error for the first operation whose meaning the model would have to guess.
 fn refuse_ambiguities(recording: &Recording<'_>, model: Model) -> Result<(), BindingError> {
     let ambiguity = |raw: &RawOperation| {
         let returns_nothing = match Signature::from_name(&raw.function) {
@@ -70,8 +70,8 @@ fn refuse_ambiguities(recording: &Recording<'_>, model: Model) -> Result<(), Bin
         };
         if returns_nothing && raw.ending == Ending::Ok && raw.output != Some(Value::Nil) {
             return Some(format!(
-                "the model {model} does not judge the result of {}; leave it out, mark the operation as failed if it had no \
-                 effect, or write a model of your own",
+                "the model {model} does not check the result of {}; omit it, mark the operation as \
+                 failed if it had no effect, or write a custom model",
                 raw.function
             ));
         }
@@ -89,7 +89,7 @@ fn refuse_ambiguities(recording: &Recording<'_>, model: Model) -> Result<(), Bin
 
 fn initial_values(task: &CheckTask, convert: fn(&Value) -> Value) -> Result<InitialValues, BindingError> {
     let value = |exact: &ExactValue| {
-        let message = "an initial value has a number of more than 64 bits; give it as a text";
+        let message = "an initial value contains a number of more than 64 bits; pass it as a string";
         exact.0.as_ref().map(convert).ok_or_else(|| BindingError::Request(message.to_owned()))
     };
     let mut initial = InitialValues::from(value(&task.initial)?);

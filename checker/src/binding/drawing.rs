@@ -1,4 +1,5 @@
-//! The content of a report: operations, the outcome of an earlier check, and the caller's annotations. Nothing is judged again.
+//! The input for a report: operations, the outcome of an earlier check, and the caller's annotations. The history is
+//! not rechecked.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,34 +7,34 @@ use super::{BindingError, DrawTask, position};
 use crate::format::{Recording, read_exact};
 use crate::verdict::CheckOutcome;
 
-/// The largest number of annotations in a report.
+/// The maximum number of annotations in a report.
 const ANNOTATIONS_MAX: usize = 100_000;
 
-/// A note of the caller about a stretch of time.
+/// A caller-supplied label for a time interval on the timeline.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Annotation {
-    /// The name of the lane.
+    /// The name of the timeline lane to draw the annotation in.
     pub tag: String,
-    /// The start, by the clock of the operations.
+    /// The start time, on the same clock as the operations.
     pub start: u64,
-    /// The end, which is the start for a point in time.
+    /// The end time. Equals `start` for a point in time.
     pub end: u64,
-    /// The text on the bar.
+    /// The label shown on the bar.
     pub text: String,
-    /// The text that a click shows.
+    /// The text shown when the bar is clicked.
     #[serde(default)]
     pub details: String,
-    /// The colour of the text, as in CSS. Empty for the usual one.
+    /// The CSS text color, or empty for the default.
     #[serde(default)]
     pub text_color: String,
-    /// The colour of the bar, as in CSS. Empty for the usual one.
+    /// The CSS background color of the bar, or empty for the default.
     #[serde(default)]
     pub background_color: String,
 }
 
-/// Everything that the report of a request shows.
+/// The data needed to render the report for a draw request.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Drawing<'a> {
@@ -41,23 +42,24 @@ pub struct Drawing<'a> {
     pub recording: Recording<'a>,
     /// The name of the model.
     pub model: String,
-    /// The outcome of all shares together.
+    /// The combined outcome of all shards of the check.
     pub outcome: CheckOutcome,
-    /// For each operation, its words if the caller has given some.
+    /// The caller's description of each operation, if any.
     pub descriptions: Vec<Option<Box<str>>>,
-    /// For each operation, further text if the caller has given some.
+    /// The caller's detail text for each operation, if any.
     pub details: Vec<Option<Box<str>>>,
-    /// The annotations, in the order of their starts.
+    /// The annotations, sorted by start time.
     pub annotations: Vec<Annotation>,
     /// True if times are nanoseconds. Otherwise only their order is known.
     pub has_nanoseconds: bool,
 }
 
 impl<'a> Drawing<'a> {
-    /// Reads the operations of a request to draw.
+    /// Parses the operations of a draw request.
     ///
     /// # Errors
-    /// Returns an error if an operation is wrong, if a violation belongs to other operations, or if there are too many annotations.
+    /// Returns an error if an operation is malformed, a violation refers to a different history, or there are too many
+    /// annotations.
     pub fn new(task: DrawTask, operations: &'a [u8]) -> Result<Self, BindingError> {
         let DrawTask { model, check, verdict, reason, violations, mut annotations, has_nanoseconds } = task;
         if annotations.len() > ANNOTATIONS_MAX {

@@ -1,7 +1,7 @@
-//! The protocol by which the modules for Python and Go have a history checked, or drawn. `bindings/README.md` describes it.
+//! The protocol that the Python and Go bindings use to check or draw a history. See `bindings/README.md`.
 //!
-//! A request is a line of JSON and the lines of its operations. The model is a built-in one, or it lives in the caller's process and
-//! answers questions as a model program does. This module reads no stream and no clock.
+//! A request is a JSON header line followed by one line per operation. The model is either built in, or runs in the
+//! caller's process and responds to queries like a model program. This module performs no I/O and reads no clock.
 
 mod answer;
 mod built_in;
@@ -19,19 +19,19 @@ pub use answer::CheckAnswer;
 pub use drawing::{Annotation, Drawing};
 pub use request::{CheckTask, DrawTask, Request, Task};
 
-/// The reason why a request has no answer.
+/// An error that prevents a request from being served.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BindingError {
-    /// The request is wrong.
+    /// The request is invalid.
     #[error("{0}")]
     Request(String),
-    /// An operation is wrong.
+    /// An operation is malformed.
     #[error("operation {number}: {message}\n    {excerpt}")]
     Operation {
-        /// The position of the operation in the request, from 0.
+        /// The zero-based index of the operation in the request.
         number: u64,
-        /// The cause and the remedy.
+        /// What is wrong and how to fix it.
         message: String,
         /// The beginning of the operation's line.
         excerpt: String,
@@ -56,9 +56,9 @@ impl From<JudgeError> for BindingError {
     }
 }
 
-/// The way back to a caller that has the model.
+/// Callbacks into the calling process, which hosts the model.
 pub struct Caller<'c> {
-    /// Asks the caller's model.
+    /// Sends a query to the caller's model.
     pub ask: Ask,
     /// Called once, as soon as the history is known to be invalid. The explanation may take much longer.
     pub on_violation: &'c (dyn Fn() + Sync),
@@ -73,7 +73,7 @@ impl std::fmt::Debug for Caller<'_> {
 /// Checks the operations of a request.
 ///
 /// # Errors
-/// Returns an error if the task or an operation is wrong, or if the caller's model fails.
+/// Returns an error if the task or an operation is malformed, or if the caller's model fails.
 pub fn check(
     task: &CheckTask,
     operations: &[u8],
@@ -87,7 +87,7 @@ pub fn check(
     }
 }
 
-/// Returns the position of an operation in its request, by its line.
+/// Converts an operation's line number to its index in the request.
 fn position(line: u64) -> usize {
     usize::try_from(line - 1).expect("the line is in memory")
 }

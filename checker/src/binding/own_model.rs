@@ -1,4 +1,5 @@
-//! Judges the operations of a request by a model in the caller's process. Calls and states are numbers, so they need no JSON form.
+//! Checks a request against a custom model in the caller's process. Calls and states are exchanged as numeric ids, so
+//! they need not be serializable as JSON.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,9 +10,9 @@ use crate::judged_history::JudgedHistory;
 use crate::model_program::{HandledCall, ProgramHistory};
 use crate::verdict::{Bounds, Progress};
 
-/// The number of questions that the explanation of a violation may ask, beyond twice those that have found it.
+/// The query budget for explaining a violation, on top of twice the number of queries it took to find it.
 const EXPLAINING_QUESTIONS: u64 = 100_000;
-/// The partition of the operations that another process checks.
+/// The placeholder partition for operations that another process checks.
 const OTHER_SHARE: &str = "other";
 
 pub(super) fn check(
@@ -43,7 +44,7 @@ pub(super) fn check(
         ..bounds.clone()
     })?;
     outcome.partitions.retain(|partition| partition.key != OTHER_SHARE);
-    // The caller's partitions have numbers, and perhaps a key for people.
+    // The caller identifies partitions by number, and may also supply a human-readable key.
     for violation in &mut outcome.violations {
         let first = violation.operations.first();
         violation.key = first.and_then(|id| recording.operation(*id).key.as_deref().map(str::to_owned));
@@ -52,7 +53,7 @@ pub(super) fn check(
     Ok(CheckAnswer::new(&recording, &history, outcome, longest))
 }
 
-/// Returns all operations. Those of other shares stay as failed ones, so that all shares have the same ids.
+/// Returns all operations. Operations in other shards are marked as failed, so that ids match across shards.
 fn calls(
     recording: &Recording<'_>,
     fields: &[CallerFields],

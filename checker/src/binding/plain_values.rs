@@ -1,11 +1,11 @@
-//! Keeps the built-in models from applying the conventions of recorded files to the values of a test.
+//! Stops the built-in models from applying history file conventions to values passed in by a test.
 //!
 //! ```text
-//! read x -> ""                          In a file, an empty text may mean that the key is absent. Here it is a value.
-//! append x "a"    read x -> ["a"]       In a file, appended texts are concatenated. Here the read shows that they are elements.
+//! read x -> ""                          In a file, an empty string may mean that the key is absent. Here it is a value.
+//! append x "a"    read x -> ["a"]       In a file, appended strings are concatenated. Here they are list elements.
 //! ```
 //!
-//! Such a value becomes a literal, which is shown as it is and is only compared.
+//! Such values are converted to literals, which are displayed verbatim and only compared for equality.
 
 use std::sync::Arc;
 
@@ -18,12 +18,12 @@ fn literal(value: &Value) -> Value {
     Value::Literal(value.to_string().into())
 }
 
-/// Returns a value that no model takes for nil.
+/// Converts an empty, non-nil value to a literal so that no model treats it as nil.
 pub(super) fn distinct_from_nil(value: &Value) -> Value {
     if *value != Value::Nil && is_empty(value) { literal(value) } else { value.clone() }
 }
 
-/// Returns a list whose texts are literals.
+/// Converts the strings in a list to literals.
 fn with_elements(value: &Value) -> Value {
     let element = |item: &Value| if matches!(item, Value::Text(_)) { literal(item) } else { item.clone() };
     match value {
@@ -32,12 +32,12 @@ fn with_elements(value: &Value) -> Value {
     }
 }
 
-/// Returns true if some operation appends. An absent key is then the empty list or text.
+/// Returns true if any operation is an append. In that case an absent key reads as an empty list or string.
 pub(super) fn has_appends(operations: &[RawOperation]) -> bool {
     operations.iter().any(|raw| &*raw.function == "append")
 }
 
-/// Converts the values of the operations on registers and lists.
+/// Converts ambiguous values in register and list operations to literals.
 pub(super) fn convert(operations: &mut [RawOperation]) {
     if !has_appends(operations) {
         return operations.iter_mut().for_each(|raw| change_values(raw, &distinct_from_nil));
@@ -53,7 +53,7 @@ pub(super) fn convert(operations: &mut [RawOperation]) {
     }
 }
 
-/// Changes each value that an operation writes, expects or reads.
+/// Applies `change` to every value that an operation writes, expects or reads.
 fn change_values(raw: &mut RawOperation, change: &dyn Fn(&Value) -> Value) {
     raw.input = raw.input.as_ref().map(|input| match input {
         Value::List(pair) if &*raw.function == "cas" => Value::List(pair.iter().map(change).collect()),

@@ -1,4 +1,5 @@
-//! The first line of a request. A module and a command of different releases may meet, so it names its protocol.
+//! The request header. It carries a protocol version, because the binding and the binary may come from different
+//! releases.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -10,26 +11,26 @@ use super::{Annotation, BindingError};
 use crate::format::ExactValue;
 use crate::verdict::{Verdict, Violation};
 
-/// The version of the protocol.
+/// The protocol version.
 const PROTOCOL: u32 = 1;
 
 /// The first line of a request.
 #[derive(Debug, Deserialize)]
 #[non_exhaustive]
 pub struct Request {
-    /// The size of the lines of operations that follow.
+    /// The total size in bytes of the operation lines that follow.
     pub bytes: u64,
     /// What to do with the operations.
     pub task: Task,
 }
 
-/// The task of a request.
+/// The action that a request asks for.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Task {
-    /// Judge the operations.
+    /// Check the operations.
     Check(CheckTask),
-    /// Make the report of operations that were judged before.
+    /// Render a report for operations that were already checked.
     Draw(DrawTask),
 }
 
@@ -37,13 +38,13 @@ pub enum Task {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CheckTask {
-    /// The name of a built-in model. Without one, the caller answers questions.
+    /// The name of a built-in model. If `None`, the caller's model is queried.
     pub(super) model: Option<String>,
     pub(super) level: Option<String>,
     /// The value of every register before the first operation.
     #[serde(default)]
     pub(super) initial: ExactValue,
-    /// The registers that begin with another value.
+    /// Per-key overrides of `initial`.
     #[serde(default)]
     pub(super) initial_by_key: BTreeMap<Arc<str>, ExactValue>,
     /// With `(share, shares)`, only the partitions whose number modulo `shares` is `share` are checked.
@@ -52,11 +53,11 @@ pub struct CheckTask {
     pub(super) wants_orders: bool,
     /// The time limit of the check.
     pub timeout_ms: Option<u64>,
-    /// The bound on the memory of the search.
+    /// The memory limit for the search, in bytes.
     pub memory_bytes: Option<usize>,
 }
 
-/// The content of a report beside its operations.
+/// The contents of a report, other than its operations.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DrawTask {
@@ -66,7 +67,7 @@ pub struct DrawTask {
     pub(super) check: String,
     pub(super) verdict: Verdict,
     pub(super) reason: Option<String>,
-    /// The `evidence` of the violations in the answers of all shares.
+    /// The `evidence` of each violation, collected from the responses for all shards.
     pub(super) violations: Vec<Violation>,
     pub(super) annotations: Vec<Annotation>,
     /// True if times are nanoseconds. Otherwise only their order is known.
@@ -77,7 +78,7 @@ impl Request {
     /// Parses the first line of a request.
     ///
     /// # Errors
-    /// Returns an error if the line is no request of this protocol.
+    /// Returns an error if the line is not a valid request for this protocol version.
     pub fn parse(line: &str) -> Result<Self, BindingError> {
         #[derive(Deserialize)]
         struct Versioned {

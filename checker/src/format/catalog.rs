@@ -1,20 +1,20 @@
-//! The formats of recorded histories, by name. `readers/mod.rs` says how each is recognized and read.
+//! The catalog of history formats. See `readers/mod.rs` for how each one is detected and parsed.
 
 use std::fmt;
 use std::str::FromStr;
 
 use super::error::UnknownName;
 
-/// A format of recorded histories, see [`Format::ALL`].
+/// A history file format. See [`Format::ALL`].
 #[derive(Clone, Copy)]
 pub struct Format(&'static FormatDefinition);
 
-/// The names of a [`Format`], and its description.
+/// The name, aliases and description of a [`Format`].
 struct FormatDefinition {
     name: &'static str,
     aliases: &'static [&'static str],
     description: &'static str,
-    /// The beginning of a history in this format, for errors.
+    /// A sample of the format, shown in error messages.
     example: &'static str,
 }
 
@@ -40,7 +40,7 @@ impl Format {
         description: "Jepsen text log or history.txt: process, :invoke/:ok/:fail/:info, :f, value",
         example: "INFO  jepsen.util - 3 :invoke :read nil",
     });
-    /// A table with one operation per line, with the stamps of its call and its return.
+    /// A table with one operation per line, including its call and return timestamps.
     pub const COMPACT_TSV: Self = Self(&FormatDefinition {
         name: "tsv",
         aliases: &["compact", "compact-tsv"],
@@ -61,21 +61,21 @@ impl Format {
         description: "JSON objects with the fields of a CSV table, such as client, op, key, value, start, end; --map names fields",
         example: r#"{"client":0,"op":"write","key":"x","value":1,"start":0,"end":5}"#,
     });
-    /// The operations or events of Porcupine as JSON.
+    /// Porcupine operations or events, as JSON.
     pub const PORCUPINE: Self = Self(&FormatDefinition {
         name: "porcupine-json",
         aliases: &["porcupine-operations"],
         description: "Porcupine's operations (ClientId, Input, Call, Output, Return) or events as JSON",
         example: r#"[{"ClientId":0,"Input":{"Op":"put","Key":"x","Value":"1"},"Call":0,"Output":null,"Return":5}]"#,
     });
-    /// The sessions of transactions that dbcop writes as JSON.
+    /// dbcop's JSON format: transactions grouped by session.
     pub const DBCOP: Self = Self(&FormatDefinition {
         name: "dbcop",
         aliases: &[],
         description: "sessions of transactions in JSON, as dbcop writes them, bare or with their parameters",
         example: r#"[[{"events":[{"Write":{"variable":0,"version":1}}],"committed":true}]]"#,
     });
-    /// The steps of transactions as text, as PolySI and Plume write them.
+    /// The PolySI and Plume text format, with one transaction step per line.
     pub const SESSION_TEXT: Self = Self(&FormatDefinition {
         name: "session-text",
         aliases: &["polysi", "plume"],
@@ -96,12 +96,12 @@ impl Format {
         Self::SESSION_TEXT,
     ];
 
-    /// Returns the name of the format on the command line.
+    /// Returns the format's command-line name.
     pub fn name(self) -> &'static str {
         self.0.name
     }
 
-    /// Returns other names of the format that the command line accepts.
+    /// Returns the aliases accepted on the command line.
     pub fn aliases(self) -> &'static [&'static str] {
         self.0.aliases
     }

@@ -1,64 +1,67 @@
-//! What a file leaves open, and the reasons to refuse one. Both come with the pairs of `--map` that would settle them.
+//! Ambiguities in a history file and reasons to reject one, each with the `--map` entries that would resolve it.
 //!
-//! A reader only proposes such pairs. The judge reads the file again with each, so no message names a flag that was not tried.
+//! Readers only propose entries. The checker rereads the file with each one, so messages never suggest an untested
+//! flag.
 
 use super::error::FormatError;
 use super::source::Source;
 
-/// Pairs of `--map`, such as `("key", "region")`.
+/// A list of `--map` entries, such as `("key", "region")`.
 pub(crate) type MapPairs = Vec<(&'static str, String)>;
 
-/// A question about a file that has several plausible answers.
+/// An ambiguity: something in a history file that has several plausible interpretations.
 #[derive(Clone, Debug)]
 pub(crate) struct Doubt {
-    /// The byte offset of the first record that the question is about.
+    /// The byte offset of the first affected record.
     pub(crate) offset: usize,
-    /// The question as a statement, such as "the field `region` is not known".
+    /// A description of the ambiguity, such as "the field `region` is not known".
     pub(crate) question: String,
-    /// The answers. The reader has taken the first one.
+    /// The possible interpretations. The reader used the first one.
     pub(crate) choices: Vec<Choice>,
-    /// The index of the answer that a message names first.
+    /// The index of the most likely interpretation, which messages list first.
     pub(crate) likely: usize,
-    /// True if a field is left out under the first answer. Only a check of all answers may then use the recording.
+    /// True if the first interpretation ignores a field. The recording may then only be used if all interpretations are
+    /// checked.
     pub(crate) drops_field: bool,
 }
 
-/// An answer to a [`Doubt`].
+/// One way to resolve the [`Doubt`].
 #[derive(Clone, Debug)]
 pub(crate) struct Choice {
     pub(crate) pairs: MapPairs,
     pub(crate) strictness: Strictness,
 }
 
-/// The relation of an answer to the one that the reader has taken.
+/// How an alternative interpretation compares with the one that the reader used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strictness {
-    /// It demands less of the system: a valid history stays valid, unless it then observes nothing.
+    /// The alternative is more lenient: a valid history stays valid, unless it becomes vacuous.
     Laxer,
-    /// It demands more: an invalid history stays invalid.
+    /// The alternative is stricter: an invalid history stays invalid.
     Stricter,
-    /// It is checked only if the history is invalid. The file proves no more than the laxer of the two answers demands.
+    /// The alternative is checked only if the history is invalid. A violation counts only if it holds under both
+    /// interpretations.
     Excusing,
-    /// Neither verdict carries over.
+    /// The verdict under one interpretation implies nothing about the other.
     Unrelated,
-    /// It takes the outcomes from words that the reader has left out. Neither verdict carries over, and what was observed under the
-    /// reader's answer may have been no reply.
+    /// The alternative takes outcomes from a field that the reader ignored. Neither verdict implies the other, and what
+    /// the reader treated as an observed result may not have been a reply at all.
     OtherOutcomes,
 }
 
 impl Doubt {
-    /// Returns a doubt whose first answer is the likely one.
+    /// Creates an ambiguity whose first interpretation is the most likely.
     pub(crate) fn new(offset: usize, question: String, choices: Vec<Choice>) -> Self {
-        assert!(choices.len() > 1, "a doubt has several answers");
+        assert!(choices.len() > 1, "an ambiguity has several interpretations");
         Self { offset, question, choices, likely: 0, drops_field: false }
     }
 
-    /// Returns true if a valid history is judged under the first answer alone.
+    /// Returns true if the alternatives need not be checked when the history is valid under the first interpretation.
     pub(crate) fn only_excuses(&self) -> bool {
         self.choices[1..].iter().all(|choice| choice.strictness == Strictness::Excusing)
     }
 
-    /// Returns the refusal of a file whose readings are not all checked.
+    /// Builds the error that rejects the file when its interpretations cannot all be checked.
     pub(crate) fn refusal(&self, source: Source<'_>) -> Refusal {
         let refusal = Refusal::from(
             source.error(self.offset, format!("{}, and may change the verdict", self.question)),
@@ -68,40 +71,41 @@ impl Doubt {
             return refusal.with_remedies("to take its likely meaning", answers.nth(self.likely));
         }
         let ignored = answers.next();
-        refusal.with_remedies("to use it", answers).with_remedies("to judge without it", ignored)
+        refusal.with_remedies("to use it", answers).with_remedies("to check without it", ignored)
     }
 }
 
 impl Choice {
-    /// Returns an answer of which nothing is known without a check.
+    /// Creates an interpretation whose verdict cannot be inferred from the default one.
     pub(crate) fn new(pairs: MapPairs) -> Self {
         Self { pairs, strictness: Strictness::Unrelated }
     }
 }
 
-/// The reason why a file is not read, with the remedies that are worth a try.
+/// The reason a file was rejected, with candidate fixes.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal {
-    /// The place and the cause.
+    /// The error location and cause.
     pub(crate) error: Box<FormatError>,
-    /// The remedies, the most likely first.
+    /// The candidate fixes, most likely first.
     pub(crate) remedies: Vec<Remedy>,
-    /// The advice for the case that no remedy works.
+    /// The advice to show if no fix works.
     pub(crate) advice: Option<String>,
-    /// True if the file has readings with different verdicts. The error names them, and the remedy is only the likely one.
+    /// True if interpretations of the file lead to different verdicts. The error lists them, and the fix is only a best
+    /// guess.
     pub(crate) is_ambiguous: bool,
 }
 
-/// Pairs of `--map` that may let a file be read.
+/// A candidate fix: `--map` entries that may make a rejected file readable.
 #[derive(Clone, Debug)]
 pub(crate) struct Remedy {
-    /// The beginning of the sentence, such as "to use it". A message names one remedy for each purpose.
+    /// The phrase that introduces the suggestion, such as "to use it". A message suggests one fix per purpose.
     pub(crate) purpose: &'static str,
     pub(crate) pairs: MapPairs,
 }
 
 impl Refusal {
-    /// Adds remedies that have the same purpose.
+    /// Adds candidate fixes that share a purpose.
     pub(crate) fn with_remedies(
         mut self,
         purpose: &'static str,
@@ -111,12 +115,12 @@ impl Refusal {
         self
     }
 
-    /// Sets the advice for the case that no remedy works.
+    /// Sets the advice to show if no fix works.
     pub(crate) fn with_advice(self, advice: String) -> Self {
         Self { advice: Some(advice), ..self }
     }
 
-    /// Returns the error with the advice, and without a remedy.
+    /// Returns the error with the advice appended, without trying any fixes.
     pub(crate) fn untried(self) -> FormatError {
         let mut error = *self.error;
         error.message.extend(self.advice.map(|advice| format!("; {advice}")));

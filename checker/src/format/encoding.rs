@@ -1,13 +1,13 @@
-//! Converts the bytes of a saved file to the text that the readers take: UTF-8 with line feeds.
+//! Normalizes file contents to what the readers expect: UTF-8 with line feeds.
 //!
-//! Different texts stay different, so no verdict depends on the conversion.
+//! Distinct strings remain distinct, so the conversion cannot affect a verdict.
 
 use std::borrow::Cow;
 
 use memchr::{memchr, memchr_iter};
 
-/// Converts a history in UTF-16 or Latin-1 to UTF-8, and ends lines that end in a carriage return with a line feed. Returns
-/// other bytes as they are, without a copy. A byte order mark stays, and the readers skip it.
+/// Converts a UTF-16 or Latin-1 history to UTF-8, and carriage-return line endings to line feeds. Other input is
+/// returned unchanged, without copying. A byte order mark is preserved; the readers skip it.
 ///
 /// ```
 /// assert_eq!(*squall_checker::format::to_utf8(b"\xff\xfea\0\r\0b\0".into()), *"\u{feff}a\nb".as_bytes());
@@ -25,7 +25,7 @@ pub fn to_utf8(bytes: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
     bytes
 }
 
-/// Returns the function that reads a unit of UTF-16, if a text has its byte order mark or begins with two letters of ASCII.
+/// Returns a UTF-16 code unit decoder if `bytes` starts with a UTF-16 byte order mark or two UTF-16 ASCII characters.
 pub(crate) fn utf16_unit(bytes: &[u8]) -> Option<fn([u8; 2]) -> u16> {
     match bytes {
         [0xff, 0xfe, ..] | [1..0x80, 0, 1..0x80, 0, ..] => Some(u16::from_le_bytes),
@@ -41,7 +41,8 @@ fn from_utf16(bytes: &[u8]) -> Option<String> {
         .ok()
 }
 
-/// Decodes a text that has bytes above 127, none of which belong to a character of UTF-8. Binary files have zeros.
+/// Decodes `bytes` as Latin-1 if it has non-ASCII bytes and none of them form valid UTF-8. Input with NUL bytes counts
+/// as binary.
 fn from_latin1(bytes: &[u8]) -> Option<String> {
     let is_latin1 = !bytes.is_ascii()
         && bytes.utf8_chunks().all(|chunk| chunk.valid().is_ascii())

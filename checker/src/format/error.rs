@@ -1,24 +1,24 @@
-//! The error for a recorded history that cannot be read.
+//! The error type for history files that cannot be read.
 //!
-//! Every error ends the reading: a skipped line might be the one that shows a violation. Positions are those of an
-//! editor: lines and columns count from 1, columns in characters.
+//! Every error is fatal, because a skipped line might be the one that shows a violation. As in an editor, lines and
+//! columns are 1-based, and columns count characters.
 
 pub use crate::quote::UnknownName;
 pub(crate) use crate::quote::{quote, shortened};
 
-/// The reason why a recorded history could not be read, and the place.
+/// An error reading a history file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{file}:{line}:{column}: {message}{}", indented(excerpt))]
 pub struct FormatError {
-    /// The name of the recorded history that could not be read.
+    /// The name of the history file.
     pub file: String,
-    /// The line of the error, from 1.
+    /// The 1-based line number.
     pub line: u64,
-    /// The column of the error in characters, from 1.
+    /// The 1-based column, in characters.
     pub column: u64,
-    /// The cause of the error, and what to do.
+    /// The cause of the error and how to fix it.
     pub message: String,
-    /// The line of the error, shortened and without control characters. May be empty.
+    /// The offending line, truncated and without control characters. May be empty.
     pub excerpt: String,
 }
 

@@ -1,10 +1,10 @@
-//! Reads the operations that the modules for Python and Go send: one JSON object per line, with fixed fields.
+//! Reads operations sent by the Python and Go bindings: one JSON object per line, with a fixed schema.
 //!
 //! ```text
 //! {"process":0,"start":3,"end":9,"outcome":"ok","f":"cas","key":"x","value":[1,2],"result":false}
 //! ```
 //!
-//! Nothing is guessed. There are no synonyms, no words that mean an outcome, and no pairs of a key and a value.
+//! No heuristics apply: synonyms, outcome keywords and `[key value]` pairs are not recognized.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use super::syntax::values::ValueBuilder;
 use crate::hash::HashSet;
 use crate::value::Value;
 
-/// A JSON value. `None` if no [`Value`] can hold it.
+/// A JSON value, or `None` if it cannot be represented as a [`Value`].
 #[derive(Clone, Debug)]
 pub(crate) struct ExactValue(pub(crate) Option<Value>);
 
@@ -42,7 +42,7 @@ impl<'de> Deserialize<'de> for ExactValue {
     }
 }
 
-/// Tells a result that is null from a missing one.
+/// Deserializes a result so that an explicit `null` is distinct from a missing field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<ExactValue>, D::Error> {
     ExactValue::deserialize(deserializer).map(Some)
 }
@@ -75,28 +75,28 @@ struct ExactLine<'a> {
     details: Option<Box<str>>,
 }
 
-/// The numbers by which a model in the caller's process knows an operation.
+/// The numeric handle that identifies an operation to a model in the caller's process.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CallHandle {
-    /// The same for operations that the model cannot tell apart.
+    /// The call id, shared by operations that the model cannot distinguish.
     pub(crate) number: u32,
     pub(crate) partition: u32,
     #[serde(default)]
     pub(crate) read_only: bool,
 }
 
-/// The parts of a line that a recording does not have.
+/// The fields of an operation line that are not stored in the recording.
 #[derive(Clone, Debug)]
 pub(crate) struct CallerFields {
     pub(crate) call: Option<CallHandle>,
-    /// The operation in the words of the caller's model, for a report.
+    /// The caller's description of the operation, shown in reports.
     pub(crate) description: Option<Box<str>>,
-    /// Further text for a report.
+    /// Additional detail shown in reports.
     pub(crate) details: Option<Box<str>>,
 }
 
-/// Reads the operations of a text. Also returns the other fields of each line. `convert` may change the values.
+/// Parses operations, and also returns the caller-specific fields of each line. `convert` may rewrite the values.
 pub(crate) fn read_exact<'a>(
     bytes: &'a [u8],
     convert: &mut dyn FnMut(&mut [RawOperation]),
@@ -132,7 +132,7 @@ fn operation<'a>(
     names: &mut HashSet<Arc<str>>,
 ) -> Result<IntervalOperation<'a>, String> {
     let ExactLine { f: function, start, end, result, error, .. } = exact;
-    // The search takes the largest stamp for "never".
+    // The search uses `u64::MAX` to mean "never returned".
     if end.is_some_and(|end| end < start || end == u64::MAX) {
         return Err("the operation ends before it starts; take both times from one clock".to_owned());
     }
@@ -150,7 +150,7 @@ fn operation<'a>(
                 return Err("the result of a cas must be true if it has swapped, and false if not".to_owned());
             }
         },
-        // The operation says that it has succeeded.
+        // The result only acknowledges success.
         (_, Some(ExactValue(Some(result))))
             if matches!(signature, Signature::Store | Signature::Update)
                 && result == Value::boolean(true) => {}

@@ -1,9 +1,8 @@
-//! The names of operations, and what each takes and returns. Every model knows an operation by one name; recordings have
-//! others for it.
+//! Operation names and signatures. Models use one canonical name per operation; recordings may use synonyms.
 
 use std::borrow::Cow;
 
-/// The names that models know, each with its synonyms.
+/// The canonical operation names, each with its synonyms.
 const SYNONYMS: [(&str, &[&str]); 13] = [
     ("read", &["load", "lookup"]),
     ("write", &["set", "store"]),
@@ -31,7 +30,7 @@ const SYNONYMS: [(&str, &[&str]); 13] = [
     ("decrement", &["decr", "decrby", "debit", "withdraw"]),
 ];
 
-/// Returns the name by which the models know an operation. Unknown names are only changed to lower case.
+/// Returns the canonical name of an operation. Unknown names are only lowercased.
 pub(crate) fn known_name(recorded: &str) -> Cow<'_, str> {
     let name = match recorded.bytes().any(|byte| byte.is_ascii_uppercase()) {
         true => Cow::Owned(recorded.to_ascii_lowercase()),
@@ -41,19 +40,19 @@ pub(crate) fn known_name(recorded: &str) -> Cow<'_, str> {
     known.map_or(name, |(known, _)| Cow::Borrowed(known))
 }
 
-/// Returns true for the name of a process that records faults or observations, not operations.
+/// Returns true if `name` is a process that records faults or observations rather than operations.
 pub(crate) fn is_nemesis(name: &str) -> bool {
     ["nemesis", "monitor"].iter().any(|known| name.trim_start_matches(':').eq_ignore_ascii_case(known))
 }
 
-/// The kind of an operation, by its arguments and its result.
+/// Classifies an operation by its arguments and result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Signature {
-    /// Takes nothing and returns what it saw, as `read` and `dequeue` do.
+    /// Takes no argument and returns an observed value, like `read` and `dequeue`.
     Query,
     /// Takes a value and returns nothing, as `write` and `enqueue` do.
     Store,
-    /// Takes the expected value and the new one, and says whether it has swapped them.
+    /// Takes an expected and a new value, and reports whether the swap happened.
     Cas,
     /// Takes nothing and returns nothing.
     Delete,
@@ -66,7 +65,7 @@ pub(crate) enum Signature {
 }
 
 impl Signature {
-    /// Returns the signature of a function with the name that [`known_name`] gives.
+    /// Returns the signature for a canonical function name, as returned by [`known_name`].
     pub(crate) fn from_name(function: &str) -> Self {
         match function {
             "read" | "get" | "r" | "dequeue" | "pop" | "drain" | "poll" | "generate" => Self::Query,

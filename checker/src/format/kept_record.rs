@@ -1,9 +1,9 @@
-//! A record with all its fields as JSON, for a model program. Only the program knows what they mean.
+//! A record with all fields preserved as JSON, for a model program to interpret.
 
-/// The name of an operation that is recorded with a number or without a name.
+/// The placeholder name for an operation recorded with a numeric opcode or no name.
 pub(crate) const UNNAMED_FUNCTION: &str = "operation";
 
-/// The fields of an event or a row. Each content is JSON, and is `None` if the record has no field for it.
+/// The fields of an event or row. Each value is raw JSON, or `None` if the record has no such field.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeptRecord {
     pub(crate) process: Option<String>,
@@ -11,21 +11,21 @@ pub(crate) struct KeptRecord {
     pub(crate) key: Option<String>,
     pub(crate) value: Option<String>,
     pub(crate) result: Option<String>,
-    /// The time of an event, or the start of a row.
+    /// The event's timestamp, or the row's start time.
     pub(crate) start: Option<String>,
-    /// The time of an event, or the end of a row.
+    /// The event's timestamp, or the row's end time.
     pub(crate) end: Option<String>,
-    /// The duration of a row that has no end.
+    /// The duration, for a row without an end time.
     pub(crate) duration: Option<String>,
     /// True if the argument is spread over several fields, as the two values of a compare-and-set may be.
     pub(crate) has_several_arguments: bool,
     /// True if a type or a status says `ok`, `fail` or `info`.
     pub(crate) states_ending: bool,
-    /// All fields but those that say which process the record belongs to, and when.
+    /// All fields except the process and timestamps.
     pub(crate) fields: Vec<KeptField>,
 }
 
-/// A field under its recorded name.
+/// A field with its original name and JSON value.
 #[derive(Clone, Debug)]
 pub(crate) struct KeptField {
     pub(crate) name: String,
@@ -33,7 +33,7 @@ pub(crate) struct KeptField {
     pub(crate) side: FieldSide,
 }
 
-/// The half of an operation to which a field of a row belongs.
+/// Whether a field of a row belongs to the operation's input or output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FieldSide {
     Input,

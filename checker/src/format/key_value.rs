@@ -1,5 +1,5 @@
-//! Converts recorded operations to those of a key-value store, and back. A transaction with a single operation counts
-//! as that operation.
+//! Converts between recorded operations and key-value operations. A single-operation transaction is treated as that
+//! operation.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::history::{Completion, Operation};
 use crate::kv::{KvOp, KvRet, KvSpec};
 use crate::value::Value;
 
-/// The functions of a key-value store, for errors.
+/// The supported key-value functions, as listed in error messages.
 const FUNCTIONS: &str = "read (get), write (put), cas, append, delete or txn";
 
 /// Returns the function of a transaction's only operation (`r`, `w` or `append`).
@@ -35,7 +35,7 @@ fn only_step(value: &Value) -> Result<(&str, &Value, &Value), String> {
 }
 
 fn step_key(key: &Value) -> Result<Arc<str>, String> {
-    key_of(key).ok_or_else(|| format!("the key is {}; expected a text or a number", quote(&key.to_string())))
+    key_of(key).ok_or_else(|| format!("the key is {}; expected a string or a number", quote(&key.to_string())))
 }
 
 /// Returns the function, the key and the value of an invocation.
@@ -139,7 +139,7 @@ fn function_name(op: &KvOp) -> &'static str {
     }
 }
 
-/// Converts an operation of a key-value store to a recorded one. In a history without keys, its empty key is left out.
+/// Converts a key-value operation to a raw operation. The key is omitted if the history has no keys.
 pub(crate) fn to_raw(operation: &Operation<KvOp, KvRet>, line: u64, has_keys: bool) -> RawOperation {
     let Operation { process, op, invoked, returned, completion } = operation;
     let input = match op {

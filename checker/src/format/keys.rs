@@ -1,10 +1,11 @@
-//! Takes recorded values apart: keys, pairs, and the steps of transactions.
+//! Destructures recorded values into keys, pairs and transaction steps.
 
 use std::sync::Arc;
 
 use crate::value::Value;
 
-/// Converts a value to a key. A keyword loses its colon. `None` if the value is neither a number nor a text.
+/// Converts a value to a key, stripping a keyword's leading colon. Returns `None` unless the value is a number or a
+/// string.
 pub(crate) fn key_of(value: &Value) -> Option<Arc<str>> {
     match value {
         Value::Text(text) => match text.strip_prefix(':') {
@@ -17,7 +18,7 @@ pub(crate) fn key_of(value: &Value) -> Option<Arc<str>> {
     }
 }
 
-/// Returns the two items of a value that is a list of exactly two, as recorded pairs of key and value are.
+/// Returns both items if `value` is a two-element list, such as a recorded key-value pair.
 pub(crate) fn pair(value: &Value) -> Option<(&Value, &Value)> {
     match value.as_list() {
         Some([first, second]) => Some((first, second)),
@@ -25,8 +26,8 @@ pub(crate) fn pair(value: &Value) -> Option<(&Value, &Value)> {
     }
 }
 
-/// Splits a step of a transaction, such as `[:append 7 1]`, into its function, its key and its value. A read that is not
-/// completed may lack its value.
+/// Splits a transaction step such as `[:append 7 1]` into function, key and value. An incomplete read may omit its
+/// value.
 pub(crate) fn step_parts(step: &Value) -> Option<(&str, &Value, &Value)> {
     match step.as_list() {
         Some([Value::Text(function), key, value]) => Some((function.trim_start_matches(':'), key, value)),

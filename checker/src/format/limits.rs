@@ -1,13 +1,13 @@
-//! The bounds for reading a history.
+//! Resource limits for reading a history.
 
-/// The bounds for reading a history. Exceeding one is an error.
+/// Resource limits for reading a history. Exceeding a limit is an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The largest size of a line, or of an event in EDN or in a JSON array, in bytes.
+    /// The maximum size in bytes of a line, or of one event in EDN or a JSON array.
     pub line_bytes_max: usize,
-    /// The largest number of operations.
+    /// The maximum number of operations.
     pub operations_max: usize,
-    /// The number of threads that read a large input, at least 1. The result does not depend on it.
+    /// The number of threads used to read large inputs, at least 1. Does not affect the result.
     pub threads: usize,
 }
 

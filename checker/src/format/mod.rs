@@ -1,8 +1,9 @@
 //! Reads and writes recorded histories in the formats of several tools.
 //!
-//! Nothing is skipped silently: anything that is neither an operation nor clearly a fault or a log message is a
-//! [`FormatError`], and every field is used, harmless, named as unused, or a doubt that the judge resolves. This module does not
-//! open files. Its modules stand in the layers that `tests/format_layers.rs` lists.
+//! Nothing is skipped silently. Anything that is not an operation, and not clearly a fault or log message, is a
+//! [`FormatError`]. Every field is either used, known to be harmless, reported as unused, or recorded as an ambiguity
+//! for the checker to resolve. This module does not open files. `tests/format_layers.rs` defines the layering of its
+//! submodules.
 
 mod assembly;
 mod catalog;
@@ -63,7 +64,8 @@ pub use writers::tsv::{Unwritable, write_tsv};
 #[doc(hidden)]
 pub use crate::released::in_format::*;
 
-/// Reads a recorded history. `name` appears in errors, and decides the format if the content does not.
+/// Reads a recorded history. `name` appears in errors, and determines the format if it cannot be detected from the
+/// content.
 ///
 /// ```
 /// use squall_checker::format::{Limits, read};
@@ -74,7 +76,7 @@ pub use crate::released::in_format::*;
 /// ```
 ///
 /// # Errors
-/// Returns an error for the first line that does not belong to a history in that format.
+/// Returns an error for the first line that is not valid in the format.
 pub fn read<'a>(
     name: &'a str,
     bytes: &'a [u8],
@@ -84,11 +86,11 @@ pub fn read<'a>(
     read_with_columns(name, bytes, format, limits, &Columns::default())
 }
 
-/// Reads a recorded history like [`read`]. `columns` names the fields whose names are unusual.
+/// Like [`read`], but `columns` maps fields that have non-standard names.
 ///
 /// # Errors
-/// Returns an error for the first line that does not belong to a history in that format, and for an unknown field that may change
-/// the verdict. [`judge`](crate::judge::judge) accepts such a field if it does not.
+/// Returns an error for the first line that is not valid in the format, or for an unknown field that could change the
+/// verdict. [`judge`](crate::judge::judge) accepts such a field if the verdict turns out not to depend on it.
 pub fn read_with_columns<'a>(
     name: &'a str,
     bytes: &'a [u8],
@@ -104,7 +106,7 @@ pub fn read_with_columns<'a>(
         .map_err(|refusal| with_tried_remedies(refusal, columns, bytes.len(), &|map| read(map).map(|_| None)))
 }
 
-/// Reads a recorded history with the usual answer to each of its doubts.
+/// Reads a recorded history, using the default interpretation of each ambiguity.
 pub(crate) fn read_with_doubts<'a>(
     name: &'a str,
     bytes: &'a [u8],
@@ -121,7 +123,7 @@ pub(crate) fn read_with_doubts<'a>(
     readers::read(source, format, columns)
 }
 
-/// Reads a recorded history for a model program. No field is refused or dropped, and no result is interpreted.
+/// Reads a recorded history for a model program, without rejecting or dropping fields or interpreting results.
 pub(crate) fn read_for_program<'a>(
     name: &'a str,
     bytes: &'a [u8],
@@ -136,30 +138,32 @@ pub(crate) fn read_for_program<'a>(
     let trial = |columns: &Columns| read(columns).map(|_| None);
     let mut recording =
         read(columns).map_err(|refusal| with_tried_remedies(refusal, columns, bytes.len(), &trial))?;
-    // A program is started once, so only the usual reading is judged. It can ask for the errors themselves.
+    // A model program is started only once, so only the default interpretation is checked. The program can request the
+    // raw errors.
     recording.remarks.doubts.clear();
     Ok(recording)
 }
 
 impl<'a> Recording<'a> {
-    /// Returns the map with which the text was read.
+    /// Returns the `--map` entries that the file was read with.
     pub(crate) fn columns(&self) -> Columns {
         Columns::default().with(&self.remarks.given).unwrap_or_default()
     }
 
-    /// Returns a map with which [`read_with_columns`] gives this recording: it ignores the fields that are left out.
+    /// Returns mappings with which [`read_with_columns`] reproduces this recording, by explicitly ignoring the
+    /// ambiguous fields.
     pub(crate) fn columns_without_fields_in_doubt(&self) -> Columns {
         let doubts = self.remarks.doubts.iter().filter(|doubt| doubt.drops_field);
         let ignored: MapPairs = doubts.flat_map(|doubt| doubt.choices[0].pairs.clone()).collect();
         self.columns().with(&ignored).unwrap_or_else(|| self.columns())
     }
 
-    /// Reads the same text with another map.
+    /// Rereads the same source with different mappings.
     pub(crate) fn read_again(&self, columns: &Columns) -> Result<Recording<'a>, Refusal> {
         readers::read(self.source, Some(self.format()), columns)
     }
 
-    /// Returns the refusal for an unknown field that was left out although it may change the verdict.
+    /// Returns an error if an unknown field was ignored even though it could change the verdict.
     pub(crate) fn refusal_of_fields(&self) -> Option<Refusal> {
         self.remarks.doubts.iter().find(|doubt| doubt.drops_field).map(|doubt| doubt.refusal(self.source))
     }

@@ -1,6 +1,6 @@
-//! Recorded operations in columns: about 50 bytes for each, where a [`RawOperation`] takes 176.
+//! Columnar storage for recorded operations: about 50 bytes each, compared with 176 for a [`RawOperation`].
 //!
-//! Names and keys are stored once, small numbers take four bytes, and a column that is never filled takes nothing.
+//! Names and keys are interned, small numbers take four bytes, and unused columns take no memory.
 
 use std::sync::Arc;
 
@@ -10,18 +10,18 @@ use crate::history::{OpId, ProcessId, op_id};
 use crate::kv::access::ValueRef;
 use crate::value::Value;
 
-/// A list of numbers that are zero until they are set. Their upper halves take no memory while all are zero.
+/// A column of `u64` values that default to zero. The upper 32 bits use no memory as long as they are all zero.
 #[derive(Clone, Debug, Default)]
 struct Numbers {
     lower: Halves,
     upper: Halves,
 }
 
-/// A list of halves of numbers. It grows by blocks, so that it is never copied and has little spare room.
+/// The lower or upper 32 bits of a numeric column. Grows in fixed-size blocks to avoid copying and excess capacity.
 #[derive(Clone, Debug, Default)]
 struct Halves(Vec<Box<[u32; BLOCK]>>);
 
-/// The number of halves in a block.
+/// The number of `u32` entries per block.
 const BLOCK: usize = 1 << 10;
 
 impl Halves {
@@ -65,15 +65,15 @@ impl Numbers {
     }
 }
 
-/// The stamps, places and times of all invocations, or of all completions.
+/// Columns for the logical timestamps, source locations and times of all invocations or all completions.
 #[derive(Clone, Debug, Default)]
 struct EventColumns {
-    /// The bits in which the stamp plus one differs from the line. In a file of events there usually are none.
+    /// `(stamp + 1) XOR line`, which is usually zero in a file with one event per line.
     stamps: Numbers,
-    /// Zero if there is no event.
+    /// The line number, or zero if there is no event.
     lines: Numbers,
     offsets: Numbers,
-    /// The nanoseconds plus one. Zero if there is no time.
+    /// The time in nanoseconds plus one, or zero if no time was recorded.
     times: Numbers,
 }
 
@@ -107,30 +107,30 @@ impl EventColumns {
     }
 }
 
-/// The codes of values. The lowest two bits of a code say what the others are.
+/// Tags for encoded values. The low two bits hold the tag, and the remaining bits hold the payload.
 mod code {
     pub(super) const NIL: u64 = 0;
     pub(super) const UNSUPPORTED: u64 = 1;
-    /// The other bits are a number that is not negative.
+    /// The payload is a non-negative integer.
     pub(super) const NUMBER: u64 = 2;
-    /// The other bits are an index into the list of values.
+    /// The payload is an index into the value list.
     pub(super) const LISTED: u64 = 3;
 }
 
 const ENDINGS: [Ending; 3] = [Ending::Ok, Ending::Fail, Ending::Info];
 
-/// Recorded operations, in the order of their invocations.
+/// Recorded operations, stored by column in invocation order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OperationTable {
     len: usize,
     processes: Numbers,
-    /// The index of the function times four, plus the index of the ending.
+    /// The function index times four, plus the index into `ENDINGS`.
     kinds: Numbers,
-    /// The index of the key plus one. Zero if there is no key.
+    /// The key index plus one, or zero if there is no key.
     keys: Numbers,
     inputs: Numbers,
     outputs: Numbers,
-    /// The index of the details plus one. Zero if there are none.
+    /// The failure details index plus one, or zero if there are no details.
     failures: Numbers,
     invocations: EventColumns,
     completions: EventColumns,
@@ -140,10 +140,10 @@ pub(crate) struct OperationTable {
     details: Vec<FailureDetails>,
 }
 
-/// Returns the index of a name, which is added if it is new.
+/// Returns the index of `name`, inserting it if it is new.
 #[inline]
 fn intern(names: &mut IndexSet<Arc<str>>, name: Arc<str>) -> usize {
-    /// Up to this number of names, comparing them is faster than hashing one.
+    /// Up to this many names, a linear scan is faster than hashing.
     const FEW: usize = 4;
     let known = match names.len() <= FEW {
         true => names.iter().position(|known| Arc::ptr_eq(known, &name) || **known == *name),
@@ -157,13 +157,13 @@ impl OperationTable {
         self.len
     }
 
-    /// Adds room for an operation, and returns its index. It must be set before it is read.
+    /// Reserves a slot for an operation and returns its index. The slot must be set before it is read.
     pub(crate) fn reserve(&mut self) -> usize {
         self.len += 1;
         self.len - 1
     }
 
-    /// Sets an operation.
+    /// Stores an operation at `index`.
     pub(crate) fn set(&mut self, index: usize, raw: RawOperation) {
         assert!(index < self.len && raw.completed.is_some() == raw.completion.is_some(), "{index}: {raw}");
         let ending = ENDINGS.iter().position(|ending| *ending == raw.ending).expect("all are listed");
@@ -175,7 +175,7 @@ impl OperationTable {
         let output = if repeats_input { input } else { self.encode(raw.output) };
         self.inputs.set(index, input);
         self.outputs.set(index, output);
-        // Most failures of a history are alike.
+        // Most failures in a history are identical, so consecutive ones share their details.
         let has_failure = raw.failure.is_some();
         if let Some(failure) = raw.failure.filter(|failure| self.details.last() != Some(failure)) {
             self.details.push(*failure);
@@ -214,10 +214,10 @@ impl OperationTable {
         }
     }
 
-    /// Returns an operation.
+    /// Returns the operation at `index`.
     ///
     /// # Panics
-    /// Panics if there is none with this index.
+    /// Panics if there is no operation at `index`.
     pub(crate) fn get(&self, index: usize) -> RawOperation {
         let value = |code| self.listed(code).cloned().or_else(|| self.decode(code).map(ValueRef::to_value));
         let (invoked, completed) = self.stamps(index);
@@ -251,7 +251,7 @@ impl OperationTable {
         &self.key_names
     }
 
-    /// Returns each function with the first operation that has it.
+    /// Returns each function name with the first operation that uses it.
     pub(crate) fn first_uses(&self) -> Vec<(&str, OpId)> {
         let mut is_new = vec![true; self.function_names.len()];
         let firsts = (0..self.len).filter(|index| std::mem::take(&mut is_new[self.function(*index)]));
@@ -289,13 +289,13 @@ impl OperationTable {
         self.failures.get_index(index).checked_sub(1).map(|at| &self.details[at])
     }
 
-    /// Returns the stamps of an operation's invocation and completion.
+    /// Returns an operation's invocation and completion timestamps.
     #[inline]
     pub(crate) fn stamps(&self, index: usize) -> (u64, Option<u64>) {
         (self.invocations.stamp(index).expect("the operation exists"), self.completions.stamp(index))
     }
 
-    /// Returns the time between an operation's invocation and its completion, if both have one.
+    /// Returns an operation's duration, if both its invocation and its completion have a recorded time.
     pub(crate) fn duration(&self, index: usize) -> Option<u64> {
         let (begin, end) = (self.invocations.times.get(index), self.completions.times.get(index));
         end.checked_sub(begin).filter(|_| begin != 0)

@@ -1,4 +1,4 @@
-//! The ways in which a file says how its operations ended, and how each was read.
+//! The errors, statuses and flags found in a file, and how each was interpreted.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::value::Value;
 
-/// The meaning that Squall gave to an error, a status or a flag.
+/// How Squall interpreted an error, status or flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -25,11 +25,11 @@ pub enum OutcomeReading {
 }
 
 impl OutcomeReading {
-    /// All readings.
+    /// All interpretations.
     pub(crate) const ALL: [Self; 5] =
         [Self::Completed, Self::Absent, Self::Mismatch, Self::Failed, Self::Indeterminate];
 
-    /// Returns the word for the reading in `--map`.
+    /// Returns the `--map` key for this interpretation.
     pub fn name(self) -> &'static str {
         match self {
             Self::Completed => "completed",
@@ -47,28 +47,28 @@ impl fmt::Display for OutcomeReading {
     }
 }
 
-/// The operations that ended with the same words, and were read in the same way.
+/// A count of operations with the same error or status and the same interpretation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct OutcomeCount {
-    /// The error, or else the status or the flag. `*` stands for keys, numbers and other parts that differ.
+    /// The error if there is one, otherwise the status or flag. `*` replaces keys, numbers and other variable parts.
     pub text: String,
     /// The number of operations.
     pub count: usize,
-    /// The meaning that the operations got.
+    /// How the outcome was interpreted.
     pub reading: OutcomeReading,
 }
 
-/// What a completed write or delete says about the state before it or after it.
+/// What a completed write or delete reveals about the previous or resulting state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum WriteResult {
     /// True if the key existed.
     Existed(bool),
-    /// The value that the key had.
+    /// The key's previous value.
     Previous(Value),
-    /// The version that the key has now.
+    /// The key's new version.
     Version(i64),
 }
 
-/// The results of writes, each with the byte offset of its completion, in ascending order.
+/// Write results, paired with and sorted by the byte offset of their completion.
 pub(crate) type WriteResults = Arc<[(usize, WriteResult)]>;

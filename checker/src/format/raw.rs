@@ -1,7 +1,8 @@
-//! Operations as they were recorded, each with its completion, before a model interprets them.
+//! Raw operations: recorded invocations paired with their completions, before a model interprets them.
 //!
-//! Functions are names, and keys and values are data. A [`RecordedSpec`] converts them to its own operations. A value
-//! that no [`Value`] can hold, such as an object of Java, is `None`, which is an error only if a model needs it.
+//! Functions are plain names, and keys and values are untyped data. A [`RecordedSpec`] converts them to its own
+//! operations. Anything that a [`Value`] cannot represent, such as a Java object, is `None`, which is an error only if
+//! a model needs it.
 
 use std::fmt;
 use std::num::{NonZeroU32, NonZeroU64};
@@ -12,15 +13,15 @@ use crate::history::{Completion, ProcessId};
 use crate::spec::Spec;
 use crate::value::Value;
 
-/// The function of transactions, and of events without a function.
+/// The function name for transactions, also assumed for events that have no function.
 pub const TRANSACTION: &str = "txn";
 
-/// The time of an event by the clock of the recorder. It is only for display: the stamps decide.
+/// An event's time on the recorder's clock. Used only for display; ordering uses logical timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Time(NonZeroU64);
 
 impl Time {
-    /// Returns a time in nanoseconds since the start of the recording.
+    /// Creates a time from nanoseconds since the start of the recording.
     pub fn from_ns(ns: u64) -> Self {
         Self(NonZeroU64::MIN.saturating_add(ns))
     }
@@ -31,7 +32,7 @@ impl Time {
     }
 }
 
-/// The place of an event in its source, and its time.
+/// An event's source location and recorded time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EventPlace {
     line: NonZeroU32,
@@ -47,7 +48,7 @@ impl EventPlace {
         Self { line: NonZeroU32::new(line).unwrap_or(NonZeroU32::MIN), offset, time }
     }
 
-    /// Returns the line of the event, from 1. Lines after number 4,294,967,295 have that number.
+    /// Returns the event's 1-based line number, saturating at 4,294,967,295.
     pub fn line(self) -> u64 {
         u64::from(self.line.get())
     }
@@ -56,7 +57,7 @@ impl EventPlace {
 /// Details of a failed or indeterminate completion.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FailureDetails {
-    /// True for a compare-and-set that ran and saw another value than the expected one.
+    /// True for a compare-and-set that ran but found an unexpected value.
     pub mismatch: bool,
     /// The value that a failed compare-and-set saw, if it was recorded.
     pub actual: Option<Value>,
@@ -69,32 +70,32 @@ pub struct FailureDetails {
 pub struct RawOperation {
     /// The process that invoked the operation.
     pub process: ProcessId,
-    /// The name of the operation, for example `read`, `enqueue` or `txn`. A recorded synonym, such as `lock` for `acquire`,
-    /// is replaced.
+    /// The canonical operation name, such as `read`, `enqueue` or `txn`. Synonyms are normalized: `lock` becomes
+    /// `acquire`.
     pub function: Arc<str>,
-    /// The key, from a field of its own or from a pair with the value.
+    /// The key, taken from the key field or from a key-value pair.
     pub key: Option<Arc<str>>,
-    /// The value of the invocation, without the key. `None` if no [`Value`] can hold it.
+    /// The invocation value, without the key. `None` if it cannot be represented as a [`Value`].
     pub input: Option<Value>,
-    /// The way in which the operation ended.
+    /// The operation's completion status.
     pub ending: Ending,
-    /// The value of the completion, without the key. Nil if there is no completion, `None` if no [`Value`] can hold
-    /// it.
+    /// The completion value, without the key. Nil if there is no completion; `None` if it cannot be represented as a
+    /// [`Value`].
     pub output: Option<Value>,
     /// Details if the operation failed or is indeterminate.
     pub failure: Option<Box<FailureDetails>>,
-    /// The stamp of the invocation.
+    /// The logical timestamp of the invocation.
     pub invoked: u64,
-    /// The stamp of the completion, if one was recorded, even for [`Ending::Info`].
+    /// The logical timestamp of the completion, if one was recorded, even for [`Ending::Info`].
     pub completed: Option<u64>,
-    /// The place of the invocation.
+    /// The source location of the invocation.
     pub invocation: EventPlace,
-    /// The place of the completion, if one was recorded, even for [`Ending::Info`].
+    /// The source location of the completion, if one was recorded, even for [`Ending::Info`].
     pub completion: Option<EventPlace>,
 }
 
 impl RawOperation {
-    /// Returns true for a compare-and-set that ran and saw another value than the expected one.
+    /// Returns true for a compare-and-set that ran but found an unexpected value.
     pub fn is_mismatch(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.mismatch)
     }
@@ -102,7 +103,7 @@ impl RawOperation {
     /// Returns the value of the invocation.
     ///
     /// # Errors
-    /// Returns an error if no [`Value`] can hold it.
+    /// Returns an error if the input cannot be represented as a [`Value`].
     pub fn input(&self) -> Result<&Value, InvalidOperation> {
         self.input.as_ref().ok_or_else(|| InvalidOperation::invocation(UNSUPPORTED))
     }
@@ -110,7 +111,7 @@ impl RawOperation {
     /// Returns the value of the completion.
     ///
     /// # Errors
-    /// Returns an error if no [`Value`] can hold it.
+    /// Returns an error if the output cannot be represented as a [`Value`].
     pub fn output(&self) -> Result<&Value, InvalidOperation> {
         self.output.as_ref().ok_or_else(|| InvalidOperation::completion(UNSUPPORTED))
     }
@@ -118,7 +119,7 @@ impl RawOperation {
     /// Converts [`Self::ending`] to a [`Completion`]. Calls `ret` for the return value if the operation completed.
     ///
     /// # Errors
-    /// Returns the error of `ret`.
+    /// Propagates any error from `ret`.
     pub fn completed<R>(
         &self,
         ret: impl FnOnce() -> Result<R, InvalidOperation>,
@@ -132,10 +133,10 @@ impl RawOperation {
 }
 
 const UNSUPPORTED: &str =
-    "the value has an unsupported type; expected nil, a number, a boolean, a text, a list, a map or a set";
+    "the value has an unsupported type; expected nil, a number, a boolean, a string, a list, a map or a set";
 
 impl fmt::Display for RawOperation {
-    /// Writes the invocation, for example `enqueue k3 17`.
+    /// Formats the invocation, for example `enqueue k3 17`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.function)?;
         if let Some(key) = &self.key {
@@ -148,12 +149,12 @@ impl fmt::Display for RawOperation {
     }
 }
 
-/// The reason why a specification cannot read a recorded operation.
+/// The error returned when a specification cannot interpret a recorded operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidOperation {
     /// True if the completion is invalid, false if the invocation is.
     pub(crate) in_completion: bool,
-    /// The reason why the operation is invalid, and what to do.
+    /// Why the operation is invalid and how to fix it.
     pub(crate) message: String,
 }
 
@@ -171,10 +172,10 @@ impl InvalidOperation {
 
 /// A specification that can read its operations from a recording.
 pub trait RecordedSpec: Spec {
-    /// Converts a recorded operation. A failure that proves something, such as a compare-and-set that saw another
-    /// value, may become a [`Completion::Ok`] with a return value of its own.
+    /// Converts a recorded operation. A failure that reveals state, such as a compare-and-set mismatch, may become a
+    /// [`Completion::Ok`] with a dedicated return value.
     ///
     /// # Errors
-    /// Returns an error if the specification has no such operation. The caller adds the place.
+    /// Returns an error if the specification does not support the operation. The caller adds the source location.
     fn read(raw: &RawOperation) -> Result<(Self::Op, Completion<Self::Ret>), InvalidOperation>;
 }

@@ -1,7 +1,7 @@
-//! A recorded history after reading: its operations, before a model interprets them, and their places in the source.
+//! A parsed history: its uninterpreted operations and their source locations.
 //!
-//! Operations have their ids in the order of their invocations, and every model keeps these ids. The compact TSV has
-//! only key-value operations, so its rows are stored as such.
+//! Operation ids are assigned in invocation order, and every model preserves them. Compact TSV contains only key-value
+//! operations, so its rows use specialized storage.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -21,10 +21,10 @@ use crate::hash::HashMap;
 use crate::history::{History, OpId, Operation, op_id};
 use crate::kv::{InitialValues, KvOp, KvRet, KvSpec};
 
-/// The beginning of the object in JSON Lines that gives the initial values.
+/// The prefix of the JSON Lines object that specifies initial values.
 pub(crate) const INITIAL_OBJECT: &str = "{\"initial\":";
 
-/// A recorded history. It borrows the text, for later errors and for the rows of a table.
+/// A recorded history. Borrows the source text for error reporting and for table rows.
 #[derive(Clone, Debug)]
 pub struct Recording<'a> {
     pub(crate) source: Source<'a>,
@@ -35,42 +35,42 @@ pub struct Recording<'a> {
     pub(crate) remarks: Remarks,
 }
 
-/// The form of the inputs and outputs of recorded operations.
+/// How the inputs and outputs of recorded operations are represented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecordedValues {
-    /// The reader has converted them to numbers, texts and lists.
+    /// Values are parsed into numbers, strings and lists.
     Parsed,
-    /// Each is a text that holds a JSON document as it was recorded. An output is nil if none was recorded.
+    /// Each value is a string containing the raw JSON document. An output is nil if none was recorded.
     Documents,
 }
 
-/// A reader's omissions, assumptions and observations.
+/// Notes on what a reader skipped, assumed and observed in a file.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Remarks {
     /// The unknown functions whose records have an expected value.
     pub(crate) expecting: Vec<Arc<str>>,
     pub(crate) log_messages: usize,
     pub(crate) lacks_invocations: bool,
-    /// True if `--map` says that the lines of such a history are in the order in which operations began.
+    /// True if `--map` specifies that a history without invocations lists operations in start order.
     pub(crate) lines_are_beginnings: bool,
     pub(crate) lacks_times: bool,
-    /// True if an operation is known to have observed the state, however errors and flags are read.
+    /// True if some operation observed the state regardless of how errors and flags are interpreted.
     pub(crate) has_certain_result: bool,
     pub(crate) unused_fields: Vec<String>,
     pub(crate) assumptions: Vec<String>,
-    /// The error for a level that needs the client of each operation, if the history does not say it.
+    /// Set if the history does not record clients: the error to report for levels that need them.
     pub(crate) lacks_sessions: Option<FormatError>,
-    /// The byte offset of each reply for another key than that of its request, in ascending order, with a sentence about it.
+    /// The byte offset and description of each reply whose key differs from its request's, sorted by offset.
     pub(crate) other_keys: Vec<(usize, String)>,
-    /// All fields of each record by its byte offset, if the history was read for a model program.
+    /// The raw fields of each record, keyed by byte offset. Populated only for model programs.
     pub(crate) kept_records: HashMap<usize, KeptRecord>,
     /// The number of invocations without a completion.
     pub(crate) uncompleted: usize,
     pub(crate) outcomes: Vec<OutcomeCount>,
     pub(crate) write_results: WriteResults,
-    /// The `--map` with which the file was read.
+    /// The `--map` entries that the file was read with.
     pub(crate) given: MapPairs,
-    /// What the file leaves open.
+    /// The ambiguities found in the file.
     pub(crate) doubts: Vec<Doubt>,
 }
 
@@ -82,7 +82,7 @@ enum Content<'a> {
 }
 
 impl<'a> Recording<'a> {
-    /// Builds a recording from operations in the order of their invocations.
+    /// Builds a recording from operations in invocation order.
     pub(crate) fn from_operations(
         source: Source<'a>,
         format: Format,
@@ -115,14 +115,14 @@ impl<'a> Recording<'a> {
         Self { content, ..Self::from_operations(source, Format::COMPACT_TSV, Vec::new(), 0) }
     }
 
-    /// Builds a recording from transactions that have no times.
+    /// Builds a recording from transactions that have no timestamps.
     pub(crate) fn from_sessions(source: Source<'a>, format: Format, sessions: SessionTable) -> Self {
         let (content, remarks) =
             (Content::Sessions(Arc::new(sessions)), Remarks { lacks_times: true, ..Remarks::default() });
         Self { content, remarks, ..Self::from_operations(source, format, Vec::new(), 0) }
     }
 
-    /// Returns the name of the recorded history, as in errors.
+    /// Returns the history's name, as shown in error messages.
     pub fn name(&self) -> &'a str {
         self.source.name
     }
@@ -132,59 +132,58 @@ impl<'a> Recording<'a> {
         self.format
     }
 
-    /// Returns the number of events that are no operations, such as those of the process `nemesis`. They are left
-    /// out.
+    /// Returns the number of events skipped because they are not operations, such as `nemesis` events.
     pub fn fault_events(&self) -> usize {
         self.fault_events
     }
 
-    /// Returns the names of the fields with a content that no part of an operation was taken from.
+    /// Returns the names of fields whose values were not used.
     pub fn unused_fields(&self) -> &[String] {
         &self.remarks.unused_fields
     }
 
-    /// Returns what the reader has assumed about the file, as sentences. [`Self::lacks_invocations`] and [`Self::lacks_times`]
-    /// say more.
+    /// Returns the reader's assumptions about the file, as text. See also [`Self::lacks_invocations`] and
+    /// [`Self::lacks_times`].
     pub fn assumptions(&self) -> &[String] {
         &self.remarks.assumptions
     }
 
-    /// Returns each error, status or flag with which operations ended otherwise than well, with its count and its meaning. The
-    /// most frequent come first.
+    /// Returns each error, status or flag of operations that did not complete normally, with its count and
+    /// interpretation, most frequent first.
     pub fn outcomes(&self) -> &[OutcomeCount] {
         &self.remarks.outcomes
     }
 
-    /// Returns what the file leaves open, as sentences. [`judge`](crate::judge) gives a verdict only if it is the same under each
-    /// answer.
+    /// Describes the file's ambiguities. [`judge`](crate::judge) returns a verdict only if it is the same under every
+    /// interpretation.
     pub fn open_questions(&self) -> impl Iterator<Item = &str> {
         self.remarks.doubts.iter().filter(|doubt| !doubt.only_excuses()).map(|doubt| doubt.question.as_str())
     }
 
-    /// Returns the number of log messages between the operations of a text log. They are left out.
+    /// Returns the number of log messages skipped between the operations of a text log.
     pub fn log_messages(&self) -> usize {
         self.remarks.log_messages
     }
 
-    /// Returns true if the history has completions but no invocations. Each operation may then have begun as soon as its
-    /// process had completed the one before.
+    /// Returns true if the history has completions but no invocations. Each operation may then have started as early as
+    /// its process's previous completion.
     pub fn lacks_invocations(&self) -> bool {
         self.remarks.lacks_invocations
     }
 
-    /// Returns true if no invocation is recorded, and each operation is taken to have ended at its line.
+    /// Returns true if there are no invocations and each line is assumed to mark an operation's completion.
     #[doc(hidden)]
     pub fn ends_at_lines(&self) -> bool {
         self.remarks.lacks_invocations && !self.remarks.lines_are_beginnings
     }
 
-    /// Returns true if the format has no times, so that operations of different processes have no order.
+    /// Returns true if the format has no timestamps, so operations from different processes are unordered.
     pub fn lacks_times(&self) -> bool {
         self.remarks.lacks_times
     }
 
-    /// Returns the values that registers held before the first operation, if the first line of the history gives them: a comment
-    /// such as `# initial: 0` (in EDN `; initial: 0`), or in JSON Lines the object `{"initial":{"x":0}}`.
+    /// Returns the initial register values, if the history's first line specifies them: either a comment such as
+    /// `# initial: 0` (`; initial: 0` in EDN), or the JSON Lines object `{"initial":{"x":0}}`.
     pub fn initial(&self) -> Option<InitialValues> {
         let line = self.source.text.lines().next()?.trim();
         let value = match line.strip_prefix(INITIAL_OBJECT) {
@@ -211,7 +210,7 @@ impl<'a> Recording<'a> {
     /// Returns an operation as it was recorded.
     ///
     /// # Panics
-    /// Panics if the id belongs to a longer history.
+    /// Panics if `id` is out of bounds.
     pub fn operation(&self, id: OpId) -> Cow<'_, RawOperation> {
         match &self.content {
             Content::Table(operations) => Cow::Owned(operations.get(id.index())),
@@ -223,13 +222,13 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Iterates over all operations, in the order of their invocations.
+    /// Iterates over all operations in invocation order.
     pub fn operations(&self) -> impl ExactSizeIterator<Item = Cow<'_, RawOperation>> + '_ {
         (0..self.len()).map(|index| self.operation(op_id(index)))
     }
 
-    /// Iterates over the stamps of each operation's invocation and completion, in the order of the invocations. In a
-    /// list of events, an indeterminate operation may have the stamp of its completion too.
+    /// Iterates over each operation's invocation and completion timestamps, in invocation order. In event-based
+    /// formats, an indeterminate operation may also have a completion timestamp.
     pub fn stamps(&self) -> impl ExactSizeIterator<Item = (u64, Option<u64>)> + '_ {
         (0..self.len()).map(|index| match &self.content {
             Content::Table(operations) => operations.stamps(index),
@@ -241,8 +240,8 @@ impl<'a> Recording<'a> {
         })
     }
 
-    /// Returns the stamps of all invocations and completions in ascending order, each with the index of its operation. A missing
-    /// completion has the largest stamp. This is the least work that any check must do, so benchmarks compare checks with it.
+    /// Returns all invocation and completion timestamps in ascending order, each with its operation's index. A missing
+    /// completion sorts last. Every check must do at least this much work, so benchmarks use it as a baseline.
     pub fn sorted_stamps(&self) -> Vec<(u64, u32)> {
         let mut events = Vec::with_capacity(self.len() * 2);
         for ((invoked, returned), index) in self.stamps().zip(0..) {
@@ -255,7 +254,7 @@ impl<'a> Recording<'a> {
     /// Returns the line of an operation's invocation.
     ///
     /// # Panics
-    /// Panics if the id belongs to a longer history.
+    /// Panics if `id` is out of bounds.
     pub fn line(&self, id: OpId) -> u64 {
         match &self.content {
             Content::Table(_) | Content::Sessions(_) => self.operation(id).invocation.line(),
@@ -263,7 +262,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Returns true if there are events and every one has a time.
+    /// Returns true if the history is non-empty and every event has a recorded time.
     pub fn is_timed(&self) -> bool {
         let timed = |raw: &RawOperation| {
             raw.invocation.time.is_some() && raw.completion.is_none_or(|place| place.time.is_some())
@@ -271,7 +270,7 @@ impl<'a> Recording<'a> {
         !self.is_empty() && self.table().is_some_and(|table| table.iter().all(|raw| timed(&raw)))
     }
 
-    /// Changes some operations. `change` returns true for those that it has changed.
+    /// Applies `change` to every operation. `change` must return true if it modified the operation.
     pub(crate) fn change_operations(&mut self, change: &mut dyn FnMut(&mut RawOperation) -> bool) {
         let Content::Table(table) = &mut self.content else { return };
         let table = Arc::make_mut(table);
@@ -283,7 +282,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Returns the operations, unless they are the rows of the compact format or transactions by session.
+    /// Returns the operation table, or `None` for compact TSV and session-based formats.
     pub(crate) fn table(&self) -> Option<&Arc<OperationTable>> {
         match &self.content {
             Content::Table(operations) => Some(operations),
@@ -291,7 +290,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Returns the transactions of a format that records them by session. `None` for any other.
+    /// Returns the transactions if the format records them by session.
     pub(crate) fn sessions(&self) -> Option<&SessionTable> {
         match &self.content {
             Content::Sessions(sessions) => Some(sessions),
@@ -299,7 +298,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Returns the rows of the compact format. `None` for any other.
+    /// Returns the rows if the format is compact TSV.
     pub(crate) fn rows(&self) -> Option<&Arc<Rows<'a>>> {
         match &self.content {
             Content::Rows(rows) => Some(rows),
@@ -307,10 +306,10 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Converts the recorded operations to those of a specification.
+    /// Converts the recording to a typed history for the specification `S`.
     ///
     /// # Errors
-    /// Returns an error for the first operation that the specification does not have.
+    /// Returns an error for the first operation that the specification does not support.
     pub fn typed<S: RecordedSpec>(&self) -> Result<History<S::Op, S::Ret>, FormatError> {
         let mut typed = Vec::with_capacity(self.len());
         for (index, raw) in self.operations().enumerate() {
@@ -321,10 +320,10 @@ impl<'a> Recording<'a> {
         History::from_intervals(typed).map_err(|malformed| self.source.malformed(&malformed))
     }
 
-    /// Converts the recorded operations to those of a key-value store.
+    /// Converts the recording to a key-value history.
     ///
     /// # Errors
-    /// Returns an error for the first operation that a key-value store does not have.
+    /// Returns an error for the first operation that is not a key-value operation.
     pub fn key_value(&self) -> Result<Arc<History<KvOp, KvRet>>, FormatError> {
         let operations = match &self.content {
             Content::Rows(rows) => return Ok(Arc::new(rows.history())),
@@ -342,7 +341,7 @@ impl<'a> Recording<'a> {
         self.typed::<KvSpec>().map(Arc::new)
     }
 
-    /// Converts a single operation to that of a key-value store. `None` if such a store does not have it.
+    /// Converts a single operation to a key-value operation, or returns `None` if it is not one.
     pub(crate) fn key_value_operation(&self, id: OpId) -> Option<Operation<KvOp, KvRet>> {
         let raw = match &self.content {
             Content::Rows(rows) => return Some(rows.operation(id)),

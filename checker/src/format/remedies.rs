@@ -1,8 +1,9 @@
-//! Tries the remedies of a refusal, and puts those that work into its message.
+//! Tests the candidate fixes for a rejected file, and adds the ones that work to the error message.
 //!
-//! A remedy may uncover the next refusal, whose remedies are then added to it. So the flag in a message is complete: with it, the
-//! file is read. Of several remedies with one purpose, the first that works is named. Whether the history is then valid does not
-//! count, or the remedy would tend to hide violations. Only one under which nothing is observed must yield to a later one.
+//! A fix may uncover another error, whose fixes are then added to it, so the suggested flag is always sufficient to
+//! read the file. Among fixes with the same purpose, the first that works is suggested. Whether the history is then
+//! valid plays no role, or suggestions would tend to hide violations. The only exception is that a fix that makes the
+//! check vacuous loses to a later one.
 
 use super::doubt::{MapPairs, Refusal};
 use super::error::FormatError;
@@ -10,33 +11,35 @@ use super::fields::columns::Columns;
 use crate::hash::HashSet;
 use crate::verdict::Verdict;
 
-/// The largest number of times that a file is read again for one purpose.
+/// The maximum number of times a file is reread to test the fixes for one purpose.
 const TRIALS_MAX: usize = 96;
-/// The number of bytes that these trials may read together. A larger file still gets [`TRIALS_MIN`].
+/// The total byte budget for rereading a file to test fixes. Large files still get [`TRIALS_MIN`] attempts.
 const TRIAL_BYTES_MAX: usize = 1 << 29;
 const TRIALS_MIN: usize = 6;
 
-/// Reads a file with a map. Returns its verdict, or `None` if it is only read.
+/// A function that reads the file with the given mappings. Returns the verdict, or `None` if the file is parsed but not
+/// checked.
 pub(crate) type Trial<'t> = &'t dyn Fn(&Columns) -> Result<Option<Verdict>, Refusal>;
 
-/// A map with which the file is read.
+/// A set of `--map` entries with which the file can be read.
 struct Working {
     columns: Columns,
     verdict: Option<Verdict>,
-    /// The error about a guess in the map on which the verdict depends.
+    /// The ambiguity error, if the mappings include a guess that affects the verdict.
     guess: Option<FormatError>,
 }
 
-/// The search for a map with which a file is read.
+/// A search for `--map` entries that make a rejected file readable.
 struct RemedySearch<'t> {
     trial: Trial<'t>,
     tried: HashSet<String>,
     trials_left: usize,
-    /// The first error for which there was no remedy.
+    /// The first error that had no candidate fix.
     obstacle: Option<FormatError>,
 }
 
-/// Returns the error of a refusal with the remedies that work. `bytes` is the size of the file.
+/// Tests a rejected file's candidate fixes, and returns the error with the working ones appended. `bytes` is the file
+/// size.
 pub(crate) fn with_tried_remedies(
     refusal: Refusal,
     given: &Columns,
@@ -51,7 +54,7 @@ pub(crate) fn with_tried_remedies(
         if let Some(working) = search.best(given, &mut alike.iter().map(|remedy| &remedy.pairs)) {
             error.message += &format!("; {}, add {}", alike[0].purpose, working.columns.flag());
             if let Some(FormatError { line, message, .. }) = working.guess {
-                error.message += &format!("; that flag has a guess about line {line}: {message}");
+                error.message += &format!("; that flag includes a guess about line {line}: {message}");
             }
             has_remedy = true;
         }
@@ -66,7 +69,7 @@ pub(crate) fn with_tried_remedies(
 }
 
 impl RemedySearch<'_> {
-    /// Returns the best map that begins with the given one and one of these remedies.
+    /// Returns the best working mappings that extend `given` with one of `remedies`.
     fn best(&mut self, given: &Columns, remedies: &mut dyn Iterator<Item = &MapPairs>) -> Option<Working> {
         let mut vacuous = None;
         for pairs in remedies {
@@ -78,7 +81,7 @@ impl RemedySearch<'_> {
         vacuous
     }
 
-    /// Tries a map, and adds to it until the file is read. Each level of the recursion uses up a trial.
+    /// Tries `columns`, extending it until the file can be read. Each recursion level consumes one attempt.
     fn complete(&mut self, columns: Columns) -> Option<Working> {
         if self.trials_left == 0 || !self.tried.insert(columns.to_string()) {
             return None;

@@ -1,6 +1,6 @@
-//! Transactions that are recorded by session, in flat lists: 16 bytes for each step.
+//! Flat storage for transactions recorded by session, at 16 bytes per step.
 //!
-//! As nested values, a step would take ten times as much. They are made only for the transactions that a message names.
+//! Nested values would take ten times as much memory, so they are built only for transactions that appear in a message.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,17 +15,17 @@ use crate::value_numbers::ValueNumbers;
 pub(crate) struct SessionStep {
     pub(crate) key: u32,
     pub(crate) is_write: bool,
-    /// True if the value is an index into the list of other values, false if it is the number itself.
+    /// True if `value` is an index into `SessionSteps::others`; false if it is the integer value itself.
     is_listed: bool,
     value: i64,
 }
 
-/// The steps of all transactions of a file.
+/// The steps of all transactions in a file.
 #[derive(Debug, Default)]
 pub(crate) struct SessionSteps {
     pub(crate) steps: Vec<SessionStep>,
     keys: ValueNumbers,
-    /// The values that are no whole numbers of 63 bits.
+    /// The values that do not fit in an `i64`.
     others: Vec<Value>,
 }
 
@@ -45,13 +45,13 @@ impl SessionSteps {
         self.steps.push(SessionStep { key, is_write, is_listed, value });
     }
 
-    /// Iterates over the keys in the order of their indices.
+    /// Iterates over the keys in index order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Value> {
         self.keys.values().iter()
     }
 
-    /// Returns the value of a step. Registers hold zero at first, so zero is nil. A read of it may then have seen the initial value
-    /// or a write.
+    /// Returns a step's value. Registers start at zero, so zero maps to nil. A read of zero may have seen either the
+    /// initial value or a write.
     #[inline]
     pub(crate) fn value(&self, step: SessionStep) -> Value {
         match (step.is_listed, step.value) {
@@ -62,17 +62,17 @@ impl SessionSteps {
     }
 }
 
-/// A transaction of a session.
+/// A transaction within a session.
 #[derive(Clone, Debug)]
 pub(crate) struct SessionTransaction {
-    /// The positions of its steps.
+    /// The index range of the transaction's steps.
     pub(crate) steps: Range<usize>,
     pub(crate) is_committed: bool,
     pub(crate) line: u64,
     pub(crate) offset: usize,
 }
 
-/// A transaction with its client and its stamps.
+/// A transaction with its client and logical timestamps.
 #[derive(Debug)]
 pub(crate) struct StampedTransaction {
     pub(crate) transaction: SessionTransaction,
@@ -81,7 +81,7 @@ pub(crate) struct StampedTransaction {
     pub(crate) completed: u64,
 }
 
-/// The transactions of all sessions, in the order of their stamps.
+/// The transactions of all sessions, in timestamp order.
 #[derive(Debug)]
 pub(crate) struct SessionTable {
     pub(crate) transactions: Vec<StampedTransaction>,

@@ -1,4 +1,4 @@
-//! The text of a recorded history, its lines, and errors at a place in it.
+//! The source text of a history, with line iteration and error locations.
 
 use std::ops::Range;
 
@@ -9,23 +9,23 @@ use super::error::{FormatError, shortened};
 use super::limits::Limits;
 use crate::history::Malformed;
 
-/// The number of characters of a line that an excerpt shows.
+/// The maximum length of a line excerpt, in characters.
 const EXCERPT_CHARS: usize = 96;
-/// The number of characters of a message. Messages may quote names of any length.
+/// The maximum length of an error message, in characters. Messages may quote arbitrarily long names.
 const MESSAGE_CHARS: usize = 500;
 
-/// The number of bytes from which the number of lines is estimated.
+/// The number of bytes sampled to estimate the line count.
 const SAMPLE_BYTES: usize = 1 << 14;
 
 /// The text of a recorded history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Source<'a> {
-    /// The name of the input, for errors.
+    /// The input's name, used in error messages.
     pub(crate) name: &'a str,
     /// The whole text without a byte order mark.
     pub(crate) text: &'a str,
     pub(crate) limits: Limits,
-    /// True if the history is read for a model program, which gets every field.
+    /// True if the history is read for a model program, which receives every field.
     pub(crate) keeps_fields: bool,
 }
 
@@ -56,7 +56,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Returns an error at a byte offset of the text.
+    /// Creates an error located at a byte offset.
     pub(crate) fn error(&self, offset: usize, message: impl Into<String>) -> FormatError {
         let mut offset = offset.min(self.text.len());
         while !self.text.is_char_boundary(offset) {
@@ -66,13 +66,13 @@ impl<'a> Source<'a> {
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let line_end = self.text[offset..].find('\n').map_or(self.text.len(), |newline| offset + newline);
         let column = self.text[line_start..offset].chars().count();
-        // The excerpt starts with the line if it can still show the offset.
+        // Start the excerpt at the beginning of the line if the offset would still be visible.
         let skipped = if column < EXCERPT_CHARS * 3 / 4 { 0 } else { column - EXCERPT_CHARS / 2 };
         let line = self.text[line_start..line_end].trim_end_matches('\r');
         let from = line.char_indices().nth(skipped).map_or(line.len(), |(index, _)| index);
         let mark = if skipped > 0 { "…" } else { "" };
         let mut excerpt = format!("{mark}{}", shortened(&line[from..], EXCERPT_CHARS));
-        // An object of indented JSON has nothing in its first line.
+        // In pretty-printed JSON, an object's first line holds only the brace.
         if line.trim() == "{" {
             let lines: Vec<&str> =
                 self.text[line_start..].lines().take(EXCERPT_CHARS).map(str::trim).collect();
@@ -98,12 +98,12 @@ impl<'a> Source<'a> {
             Malformed::TooLarge { .. } => 1,
         };
         let message = malformed.to_string();
-        // The error has the place already.
+        // `FormatError` already includes the location.
         let cause = message.split_once(": ").map_or(&*message, |(_, cause)| cause);
         self.error(self.line_offset(line), cause)
     }
 
-    /// Returns the error for the first operation beyond the largest number.
+    /// Builds the error for the first operation that exceeds the limit.
     pub(crate) fn too_many_operations(&self, offset: usize) -> FormatError {
         let bound = self.limits.operations_max;
         self.error(
@@ -112,32 +112,32 @@ impl<'a> Source<'a> {
         )
     }
 
-    /// Returns the byte offset of a line, counted from 1.
+    /// Returns the byte offset of a 1-based line number.
     pub(crate) fn line_offset(&self, line: u64) -> usize {
         let skipped = usize::try_from(line.saturating_sub(1)).unwrap_or(usize::MAX);
         self.text.split_inclusive('\n').take(skipped).map(str::len).sum()
     }
 
-    /// Estimates the number of lines of a part of the text from a sample.
+    /// Estimates the number of lines in a byte range by sampling.
     pub(crate) fn estimated_lines(self, part: Range<usize>) -> usize {
-        // Lines get longer with their stamps, so the first ones alone would give too large an estimate.
+        // Lines get longer as timestamps grow, so sampling the first lines would overestimate the count.
         let sample = &self.text.as_bytes()[part.start + part.len() / 4..part.end];
         let sample = &sample[..sample.len().min(SAMPLE_BYTES)];
         memchr_iter(b'\n', sample).count() * (part.len() / sample.len().max(1))
     }
 
-    /// Returns the lines of a part of the text, counted from the beginning of the part.
+    /// Returns the lines in a byte range, numbered from the start of the range.
     pub(crate) fn lines_within(self, part: Range<usize>) -> SourceLines<'a> {
         SourceLines { source: self, offset: part.start, end: part.end, number: 0 }
     }
 }
 
-/// Returns the first bytes of a text, up to the end of a character.
+/// Returns the longest prefix of at most `bytes_max` bytes that ends on a character boundary.
 pub(crate) fn beginning(text: &str, bytes_max: usize) -> &str {
     (0..=bytes_max.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
 }
 
-/// Finds the lines of ascending byte offsets, in linear time for all of them.
+/// Converts ascending byte offsets to line numbers, in linear total time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LineCounter {
     offset: usize,
@@ -145,12 +145,12 @@ pub(crate) struct LineCounter {
 }
 
 impl LineCounter {
-    /// Returns a counter whose first line is at a byte offset.
+    /// Creates a counter whose line 1 starts at `offset`.
     pub(crate) fn new(offset: usize) -> Self {
         Self { offset, line: 1 }
     }
 
-    /// Returns the line of a byte offset of the text, which is not before the last one.
+    /// Returns the line number at `offset`, which must not precede the previous call's offset.
     pub(crate) fn line(&mut self, text: &str, offset: usize) -> u64 {
         self.line += memchr_iter(b'\n', &text.as_bytes()[self.offset..offset]).count() as u64;
         self.offset = offset;
@@ -161,7 +161,7 @@ impl LineCounter {
 /// A line of a recorded history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SourceLine<'a> {
-    /// The number of the line, from 1.
+    /// The 1-based line number.
     pub(crate) number: u64,
     /// The byte offset of the line in the whole text.
     pub(crate) offset: usize,
@@ -174,13 +174,13 @@ impl SourceLine<'_> {
         self.text.trim_start().is_empty()
     }
 
-    /// Returns the byte offset, in the whole text, of a part of the line.
+    /// Returns the source offset of `part`, which must be a substring of this line.
     pub(crate) fn offset_of(&self, part: &str) -> usize {
         self.offset + (part.as_ptr() as usize - self.text.as_ptr() as usize)
     }
 }
 
-/// The lines of a part of a source, see [`Source::lines_within`].
+/// An iterator over the lines in one chunk of a source. See [`Source::lines_within`].
 #[derive(Clone, Debug)]
 pub(crate) struct SourceLines<'a> {
     source: Source<'a>,

@@ -1,13 +1,13 @@
-//! The parts of a recorded history that no verdict needs: its faults, and the nodes of its operations.
+//! History metadata that does not affect the verdict: faults, and the node of each operation.
 //!
-//! They are read in a second pass, only for a report, so that judging pays nothing for them.
+//! It is read in a second pass, and only for reports, so it adds no cost to checking.
 
 use std::collections::BTreeMap;
 
 use super::functions::is_nemesis;
 use super::raw::{RawOperation, Time};
 
-/// An event of the process `nemesis`.
+/// An event recorded by the `nemesis` process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultEvent {
     /// The name of the event, such as `start-partition`.
@@ -16,21 +16,21 @@ pub struct FaultEvent {
     pub value: String,
     /// The time of the event, if it was recorded.
     pub time: Option<Time>,
-    /// The line of the event, from 1.
+    /// The event's 1-based line number.
     pub line: u64,
 }
 
-/// The faults of a recorded history, and the nodes of its operations.
+/// The faults in a recorded history, and the node that handled each operation.
 #[derive(Clone, Debug, Default)]
 pub struct Surroundings {
-    /// The events of faults, in the recorded order.
+    /// The fault events, in recorded order.
     pub faults: Vec<FaultEvent>,
-    /// The node of each event that names one, by the byte offset of the event.
+    /// The node of each event that specifies one, keyed by the event's byte offset.
     nodes: BTreeMap<usize, String>,
 }
 
 impl Surroundings {
-    /// Returns the node that answered an operation, or else the one to which it was sent.
+    /// Returns the node that responded to an operation, falling back to the node it was sent to.
     pub fn node(&self, operation: &RawOperation) -> Option<&str> {
         let mut places = operation.completion.into_iter().chain([operation.invocation]);
         places.find_map(|place| self.nodes.get(&place.offset)).map(String::as_str)

@@ -1,8 +1,8 @@
-//! Every level that a history can be checked against, in one table. The closed enum [`IsolationLevel`] names the first ones.
+//! The table of all consistency levels. The exhaustive [`IsolationLevel`] enum covers the first entries.
 //!
-//! An *exact* level is decided: it has the rules of its base, and its scope says whether it also keeps session order or real-time
-//! order. A *bracketed* level lies between two exact levels: it holds if the stronger one does, and it is violated if the weaker
-//! one is or if an anomaly is found that it forbids.
+//! An *exact* level is checked directly: it uses the rules of its base level, and its scope says whether session order
+//! or real-time order also applies. A *bracketed* level lies between two exact levels. It holds if the stronger one
+//! holds, and is violated if the weaker one is violated or an anomaly that it forbids is found.
 
 use std::fmt;
 use std::str::FromStr;
@@ -19,7 +19,8 @@ use super::IsolationLevel::{
 use super::{Anomaly, CycleScope, IsolationLevel};
 use crate::quote::UnknownName;
 
-/// A level that a history can be checked against. Every [`IsolationLevel`] converts to one, and [`ConsistencyLevel::all`] has more.
+/// A consistency level that a history can be checked against. A superset of [`IsolationLevel`]; see
+/// [`ConsistencyLevel::all`].
 ///
 /// ```
 /// use squall_checker::isolation::{IsolationLevel, ConsistencyLevel};
@@ -34,19 +35,19 @@ pub struct ConsistencyLevel(usize);
 struct LevelDefinition {
     name: &'static str,
     description: &'static str,
-    /// The rules that reads and writes must follow. Other fields may add to them.
+    /// The base level, whose rules for reads and writes apply. The other fields may add rules.
     base: IsolationLevel,
-    /// The kinds of edges that count in the cycles which the level forbids.
+    /// The edge kinds that can be part of a forbidden cycle.
     scope: CycleScope,
-    /// `None` for an exact level.
+    /// How to decide a bracketed level. `None` for a level that is checked exactly.
     bracket: Option<Bracket>,
 }
 
-/// The facts by which a bracketed level is decided, beside its base.
+/// Decides a level that has no exact check, by bounding it between its base and a stronger level.
 struct Bracket {
-    /// The stronger level that proves it.
+    /// A stronger level that implies this one.
     proof: IsolationLevel,
-    /// The anomalies that it forbids beyond its base.
+    /// The anomalies that this level forbids in addition to those its base forbids.
     forbids: &'static [Anomaly],
 }
 
@@ -79,7 +80,7 @@ const G_SINGLE: &[Anomaly] = &[Anomaly::LostUpdate, Anomaly::GSingle(Dependencie
 const COMMITTED_TO_SNAPSHOT: (IsolationLevel, IsolationLevel) = (ReadCommitted, SnapshotIsolation);
 const ATOMIC_TO_SNAPSHOT: (IsolationLevel, IsolationLevel) = (ReadAtomic, SnapshotIsolation);
 
-/// All levels. The first ones are those of [`IsolationLevel::ALL`], in the same order.
+/// All levels, starting with [`IsolationLevel::ALL`] in the same order.
 #[rustfmt::skip]
 static DEFINITIONS: [LevelDefinition; 32] = [
     exact("read-uncommitted", ReadUncommitted, Dependencies,
@@ -87,7 +88,7 @@ static DEFINITIONS: [LevelDefinition; 32] = [
     exact("read-committed", ReadCommitted, Dependencies,
         "reads observe committed values, and no two transactions depend on each other (Adya, PL-2)"),
     exact("monotonic-reads", MonotonicReads, Dependencies,
-        "read committed, and what a process observes of a key never goes back"),
+        "read committed, and a process's reads of a key never go back to an older version"),
     exact("monotonic-writes", MonotonicWrites, Dependencies,
         "read committed, and the writes of a process keep their order"),
     exact("read-your-writes", ReadYourWrites, Dependencies,
@@ -97,11 +98,11 @@ static DEFINITIONS: [LevelDefinition; 32] = [
     exact("biswas-enea-read-committed", BiswasEneaReadCommitted, Dependencies,
         "read committed as Biswas and Enea define it: what was observed once is not missed later"),
     exact("read-atomic", ReadAtomic, Dependencies,
-        "a transaction observes its own writes, and all or nothing of others (Bailis and others)"),
+        "a transaction observes its own writes, and all or none of another's (Bailis et al.)"),
     exact("biswas-enea-read-atomic", BiswasEneaReadAtomic, Dependencies,
         "read atomic as Biswas and Enea define it: also observes earlier transactions of the process"),
     exact("causal", Causal, Dependencies,
-        "a transaction observes all that led to it, over processes and reads (Biswas and Enea)"),
+        "a transaction observes everything that causally precedes it (Biswas and Enea)"),
     exact("snapshot-isolation", SnapshotIsolation, Dependencies,
         "reads come from one snapshot, and of two concurrent writes to a key one aborts (Adya)"),
     exact("repeatable-read", RepeatableRead, Dependencies,
@@ -109,9 +110,9 @@ static DEFINITIONS: [LevelDefinition; 32] = [
     exact("serializable", Serializable, Dependencies,
         "a serial order explains all reads (Adya, PL-3)"),
     exact("strong-session-serializable", StrongSessionSerializable, SessionOrder,
-        "a serial order that keeps the order of each process; also called sequential (Lamport)"),
+        "a serial order that respects session order; also called sequential (Lamport)"),
     exact("strict-serializable", StrictSerializable, RealTimeOrder,
-        "a serial order that keeps real time; for single objects: linearizable"),
+        "a serial order that respects real time; for single objects: linearizable"),
     exact("strong-session-snapshot-isolation", SnapshotIsolation, SessionOrder,
         "snapshot isolation in which a snapshot has all earlier transactions of its process (Daudjee and Salem)"),
     exact("strong-snapshot-isolation", SnapshotIsolation, RealTimeOrder,
@@ -125,7 +126,7 @@ static DEFINITIONS: [LevelDefinition; 32] = [
     exact("strong-read-uncommitted", ReadUncommitted, RealTimeOrder,
         "read uncommitted, and no write contradicts real time (Elle)"),
     bracketed("monotonic-atomic-view", (ReadCommitted, ReadAtomic), &[],
-        "between read-committed and read-atomic (Bailis and others); may be unknown"),
+        "between read-committed and read-atomic (Bailis et al.); may be unknown"),
     bracketed("cursor-stability", COMMITTED_TO_SNAPSHOT, LOST_UPDATE,
         "read committed without lost updates (Adya, PL-CS); may be unknown"),
     bracketed("monotonic-view", COMMITTED_TO_SNAPSHOT, &[],
@@ -139,16 +140,16 @@ static DEFINITIONS: [LevelDefinition; 32] = [
     bracketed("update-serializable", (ReadCommitted, Serializable), G_SINGLE,
         "between consistent-view and serializable (Adya, PL-3U); may be unknown"),
     bracketed("causal-cerone", ATOMIC_TO_SNAPSHOT, &[],
-        "causal consistency without sessions (Cerone and others); may be unknown"),
+        "causal consistency without sessions (Cerone et al.); may be unknown"),
     bracketed("prefix", ATOMIC_TO_SNAPSHOT, &[],
-        "snapshots of one order, in which writes may conflict (Cerone and others); may be unknown"),
+        "snapshots of one order, in which writes may conflict (Cerone et al.); may be unknown"),
     bracketed("rola", ATOMIC_TO_SNAPSHOT, LOST_UPDATE,
-        "read atomic without lost updates (Liu and others); may be unknown"),
+        "read atomic without lost updates (Liu et al.); may be unknown"),
     bracketed("parallel-snapshot-isolation", ATOMIC_TO_SNAPSHOT, G_SINGLE,
-        "snapshot isolation that allows long forks (Cerone and others); may be unknown"),
+        "snapshot isolation that allows long forks (Cerone et al.); may be unknown"),
 ];
 
-/// Other names of levels, in lower case, each with the name that is printed.
+/// Lowercase level aliases, each with its canonical name.
 const ALIASES: [(&str, &str); 21] = [
     ("sequential", "strong-session-serializable"),
     ("linearizable", "strict-serializable"),
@@ -173,10 +174,10 @@ const ALIASES: [(&str, &str); 21] = [
     ("strong-pl-2", "strong-read-committed"),
 ];
 
-/// The number of levels that are an [`IsolationLevel`]. They come first.
+/// The number of leading table entries that correspond to an [`IsolationLevel`].
 const CLASSIC: usize = IsolationLevel::ALL.len();
 
-/// For each level, one bit for each level that it implies.
+/// For each level, a bit set of the levels that it implies.
 static IMPLIED: LazyLock<Vec<u64>> = LazyLock::new(|| {
     let implied = |level: ConsistencyLevel| {
         ConsistencyLevel::all().filter(|weaker| level.entails(*weaker)).map(|weaker| 1 << weaker.0).sum()
@@ -185,9 +186,9 @@ static IMPLIED: LazyLock<Vec<u64>> = LazyLock::new(|| {
 });
 
 impl ConsistencyLevel {
-    /// Snapshot isolation in which each snapshot has the earlier transactions of its process.
+    /// Snapshot isolation in which each snapshot includes the process's earlier transactions.
     pub const STRONG_SESSION_SNAPSHOT_ISOLATION: Self = Self(CLASSIC);
-    /// Snapshot isolation in which each snapshot has all transactions that finished before its transaction began.
+    /// Snapshot isolation in which each snapshot includes all transactions that finished before its transaction began.
     pub const STRONG_SNAPSHOT_ISOLATION: Self = Self(CLASSIC + 1);
 
     pub(super) const COUNT: usize = DEFINITIONS.len();
@@ -205,28 +206,28 @@ impl ConsistencyLevel {
         &DEFINITIONS[self.0]
     }
 
-    /// Returns the level's name, as printed and as read from the command line.
+    /// Returns the level's name, as used in output and on the command line.
     pub fn name(self) -> &'static str {
         self.definition().name
     }
 
-    /// Returns a description of the level in one line, with the source of its definition.
+    /// Returns a one-line description of the level, including the source of its definition.
     pub fn description(self) -> &'static str {
         self.definition().description
     }
 
-    /// Returns the [`IsolationLevel`] that this level is, or that it adds to.
+    /// Returns the [`IsolationLevel`] that this level equals or extends.
     pub fn base(self) -> IsolationLevel {
         self.definition().base
     }
 
-    /// Returns the [`IsolationLevel`] that this level is. `None` if that enum does not have it.
+    /// Returns the equivalent [`IsolationLevel`], if there is one.
     pub(crate) fn isolation_level(self) -> Option<IsolationLevel> {
         IsolationLevel::ALL.get(self.0).copied()
     }
 
-    /// Returns true if every history of this level also has the level `weaker`, as far as checks rely on it. A level
-    /// implies itself.
+    /// Returns true if every history that satisfies this level also satisfies `weaker`. Covers only the implications
+    /// that checks rely on. A level implies itself.
     pub fn implies(self, weaker: Self) -> bool {
         IMPLIED[self.0] >> weaker.0 & 1 == 1
     }
@@ -235,7 +236,7 @@ impl ConsistencyLevel {
         if let Some(bracket) = &weaker.definition().bracket {
             return self == weaker || self.base().implies(bracket.proof);
         }
-        // Snapshots that keep session order are causal, which snapshot isolation alone is not.
+        // Snapshot isolation is causal only if it also respects session order.
         let is_causal = self.base() == SnapshotIsolation && self.scope() >= SessionOrder;
         let has_rules = self.base().implies(weaker.base()) || (is_causal && Causal.implies(weaker.base()));
         has_rules && self.scope() >= weaker.scope()
@@ -250,34 +251,34 @@ impl ConsistencyLevel {
                 || bracket.is_some_and(|bracket| bracket.forbids.contains(&anomaly)))
     }
 
-    /// Returns the kinds of edges that count in the cycles which the level forbids.
+    /// Returns the edge kinds that can be part of a forbidden cycle.
     pub(crate) fn scope(self) -> CycleScope {
         self.definition().scope
     }
 
-    /// Returns the stronger level that proves a bracketed level. `None` for a level that is decided exactly.
+    /// Returns the stronger level that is checked to prove this one, or `None` if this level is checked exactly.
     pub(crate) fn proven_by(self) -> Option<Self> {
         self.definition().bracket.as_ref().map(|bracket| bracket.proof.into())
     }
 
-    /// Returns serializability with the order of a scope.
+    /// Returns the variant of serializability that respects the ordering in `scope`.
     pub(crate) fn serial(scope: CycleScope) -> Self {
         [Serializable, StrongSessionSerializable, StrictSerializable][scope as usize].into()
     }
 
-    /// Returns snapshot isolation with the order of a scope.
+    /// Returns the variant of snapshot isolation that respects the ordering in `scope`.
     pub(crate) fn snapshot(scope: CycleScope) -> Self {
         [SnapshotIsolation.into(), Self::STRONG_SESSION_SNAPSHOT_ISOLATION, Self::STRONG_SNAPSHOT_ISOLATION]
             [scope as usize]
     }
 
-    /// Returns the narrowest scope whose order a serial order must keep to prove this level.
+    /// Returns the narrowest scope that a serial order must respect to prove this level.
     pub(crate) fn scope_of_proof(self) -> CycleScope {
         let proves = |scope: &CycleScope| Self::serial(*scope).implies(self);
         [Dependencies, SessionOrder].into_iter().find(proves).unwrap_or(RealTimeOrder)
     }
 
-    /// Returns what is left of the level for a history without times: session order instead of real-time order.
+    /// Weakens the level for a history without timestamps, replacing real-time order with session order.
     pub(crate) fn without_real_time(self) -> Self {
         let is_left = |level: &Self| level.scope() == SessionOrder && level.base() == self.base();
         match self.scope() {
@@ -308,7 +309,7 @@ impl fmt::Display for ConsistencyLevel {
 impl FromStr for ConsistencyLevel {
     type Err = UnknownName;
 
-    /// Reads a name in any letter case, also as Elle's keyword: `:PL-2+`.
+    /// Parses a level name, ignoring case. Also accepts Elle keywords such as `:PL-2+`.
     fn from_str(text: &str) -> Result<Self, UnknownName> {
         let name = text.strip_prefix(':').unwrap_or(text).to_lowercase();
         let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name.as_str(), |(_, name)| name);

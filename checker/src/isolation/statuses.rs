@@ -1,4 +1,4 @@
-//! The result of a check for every level: which ones hold, which are violated, and which stay undecided.
+//! Per-level check results: which levels hold, which are violated, and which are undecided.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use super::{Anomaly, ConsistencyLevel, IsolationLevel, LevelStatus};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LevelStatuses {
     statuses: [LevelStatus; ConsistencyLevel::COUNT],
-    /// The level that was asked for. The text names it, and else only levels that are an [`IsolationLevel`].
+    /// The requested level. `Display` considers only this level and the [`IsolationLevel`] variants.
     pub(crate) asked: ConsistencyLevel,
 }
 
@@ -23,26 +23,26 @@ impl LevelStatuses {
         self.status_of(level.into())
     }
 
-    /// Returns the status of any level, also of one that is no [`IsolationLevel`].
+    /// Returns the status of any level, including those that are not an [`IsolationLevel`].
     pub fn status_of(&self, level: ConsistencyLevel) -> LevelStatus {
         self.statuses[level.index()]
     }
 
-    /// Marks every level that an anomaly violates.
+    /// Marks every level that forbids `anomaly` as violated.
     pub(crate) fn mark_violated(&mut self, anomaly: Anomaly) {
         for level in ConsistencyLevel::all().filter(|level| level.forbids(anomaly)) {
             self.statuses[level.index()] = LevelStatus::Violated;
         }
     }
 
-    /// Marks a level that does not hold, and every level that implies it.
+    /// Marks `weak` and every level that implies it as violated.
     pub(crate) fn mark_broken(&mut self, weak: ConsistencyLevel) {
         for level in ConsistencyLevel::all().filter(|level| level.implies(weak)) {
             self.statuses[level.index()] = LevelStatus::Violated;
         }
     }
 
-    /// Marks a level that holds, and every level that it implies.
+    /// Marks `strong` and every level that it implies as holding.
     pub(crate) fn mark_held(&mut self, strong: ConsistencyLevel) {
         for level in ConsistencyLevel::all().filter(|level| strong.implies(*level)) {
             assert!(
@@ -63,7 +63,8 @@ impl LevelStatuses {
         self.extremes(LevelStatus::Violated, None).into_iter().map(ConsistencyLevel::base).collect()
     }
 
-    /// Returns the strongest levels that hold or the weakest that are violated, among all of [`IsolationLevel`] and `also`.
+    /// Returns the strongest levels that hold or the weakest that are violated, among the [`IsolationLevel`] variants
+    /// and `also`.
     fn extremes(&self, status: LevelStatus, also: Option<ConsistencyLevel>) -> Vec<ConsistencyLevel> {
         let is_candidate =
             |level: &ConsistencyLevel| level.isolation_level().is_some() || also == Some(*level);
@@ -82,7 +83,7 @@ impl LevelStatuses {
 }
 
 impl fmt::Display for LevelStatuses {
-    /// Writes `serializable holds; strict-serializable does not`.
+    /// Formats a summary such as `serializable holds; strict-serializable does not`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = |levels: &[ConsistencyLevel]| {
             levels.iter().map(|level| level.name()).collect::<Vec<_>>().join(" and ")

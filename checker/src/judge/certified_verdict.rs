@@ -13,23 +13,23 @@ use crate::model::FailedCas;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict};
 use crate::verify::NotProven;
 
-/// The version of the file's format.
+/// The certificate file format version.
 const SCHEMA: u32 = 1;
 
 /// A verdict on a recorded history, with its certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertifiedVerdict {
     schema: u32,
-    /// The name of the history. It proves nothing.
+    /// The name of the history. Informational only.
     pub history: String,
     format: String,
-    /// The columns of a table, if their names were given.
+    /// The `--map` column mappings, if any.
     #[serde(default, skip_serializing_if = "Columns::is_empty")]
     columns: Columns,
     model: String,
     failed_cas: FailedCas,
     level: ConsistencyLevel,
-    /// The values of registers before the first operation, given or assumed.
+    /// The initial register values, whether specified or inferred.
     #[serde(default, skip_serializing_if = "InitialValues::is_absent")]
     initial: InitialValues,
     /// The verdict on the whole history.
@@ -38,7 +38,8 @@ pub struct CertifiedVerdict {
 }
 
 impl CertifiedVerdict {
-    /// Returns the verdict on a recording that was judged with these options and [`Bounds::certificates`](crate::Bounds).
+    /// Builds the certified verdict for a recording checked with `options` and with
+    /// [`Bounds::certificates`](crate::Bounds) enabled.
     pub fn new(recording: &Recording<'_>, options: &JudgeOptions, judged: &RecordingVerdict<'_>) -> Self {
         let assumed = match &judged.initial {
             Some(LikelyInitial { value, is_assumed: true }) => value.clone().into(),
@@ -59,26 +60,26 @@ impl CertifiedVerdict {
         }
     }
 
-    /// Sets the level, for a verdict of [`judge_at_level`](super::judge_at_level).
+    /// Sets the consistency level, for a verdict from [`judge_at_level`](super::judge_at_level).
     #[must_use]
     pub fn at_level(self, level: ConsistencyLevel) -> Self {
         Self { level, ..self }
     }
 
-    /// Returns the level of the verdict.
+    /// Returns the consistency level that was checked.
     pub fn level(&self) -> ConsistencyLevel {
         self.level
     }
 
-    /// Returns the columns of a table whose names were given.
+    /// Returns the column mappings used to read the history.
     pub fn columns(&self) -> &Columns {
         &self.columns
     }
 
-    /// Returns the format of the history and the model that judged it.
+    /// Returns the history's format and the model it was checked against.
     ///
     /// # Errors
-    /// Returns an error if this version does not know one of them.
+    /// Returns an error if this version does not recognize the schema, the format or the model.
     pub fn format_and_model(&self) -> Result<(Format, Model), UnknownName> {
         if self.schema != SCHEMA {
             return Err(UnknownName::new("schema", &self.schema.to_string(), &["1"]));
@@ -86,7 +87,7 @@ impl CertifiedVerdict {
         Ok((self.format.parse()?, self.model.parse()?))
     }
 
-    /// Returns the options under which the history has this verdict at [`Self::level`].
+    /// Returns the options that reproduce this verdict at [`Self::level`].
     pub fn options(&self, model: Model) -> JudgeOptions {
         JudgeOptions {
             model: Some(model),
@@ -97,10 +98,11 @@ impl CertifiedVerdict {
         }
     }
 
-    /// Verifies that the certificates prove the verdict on a recording, within bounds. Runs no check, only the verifier.
+    /// Verifies, within `bounds`, that the certificates prove the verdict for a recording. Does not rerun the check.
     ///
     /// # Errors
-    /// Returns an error if `model` cannot read the recording. The inner one says why the verdict is not proven.
+    /// The outer error means that `model` cannot read the recording. The inner error says why the verdict is not
+    /// proven.
     pub fn verify(
         &self,
         recording: &Recording<'_>,

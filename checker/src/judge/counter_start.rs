@@ -1,4 +1,5 @@
-//! A counter starts at zero unless the user says otherwise. If its first sum shows another start, the verdict must not depend on it.
+//! Detects verdicts that depend on a counter's initial value. A counter starts at zero unless the user says otherwise,
+//! but its first observed total may suggest a different start.
 
 use super::judge_one_reading;
 use crate::format::{FormatError, InvalidOperation, Recording};
@@ -9,7 +10,7 @@ use crate::transactions::ConsistencyLevel;
 use crate::value::Value;
 use crate::verdict::{Bounds, Verdict};
 
-/// Returns the refusal of a history that is invalid from zero on, if it is valid from the start that it shows.
+/// Returns an error if a history is invalid when the counter starts at zero, but valid with the inferred initial value.
 pub(super) fn ambiguity(
     recording: &Recording<'_>,
     options: &JudgeOptions,

@@ -1,4 +1,5 @@
-//! Finds out whether a history has observed anything. Writes that nothing reads are correct in every system, so they prove nothing.
+//! Detects vacuous histories that never observe the state. Writes that are never read pass on any system, so they prove
+//! nothing.
 
 use crate::format::{Ending, RawOperation, Recording, Signature, step_parts};
 use crate::history::op_id;
@@ -7,11 +8,11 @@ use crate::model::Model;
 use crate::value::Value;
 use crate::verdict::{CheckOutcome, Verdict};
 
-/// The models in which a write has a condition, so that its success says something about the state.
+/// The models with conditional writes, whose success reveals something about the state.
 const WITH_CONDITIONS: [&str; 2] = ["versioned-register", "etcd"];
 
-/// Makes a valid outcome vacuous if no completed operation has observed anything. Only the operations of built-in models are
-/// known well enough.
+/// Changes a valid outcome to vacuous if no completed operation observed the state. Applies only to built-in models,
+/// whose operations are known.
 pub(super) fn mark_unobserved(
     recording: &Recording<'_>,
     model: Model,
@@ -28,11 +29,11 @@ pub(super) fn mark_unobserved(
     let completed = (0..recording.len()).map(op_id).filter(|id| history.ending(*id) == Ending::Ok);
     if !completed.map(|id| recording.operation(id)).any(|raw| observes(&raw)) {
         outcome.verdict = Verdict::Vacuous;
-        outcome.reason = Some("no read completed, so nothing was observed: nothing to judge".to_owned());
+        outcome.reason = Some("no read completed, so nothing was observed: nothing to check".to_owned());
     }
 }
 
-/// Returns true if a completed operation may have returned something of the state.
+/// Returns true if a completed operation may have observed the state.
 fn observes(raw: &RawOperation) -> bool {
     let has_result = raw.output != Some(Value::Nil) && raw.output != raw.input;
     match Signature::from_name(&raw.function) {

@@ -1,4 +1,4 @@
-//! Proposes remedies for a recording that is read, but that no model can judge.
+//! Suggests fixes for a recording that parses but that no model can check.
 
 use std::sync::Arc;
 
@@ -10,12 +10,12 @@ use crate::model::{JudgeOptions, UsedFunctions};
 use crate::registry::{is_known_function, nearest_function};
 use crate::value::Value;
 
-/// The functions that `--map` can give another name, for operations that take a value and for those that take none.
+/// The functions that `--map` can map a name to: first those that take a value, then those that do not.
 const FUNCTIONS: [&[&str]; 2] = [
     &["write", "enqueue", "add", "append", "push", "cas"],
     &["read", "dequeue", "pop", "delete", "increment", "decrement", "acquire", "release"],
 ];
-/// Parts of names that suggest a function, beside its own name and its synonyms.
+/// Substrings of an operation name that suggest a function, in addition to its canonical name and synonyms.
 const HINTS: [(&str, &str); 8] = [
     ("get", "read"),
     ("select", "read"),
@@ -27,10 +27,10 @@ const HINTS: [(&str, &str); 8] = [
     ("incr", "increment"),
 ];
 
-/// The purpose of `--map strings=cells`.
+/// The phrase that introduces a `--map strings=cells` suggestion.
 const AS_CELLS: &str = "to read strings as numbers and lists";
 
-/// Returns the refusal for an error of a model, or the error if no map can help.
+/// Attaches candidate fixes to a model error, or returns the error unchanged if `--map` cannot help.
 pub(super) fn refusal(
     recording: &Recording<'_>,
     options: &JudgeOptions,
@@ -53,10 +53,10 @@ pub(super) fn refusal(
         function_with_result(recording, &error).map(|name| vec![("ignore", format!("result-of-{name}"))]);
     Ok(Refusal::from(error)
         .with_remedies(AS_CELLS, strings)
-        .with_remedies("to judge without such results", result))
+        .with_remedies("to check without such results", result))
 }
 
-/// Returns the function of the operation that completes in the line of an error, if it changes something and has a result.
+/// Returns the function of the operation that completes on the error's line, if it modifies state and has a result.
 fn function_with_result(recording: &Recording<'_>, error: &FormatError) -> Option<Arc<str>> {
     let has_result = |raw: &RawOperation| {
         let changes = !matches!(Signature::from_name(&raw.function), Signature::Query | Signature::Other);
@@ -66,7 +66,7 @@ fn function_with_result(recording: &Recording<'_>, error: &FormatError) -> Optio
     recording.operations().find(|raw| is_there(raw) && has_result(raw)).map(|raw| Arc::clone(&raw.function))
 }
 
-/// Returns the functions that the first unknown name may stand for: those that the name suggests, or else those that fit its values.
+/// Returns candidate mappings for the first unknown operation name, based on the name or, failing that, on its values.
 fn meanings(used: &UsedFunctions<'_, '_>) -> Vec<MapPairs> {
     let unknown = used.functions.iter().filter(|(name, _)| !is_known_function(name));
     let Some((name, _)) = unknown.min_by_key(|(_, id)| **id) else { return Vec::new() };
@@ -86,7 +86,7 @@ fn meanings(used: &UsedFunctions<'_, '_>) -> Vec<MapPairs> {
             || inputs().all(|input| input.as_ref().and_then(pair).is_some());
         functions.extend(takes_pair.then_some("cas"));
         functions.extend((takes_value && is_appended(used.recording, name)).then_some("append"));
-        // A file has one name for its reads.
+        // A file uses only one name for reads.
         functions.extend((!takes_value && used.functions.contains_key("read")).then_some("delete"));
         functions.extend(FUNCTIONS[usize::from(!takes_value)]);
         // A table may have one column for the argument and the result.
@@ -95,9 +95,10 @@ fn meanings(used: &UsedFunctions<'_, '_>) -> Vec<MapPairs> {
     functions.into_iter().map(|function| vec![(function, name.to_string())]).collect()
 }
 
-/// Returns true if other operations show many texts of this function behind another recorded text.
+/// Returns true if `function` looks like an append: many of its strings appear in other operations, right after another
+/// recorded string.
 fn is_appended(recording: &Recording<'_>, function: &str) -> bool {
-    /// The number of first operations that are looked at.
+    /// The number of leading operations to sample.
     const OPERATIONS_MAX: usize = 256;
     let (mut own, mut others) = (Vec::new(), Vec::new());
     for raw in recording.operations().take(OPERATIONS_MAX) {
@@ -107,7 +108,7 @@ fn is_appended(recording: &Recording<'_>, function: &str) -> bool {
         });
         if *raw.function == *function { own.extend(text) } else { others.extend(text) }
     }
-    // A read of "11" is no sign of an append if that text was written as a whole.
+    // Reading "11" does not indicate an append if "11" itself was written.
     others.retain(|other| !own.contains(other));
     let is_behind_another = |text: &&Arc<str>| {
         let mut heads = others.iter().filter_map(|other| other.strip_suffix(&***text));

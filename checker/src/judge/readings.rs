@@ -1,58 +1,58 @@
-//! Judges a file under each of its plausible readings, so that no guess decides a verdict alone.
+//! Checks a file under every plausible interpretation, so that a verdict never rests on a guess.
 //!
-//! A reading is one answer to each doubt of the reader, and each answer is a pair of `--map`. So the file is simply read again with
-//! that map. If the verdicts differ, the file is refused, and the message has the flag and the verdict of each reading.
+//! An interpretation resolves each ambiguity with `--map` entries, so the file is simply reread with those mappings. If
+//! the verdicts differ, the file is rejected with a message that lists the flag and verdict for each interpretation.
 
 use crate::format::{Columns, Doubt, FormatError, MapPairs, Recording, Refusal, Strictness};
 use crate::sort::SharedSort;
 use crate::verdict::{CheckOutcome, Verdict};
 
-/// The largest number of further readings of one file.
+/// The maximum number of alternative interpretations checked per file.
 const READINGS_MAX: usize = 48;
-/// The largest number of lines of a violation that a refusal names.
+/// The maximum number of a violation's line numbers listed in an error.
 const LINES_MAX: usize = 6;
 
-/// Judges a recording under the reading that it has. `None` if no model can read it.
+/// A function that checks a recording as it was read. Returns `None` if no model can read it.
 pub(super) type Judge<'j> = &'j dyn Fn(&Recording<'_>) -> Option<CheckOutcome>;
 
-/// One answer to each doubt, with its verdict.
+/// An interpretation of a file that resolves every ambiguity, with its verdict.
 #[derive(Clone)]
 struct Reading {
     columns: Columns,
     verdict: Verdict,
-    /// The lines of the first violation.
+    /// The line numbers involved in the first violation.
     lines: Vec<u64>,
-    /// The number of answers that are not the likely ones.
+    /// The number of ambiguities resolved in a way other than the most likely one.
     unlikely: usize,
 }
 
-/// The result of judging all readings.
+/// The result of comparing the verdicts of all interpretations.
 pub(super) enum Agreement {
-    /// No reading contradicts the usual one.
+    /// No interpretation contradicts the default one.
     Agreed,
-    /// No verdict differs, but that of the reading with this flag is unknown.
+    /// No verdicts conflict, but the verdict is unknown under the interpretation selected by this flag.
     Undecided(String),
-    /// The verdicts differ. The error is complete, and the pairs are those of the most likely reading.
+    /// The verdicts differ. Holds the final error and the `--map` entries for the most likely interpretation.
     Differs(FormatError, MapPairs),
-    /// The readings cannot all be judged.
+    /// Some interpretations could not be checked.
     Unchecked(Refusal),
 }
 
 struct Comparison<'j> {
     judge: Judge<'j>,
     readings_left: usize,
-    /// The doubt on whose answer the verdict was first seen to depend.
+    /// The first ambiguity found to affect the verdict.
     decisive: Option<Doubt>,
-    /// The first doubt of which an answer could not be judged.
+    /// The first ambiguity with an interpretation that could not be checked.
     unchecked: Option<Doubt>,
 }
 
-/// Judges the other readings of a recording whose usual one has this outcome.
+/// Checks a recording's alternative interpretations and compares them with `outcome`, the result of the default one.
 pub(super) fn compare(recording: &Recording<'_>, outcome: &CheckOutcome, judge: Judge<'_>) -> Agreement {
     let mut comparison = Comparison { judge, readings_left: READINGS_MAX, decisive: None, unchecked: None };
     let usual = Reading::new(recording, recording.columns(), outcome, 0);
     let mut readings = comparison.readings(recording, &recording.remarks.doubts, usual);
-    // No test is written to observe nothing.
+    // Rank vacuous interpretations last, since no test is meant to observe nothing.
     readings.sort_shared_by_key(|reading| (reading.verdict == Verdict::Vacuous, reading.unlikely));
     if let Some(doubt) = comparison.decisive {
         let cause = format!("{}, and the verdict depends on it", doubt.question);
@@ -82,7 +82,7 @@ impl Reading {
         Self { columns, verdict: outcome.verdict, lines, unlikely }
     }
 
-    /// Returns the flag and the verdict as a part of a message.
+    /// Formats the flag and verdict as a clause of an error message.
     fn sentence(&self) -> String {
         let lines: Vec<String> = self.lines.iter().map(u64::to_string).collect();
         let place = match lines.as_slice() {
@@ -95,9 +95,10 @@ impl Reading {
 }
 
 impl Comparison<'_> {
-    /// Returns the readings that answer these doubts in any way. `usual` is the one that takes the first answer to each.
+    /// Returns the interpretations for all ways of resolving the given ambiguities. `usual` takes the first choice for
+    /// each.
     ///
-    /// Each level of the recursion answers a doubt.
+    /// Each recursion level resolves one ambiguity.
     fn readings(&mut self, recording: &Recording<'_>, doubts: &[Doubt], usual: Reading) -> Vec<Reading> {
         let Some((doubt, later)) = doubts.split_first() else { return vec![usual] };
         let unlikely = |index: usize| usual.unlikely + usize::from(index != doubt.likely);
@@ -119,7 +120,7 @@ impl Comparison<'_> {
                 Strictness::Unrelated | Strictness::OtherOutcomes => false,
             };
             if is_implied && index == doubt.likely {
-                // The usual readings stand for the likely ones, which are not judged.
+                // The likely interpretations are not checked, so the default ones stand in for them.
                 all[..usual_count].iter_mut().for_each(|reading| reading.unlikely -= 1);
             }
             let others = match answered(index) {
@@ -134,14 +135,15 @@ impl Comparison<'_> {
             }
             all.extend(others);
         }
-        // If no other answer can be read, the only one left is still a guess.
+        // Even if no alternative is readable, the remaining interpretation is still a guess.
         if !has_alternative && doubt.drops_field {
             self.unchecked.get_or_insert_with(|| doubt.clone());
         }
         all
     }
 
-    /// Returns the readings under a map that answers a doubt. There are none if the file cannot be read with it.
+    /// Rereads the file with mappings that resolve one ambiguity. Returns the resulting interpretations, or none if
+    /// reading fails.
     fn read_again(
         &mut self,
         recording: &Recording<'_>,
@@ -161,8 +163,9 @@ impl Comparison<'_> {
     }
 }
 
-/// Returns true if the verdict of the usual reading must not stand beside that of another one. A history that is valid under a
-/// stricter reading, and shows nothing under the usual one, stays vacuous. One whose only observations are guessed is not valid.
+/// Returns true if the default interpretation's verdict conflicts with an alternative's. A history that is vacuous by
+/// default and valid under a stricter interpretation stays vacuous. A history whose only observations rest on a guess
+/// is not valid.
 fn contradict(usual: Verdict, other: Verdict, strictness: Strictness) -> bool {
     match (usual, other) {
         (Verdict::Unknown, _) | (_, Verdict::Unknown) => false,

@@ -1,11 +1,11 @@
-//! Finds replies that are not the answers to their requests. Each is a fault of the system, whatever the model is.
+//! Detects replies that do not match their requests. Under any model, such a reply is a bug in the system under test.
 //!
 //! ```text
 //! invoke   txn [[r x nil] [w y 1]]
-//! ok       txn [[r x 3]]              the system has answered one of two steps
+//! ok       txn [[r x 3]]              the system replied to only one of two steps
 //! ```
 //!
-//! If most writes of a history return another value than they wrote, that is the way in which the history was recorded, and no
+//! If most writes return something other than the written value, that is a recording convention rather than a
 //! violation.
 
 use crate::certificate::{Certificate, Proof, ProvenAnomaly};
@@ -20,21 +20,21 @@ use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict, Violation};
 use crate::verify::NotProven;
 
-/// The name of the check, and that of its violations.
+/// The check name and the violation kind.
 const NAMES: (&str, &str) = ("protocol", "malformed");
-/// The largest number of replies that are reported.
+/// The maximum number of mismatched replies to report.
 const VIOLATIONS_MAX: usize = 16;
 
-/// A history with replies that do not answer their requests.
+/// A history with replies that do not match their requests.
 #[derive(Debug)]
 pub(super) struct WrongReplies {
     operations: Vec<RawOperation>,
-    /// The operations with such a reply, each with a sentence about it. There is at least one.
+    /// The operations with a mismatched reply, each with a description. Never empty.
     wrong: Vec<(OpId, String)>,
 }
 
 impl WrongReplies {
-    /// Returns the replies for another key than that of their request, if there are any.
+    /// Returns the replies whose key differs from their request's, if any.
     pub(super) fn for_other_keys(recording: &Recording<'_>) -> Option<Self> {
         let others = &recording.remarks.other_keys;
         let operations: Vec<RawOperation> =
@@ -47,7 +47,7 @@ impl WrongReplies {
         Some(Self { operations, wrong })
     }
 
-    /// Returns the wrong replies if the first of them is the reason why a model cannot read the recording.
+    /// Returns the mismatched replies if the first one is what caused the model's read `error`.
     pub(super) fn behind(recording: &Recording<'_>, error: &FormatError) -> Option<Self> {
         let operations: Vec<RawOperation> = recording.table()?.iter().collect();
         let completed = || operations.iter().enumerate().filter(|(_, raw)| raw.ending == Ending::Ok);
@@ -83,12 +83,12 @@ fn steps(value: &Value) -> Option<Vec<(&str, &Value, &Value)>> {
         .collect()
 }
 
-/// Returns true if a completion does not repeat what its invocation has fixed: steps, keys and written values.
+/// Returns true if a completion does not echo its invocation's steps, keys and written values.
 fn is_wrong(raw: &RawOperation) -> bool {
     let (Some(request), Some(reply)) = (&raw.input, &raw.output) else { return false };
     let Some(asked) = steps(request).filter(|asked| !asked.is_empty()) else {
         let stores = matches!(Signature::from_name(&raw.function), Signature::Store | Signature::Cas);
-        // A reply such as [value version] repeats the request, and says more.
+        // A reply such as `[value version]` echoes the request and adds information.
         let repeats = reply == request || reply.as_list().is_some_and(|items| items.contains(request));
         return (stores || &*raw.function == "add") && *reply != Value::Nil && !repeats;
     };
@@ -106,7 +106,7 @@ fn is_wrong(raw: &RawOperation) -> bool {
 fn sentence(raw: &RawOperation) -> String {
     let (request, reply) =
         (by_process(&raw.to_string(), raw.process), raw.output.clone().unwrap_or_default());
-    format!("{request} got the reply {}, which is no answer to it", brief(&reply.to_string()))
+    format!("{request} got the reply {}, which does not match the request", brief(&reply.to_string()))
 }
 
 impl JudgedHistory for WrongReplies {
@@ -153,7 +153,7 @@ impl JudgedHistory for WrongReplies {
         Lane { id, process, words: self.describe(id), invoked, returned, failed: ending == Ending::Fail }
     }
 
-    /// The proof names an operation whose request and reply show the violation by themselves.
+    /// Verifies that the certificate identifies an operation whose request and reply alone show the violation.
     fn verify(&self, outcome: &CheckOutcome, _: &Bounds<'_>) -> Result<(), NotProven> {
         let Some(certificate) = outcome.partitions.first().and_then(|part| part.certificate.as_ref()) else {
             return Err(NotProven::NoCertificates("the outcome names no reply"));

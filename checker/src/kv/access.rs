@@ -1,7 +1,7 @@
-//! The operations of one key as the near-linear decision reads them, with values by reference.
+//! A borrowed view of one key's operations, used by the near-linear-time checker.
 //!
-//! Typed operations and the rows of a recorded table both implement [`KeyOperations`], so neither is converted into the
-//! other. This file knows nothing of the order of operations.
+//! Typed operations and table rows both implement [`KeyOperations`], which avoids converting between them. This module
+//! is not concerned with operation order.
 
 use std::borrow::Cow;
 
@@ -11,14 +11,14 @@ use crate::value::Value;
 
 type KvOperation = Operation<KvOp, KvRet>;
 
-/// A reference to a [`Value`], or to the bytes of a text.
+/// A borrowed [`Value`], or the borrowed bytes of a string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ValueRef<'h> {
     Nil,
     Int(i64),
-    /// A boolean or a number with a fraction.
+    /// A boolean or a fractional number.
     Literal(&'h str),
-    /// The bytes of a text, which are valid UTF-8.
+    /// The bytes of a string, which are valid UTF-8.
     Text(&'h [u8]),
     List(&'h [Value]),
 }
@@ -34,18 +34,18 @@ impl<'h> ValueRef<'h> {
         }
     }
 
-    /// Returns true for nil, the empty text and the empty list.
+    /// Returns true for nil, the empty string and the empty list.
     pub(crate) fn is_empty(self) -> bool {
         matches!(self, Self::Nil | Self::Text([]) | Self::List([]))
     }
 
-    /// Returns true if a key with this value is absent in this store.
+    /// Returns true if `spec` treats this value as an absent key.
     pub(crate) fn is_absent(self, spec: &KvSpec) -> bool {
         if spec.empty_is_absent { self.is_empty() } else { self == Self::Nil }
     }
 
-    /// Exchanges nil and the initial value of the store's only key, so that nil always means the initial state. All values
-    /// that mean absence count as nil. The function is its own inverse.
+    /// Swaps nil with the initial value of a single-key specification, so that nil always denotes the initial state.
+    /// All absent values count as nil. The function is its own inverse.
     #[inline]
     pub(crate) fn normalized(self, spec: &'h KvSpec) -> Self {
         let value = if self.is_absent(spec) { Self::Nil } else { self };
@@ -67,7 +67,7 @@ impl<'h> ValueRef<'h> {
             Self::Nil => Value::Nil,
             Self::Int(number) => Value::Int(number),
             Self::Literal(literal) => Value::Literal(literal.into()),
-            Self::Text(text) => str::from_utf8(text).expect("the bytes of a text").into(),
+            Self::Text(text) => str::from_utf8(text).expect("the bytes come from a string").into(),
             Self::List(items) => Value::List(items.into()),
         }
     }
@@ -78,7 +78,7 @@ impl<'h> ValueRef<'h> {
 pub(crate) enum KeyAccess<'h> {
     /// A failed operation. It had no effect.
     Failed,
-    /// A read that never returned, so that the value that it saw is unknown.
+    /// A read that never returned, so its result is unknown.
     UnknownRead,
     /// A completed read of this value.
     Read(ValueRef<'h>),
@@ -92,11 +92,11 @@ pub(crate) enum KeyAccess<'h> {
     Mismatch { expected: ValueRef<'h>, seen: ValueRef<'h> },
     /// A compare-and-set that failed and returned no value. It proves only that the expected value was not there.
     SilentMismatch(ValueRef<'h>),
-    /// An operation that zones do not cover: a delete, or a return value that does not belong to the operation.
+    /// An operation that the zone-based check cannot handle: a delete, or one with the wrong kind of return value.
     Unsupported,
 }
 
-/// The operations of one key, in the order of their invocations. Indices must be less than the count.
+/// The operations on one key, in invocation order. Indices must be less than `count()`.
 pub(crate) trait KeyOperations<'h> {
     fn count(&self) -> usize;
 
@@ -105,8 +105,8 @@ pub(crate) trait KeyOperations<'h> {
         (self.count(), self.count())
     }
 
-    /// Returns the stamps of an operation's invocation and completion. The second is [`u64::MAX`] if the operation is
-    /// indeterminate or failed.
+    /// Returns an operation's invocation and completion timestamps. The latter is [`u64::MAX`] if the operation failed
+    /// or is indeterminate.
     fn interval(&self, index: usize) -> (u64, u64);
 
     /// Returns the intervals of all operations.
@@ -139,7 +139,7 @@ impl<'h> KeyOperations<'h> for [&'h KvOperation] {
     fn access(&self, index: usize) -> KeyAccess<'h> {
         let operation = self[index];
         match operation.ret().and(operation.returned) {
-            // Here this stamp means that an operation is indeterminate.
+            // This timestamp is reserved for indeterminate operations.
             Some(u64::MAX) => KeyAccess::Unsupported,
             _ => access(operation),
         }

@@ -1,25 +1,26 @@
-//! An operation with everything that a model program may learn of it. The program's first answer decides what a question has.
+//! Everything that a model program can be sent about an operation. The program's `init` response selects which fields
+//! queries include.
 
 use super::dialog::{CallKind, Greeting};
 use crate::format::Ending;
 use crate::history::{Completion, ProcessId};
 
-/// A recorded operation. Its texts are JSON.
+/// A recorded operation. Its string fields hold JSON.
 #[derive(Clone, Debug)]
 pub(super) struct RecordedCall {
     pub(super) process: ProcessId,
     pub(super) invoked: u64,
     pub(super) returned: Option<u64>,
-    /// The ending by the status, the error and the flags of the record.
+    /// The completion status, derived from the record's status, error and flags.
     pub(super) ending: Ending,
     pub(super) input: String,
-    /// `None` if no completion was recorded.
+    /// The output, or `None` if no completion was recorded.
     pub(super) output: Option<String>,
-    /// The process as the file names it.
+    /// The process as written in the file.
     pub(super) recorded_process: String,
-    /// The recorded times, each with its name in a question.
+    /// The recorded times, each with the field name used in queries.
     pub(super) times: Vec<(&'static str, String)>,
-    /// An object with the fields that stand beside an input and an output of Porcupine.
+    /// A JSON object with a Porcupine operation's extra fields, besides its input and output.
     pub(super) further_fields: Option<String>,
 }
 
@@ -32,7 +33,7 @@ impl RecordedCall {
             && self.returned.is_some()
     }
 
-    /// Returns the fields of a question about the operation.
+    /// Returns the JSON fields that describe this operation in a query.
     pub(super) fn question(&self, greeting: &Greeting) -> String {
         let mut text = format!(r#""input":{}"#, self.input);
         let mut add = |name: &str, json: &str| text.extend([",\"", name, "\":", json]);
@@ -57,7 +58,7 @@ impl RecordedCall {
         text
     }
 
-    /// Returns how the operation ends for the search, after the program has described it.
+    /// Returns the completion that the search should use, given the program's classification of the call.
     pub(super) fn completion(&self, greeting: &Greeting, kind: &CallKind) -> Completion<()> {
         let is_indeterminate = match self.ending {
             ending if self.is_left_to_program(greeting) => {

@@ -1,6 +1,6 @@
-//! The questions to a model program, and its answers. Each question is asked once.
+//! The query protocol for model programs. Responses are cached, so each query is sent once.
 //!
-//! States and calls have numbers. After the first failure no more questions are asked.
+//! States and calls are interned as numbers. No queries are sent after the first failure.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,48 +10,48 @@ use crate::format::shortened;
 use crate::hash::{HashMap, IndexSet};
 use crate::json_text::{compact, fields, items, split_value};
 
-/// The number of characters of a question or an answer that an error shows.
+/// The maximum number of characters of a query or response shown in an error.
 const SHOWN_CHARS: usize = 300;
-/// The estimated memory of a remembered state or answer in bytes, without its text.
+/// The estimated overhead in bytes of a cached state or response, excluding its text.
 const ENTRY_BYTES: usize = 96;
 
-/// The program's answer to the first question.
+/// The model program's response to the `init` query.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Greeting {
-    /// The states before any operation.
+    /// The possible initial states.
     pub(super) states: Arc<[u32]>,
-    /// True if the program judges failed and indeterminate operations by their outputs.
+    /// True if the program interprets the outputs of failed and indeterminate operations itself.
     pub(super) judges_failures: bool,
-    /// True if questions leave out the process.
+    /// True if queries omit the process.
     pub(super) ignores_process: bool,
-    /// True if questions leave out the times.
+    /// True if queries omit the times.
     pub(super) ignores_times: bool,
 }
 
-/// The program's description of a call. It holds in every state.
+/// The state-independent properties of a call, as reported by the model program.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CallKind {
     pub(super) key: Arc<str>,
     pub(super) is_read_only: bool,
-    /// `None` if the program leaves it to the recording.
+    /// Whether the call is indeterminate, or `None` if the program defers to the recording.
     pub(super) is_indeterminate: Option<bool>,
 }
 
-/// The states that may follow a call, in ascending order. Without any, the program may say why.
+/// The possible states after a call, in ascending order. If there are none, the program may give a reason.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Successors {
     pub(super) states: Arc<[u32]>,
     pub(super) why: Option<Arc<str>>,
 }
 
-/// A model program with everything that it has answered.
+/// A connection to a model program, with a cache of its responses.
 pub(super) struct Dialog {
     ask: Ask,
     pub(super) calls: IndexSet<String>,
     pub(super) states: IndexSet<String>,
-    /// The answers by state and call.
+    /// Cached transitions, keyed by state and call.
     steps: HashMap<(u32, u32), Successors>,
-    /// The estimated memory of the states and the answers.
+    /// The estimated memory used by cached states and responses, in bytes.
     pub(super) bytes: usize,
     pub(super) failure: Option<ModelProgramError>,
 }
@@ -62,7 +62,7 @@ impl fmt::Debug for Dialog {
     }
 }
 
-/// Converts an index to the number of a state or a call.
+/// Converts an index to a state or call id.
 pub(super) fn number(index: usize) -> u32 {
     u32::try_from(index).expect("the memory bound is reached earlier")
 }
@@ -73,28 +73,28 @@ impl Dialog {
         Self { ask, calls, states, steps, bytes: 0, failure: None }
     }
 
-    /// Asks the first question. `None` after a failure, as for all questions.
+    /// Sends the `init` query. Like all queries, returns `None` after a failure.
     pub(super) fn greet(&mut self) -> Option<Greeting> {
         self.exchange(r#"{"init":true}"#, &["states", "failures", "ignores"], |dialog, answer| {
             let states = dialog.states_of(answer)?;
             if states.is_empty() {
-                return Err("the model program must answer with the initial state of its model");
+                return Err("the model program must respond with the initial state of its model");
             }
             let judges_failures = field(answer, "failures").unwrap_or("false").parse();
             let ignored = items(field(answer, "ignores").unwrap_or("[]"))
                 .filter(|names| names.iter().all(|name| [r#""process""#, r#""times""#].contains(name)))
-                .ok_or(r#"the field `ignores` of the answer must be a list of "process" and "times""#)?;
+                .ok_or(r#"the field `ignores` of the response must be a list of "process" and "times""#)?;
             Ok(Greeting {
                 states,
                 judges_failures: judges_failures
-                    .or(Err("the field `failures` of the answer must be true or false"))?,
+                    .or(Err("the field `failures` of the response must be true or false"))?,
                 ignores_process: ignored.contains(&r#""process""#),
                 ignores_times: ignored.contains(&r#""times""#),
             })
         })
     }
 
-    /// Asks for the key of a call.
+    /// Queries a call's key and other state-independent properties.
     pub(super) fn kind(&mut self, call: u32) -> Option<CallKind> {
         let question = format!("{{\"key\":{{{}}}}}", self.calls[call as usize]);
         self.exchange(&question, &["key", "read_only", "indeterminate"], |_, answer| {
@@ -102,13 +102,13 @@ impl Dialog {
                 field(answer, name)
                     .map(str::parse)
                     .transpose()
-                    .or(Err("the fields `read_only` and `indeterminate` of the answer must be true or false"))
+                    .or(Err("the fields `read_only` and `indeterminate` of the response must be true or false"))
             };
             let key = match field(answer, "key")
                 .ok_or(r#"expected {"key": ...}, with null if there are no keys"#)?
             {
                 "null" => String::new(),
-                // The texts "" and "1" are other keys than null and 1.
+                // The strings "" and "1" are different keys from null and 1.
                 key => serde_json::from_str(key)
                     .ok()
                     .filter(|text: &String| is_plain(text))
@@ -122,7 +122,7 @@ impl Dialog {
         })
     }
 
-    /// Returns the states that may follow a call.
+    /// Returns the possible states after applying `call` to `state`.
     pub(super) fn step(&mut self, state: u32, call: u32, is_read_only: bool) -> Option<Successors> {
         if let Some(known) = self.steps.get(&(state, call)) {
             return Some(known.clone());
@@ -134,7 +134,7 @@ impl Dialog {
                 return Err("the program had called this operation read-only, so it must return the same state or none");
             }
             let why = field(answer, "why").map(serde_json::from_str::<Option<String>>).transpose();
-            let why = why.or(Err("in the answer of the model program, the field `why` must be a JSON string"))?.flatten();
+            let why = why.or(Err("in the model program's response, the field `why` must be a JSON string"))?.flatten();
             Ok(Successors { states, why: why.map(|why| shortened(&why, SHOWN_CHARS).into()) })
         })?;
         self.bytes += ENTRY_BYTES + successors.why.as_ref().map_or(0, |why| why.len());
@@ -142,7 +142,7 @@ impl Dialog {
         Some(successors)
     }
 
-    /// Asks for the words for a call or a state that is only a number. Unlike other questions, these may be repeated.
+    /// Requests a description of a call or state that is known only by id. Unlike other queries, these are not cached.
     pub(super) fn describe(&mut self, object: &str) -> String {
         let text = self.exchange(&format!(r#"{{"describe":{object}}}"#), &["text"], |_, answer| {
             field(answer, "text")
@@ -152,7 +152,7 @@ impl Dialog {
         text.unwrap_or_default()
     }
 
-    /// Numbers the states of an answer.
+    /// Interns the states in a response and returns their ids.
     fn states_of(&mut self, answer: &[(&str, &str)]) -> Result<Arc<[u32]>, &'static str> {
         let texts = field(answer, "states").and_then(items).ok_or(r#"expected {"states": [...]}"#)?;
         let mut states = Vec::with_capacity(texts.len());
@@ -166,7 +166,7 @@ impl Dialog {
         Ok(states.into())
     }
 
-    /// Asks a question. `read` gets the fields of the answer, which has no others than the `known` ones.
+    /// Sends a query and passes the response's fields to `read`. Any field not in `known` is an error.
     fn exchange<T>(
         &mut self,
         question: &str,
@@ -187,7 +187,7 @@ impl Dialog {
                 return Err(format!("reported the error {}", shortened(error, SHOWN_CHARS)));
             }
             match answer.iter().find(|(name, _)| !known.contains(name)) {
-                Some(_) => Err(wrong(&format!("the fields of this answer are: {}", known.join(", ")))),
+                Some(_) => Err(wrong(&format!("the fields of this response are: {}", known.join(", ")))),
                 None => read(self, &answer).map_err(wrong),
             }
         });
@@ -200,7 +200,7 @@ fn field<'a>(answer: &[(&str, &'a str)], name: &str) -> Option<&'a str> {
     answer.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
 }
 
-/// Returns true for a text that cannot be mistaken for another key when it is written without its quotes.
+/// Returns true if a string key cannot be confused with another key when written without quotes.
 fn is_plain(text: &str) -> bool {
     !text.is_empty() && !split_value(text).is_ok_and(|(_, rest)| rest.is_empty())
 }

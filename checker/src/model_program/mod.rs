@@ -1,4 +1,4 @@
-//! Models that are programs: a question goes to the program as a line of JSON, and a line of JSON comes back.
+//! Models implemented as external programs. Each query and each response is one line of JSON.
 //!
 //! ```text
 //! > {"init":true}                                  < {"states":[0]}
@@ -6,7 +6,8 @@
 //! > {"state":0,"input":I,"output":O}               < {"states":[1]}
 //! ```
 //!
-//! `docs/models.md` describes the protocol. This module starts no process and reads no clock: the caller supplies the way to ask.
+//! `docs/models.md` describes the protocol. This module does not spawn processes or read the clock; the caller supplies
+//! the transport.
 
 mod call;
 mod dialog;
@@ -27,7 +28,7 @@ use crate::verdict::{Bounds, CheckOutcome};
 use call::RecordedCall;
 pub(crate) use spec::{HandledCall, ProgramHistory};
 
-/// The name under which verdicts of model programs appear. It reads no recording by itself.
+/// The placeholder model reported in verdicts from model programs. It cannot read a recording itself.
 const PROGRAM: ModelDefinition = ModelDefinition {
     name: "program",
     aliases: &[],
@@ -47,29 +48,29 @@ const PROGRAM: ModelDefinition = ModelDefinition {
     },
 };
 
-/// The way to a model program. It sends a question, and returns the answer or what happened instead, such as `ended with exit
-/// status 1`. Both are lines of JSON without their line break.
+/// The transport to a model program. Sends a query and returns the response, or a failure description such as
+/// `ended with exit status 1`. Queries and responses are single lines of JSON without the trailing newline.
 pub type Ask = Box<dyn FnMut(&str) -> Result<String, String> + Send>;
 
-/// The reason why a model program gave no verdict.
+/// The error returned when a check with a model program produces no verdict.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ModelProgramError {
     /// The recording could not be read.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// The program did not answer, or its answer is not one of the protocol.
+    /// The program did not respond, or its response violates the protocol.
     #[error("the model program {cause}\n    the question was {question}")]
     Answer {
-        /// The question, shortened if it is long.
+        /// The query, truncated if it is long.
         question: String,
-        /// What the program did, and the remedy.
+        /// What the program did wrong, and how to fix it.
         cause: String,
     },
 }
 
-/// Reads a recorded history, and checks that it is linearizable under a model program. Of the options, the format, the columns and
-/// the limits count.
+/// Reads a recorded history and checks it for linearizability against a model program. Only the format, columns and
+/// limits in `options` are used.
 ///
 /// ```
 /// use squall_checker::judge::JudgeOptions;
@@ -123,8 +124,8 @@ pub fn judge<'a>(
     ))
 }
 
-/// Checks that the history of a key-value store is linearizable under a model program. The program gets the same inputs and outputs as
-/// from a file in EDN.
+/// Checks a key-value history for linearizability against a model program. The program receives the same inputs and
+/// outputs as it would for an EDN file.
 ///
 /// # Errors
 /// Returns an error if the program fails before [`Bounds::should_stop`] returns true.

@@ -1,6 +1,7 @@
-//! Converts a recorded operation to the input and the output that a model program gets.
+//! Converts a recorded operation to the input and output sent to a model program.
 //!
-//! Every field keeps its name and its content. `f`, `key` and `value` come first, so that one program can judge several formats.
+//! Every field keeps its name and value. `f`, `key` and `value` come first, so that one program can handle several
+//! formats.
 
 use serde_json::json;
 
@@ -12,7 +13,7 @@ use crate::format::{
 use crate::json_text::items;
 use crate::value::Value;
 
-/// A JSON object that is being written. A field whose name is taken gets the prefix `recorded_`, unless it says the same.
+/// A JSON object builder. A duplicate field name gets the prefix `recorded_`, unless the value is also the same.
 #[derive(Default)]
 struct JsonObject(Vec<(String, String)>);
 
@@ -32,12 +33,12 @@ impl JsonObject {
     }
 }
 
-/// Returns a word without its quotes and the colon of a keyword.
+/// Strips the quotes and any keyword colon from a JSON string.
 fn plain(json: &str) -> &str {
     json.trim_matches('"').trim_start_matches(':')
 }
 
-/// An operation with the records of its invocation and its completion. A row is both.
+/// An operation with its invocation and completion records. A table row serves as both.
 struct RecordedOperation<'r> {
     raw: &'r RawOperation,
     invocation: &'r KeptRecord,
@@ -46,7 +47,7 @@ struct RecordedOperation<'r> {
     is_row: bool,
 }
 
-/// Returns all that is recorded of an operation.
+/// Collects everything recorded about an operation.
 pub(super) fn call(recording: &Recording<'_>, raw: &RawOperation) -> Result<RecordedCall, InvalidOperation> {
     let (format, empty) = (recording.format(), KeptRecord::default());
     let kept = |place: EventPlace| recording.remarks.kept_records.get(&place.offset).unwrap_or(&empty);
@@ -88,7 +89,7 @@ fn is_mismatch(raw: &RawOperation) -> bool {
     raw.ending == Ending::Fail && raw.is_mismatch()
 }
 
-/// Returns the assumption about operations whose outputs the program does not get because of an error or a flag.
+/// Returns a note about operations whose outputs are withheld from the program because of an error or flag.
 pub(super) fn withheld_outputs(recording: &Recording<'_>) -> Option<String> {
     let mut lines = recording.operations().filter_map(|raw| {
         let place = raw.completion.filter(|_| raw.ending != Ending::Ok && !is_mismatch(&raw))?;
@@ -100,13 +101,13 @@ pub(super) fn withheld_outputs(recording: &Recording<'_>) -> Option<String> {
         _ => format!("{count} operations from line {first} on"),
     };
     Some(format!(
-        "an error or a flag makes {operations} failed or indeterminate; to judge such outputs, the model program adds \
-         \"failures\":true to its first answer"
+        "an error or a flag makes {operations} failed or indeterminate; to check such outputs, the \
+         model program adds \"failures\":true to its first response"
     ))
 }
 
 impl RecordedOperation<'_> {
-    /// Returns true if the reader has split the values into a key and the rest, as Jepsen pairs them.
+    /// Returns true if the reader took the key from a Jepsen-style `[key value]` pair.
     fn is_paired(&self) -> bool {
         self.raw.key.is_some() && self.invocation.key.is_none()
     }
@@ -121,7 +122,7 @@ impl RecordedOperation<'_> {
             }
             _ => json!(raw.input()?).to_string(),
         };
-        // Events in JSON keep the name of their operation, and all formats keep a number that `--map` does not explain.
+        // JSON events keep their original operation name, and all formats keep an opcode that `--map` does not resolve.
         let function = match &invocation.function {
             Some(name) if format == Format::JSON_LINES || &*raw.function == UNNAMED_FUNCTION => name.clone(),
             _ => json!(raw.function).to_string(),
@@ -185,7 +186,7 @@ impl RecordedOperation<'_> {
             _ if is_query && is_row => filled(result).or(value.clone()),
             _ if is_query => filled(value).or(result.clone()),
             _ if is_row => result.clone(),
-            // Beside a result, the value of a completion repeats the invocation.
+            // If there is a result field, the completion's value only echoes the invocation.
             _ => filled(result).or(value.clone()),
         };
         match recorded {

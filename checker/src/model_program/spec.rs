@@ -1,7 +1,8 @@
-//! A model program as a specification, so that the search, the explanations and the verifier are those of every other model.
+//! Adapts a model program to `Spec`, so that it shares the search, explanations and verifier with all other models.
 //!
-//! A state of the specification is the set of the program's states that are possible. A read can make that set smaller, so the
-//! search may treat reads as read-only only while every set has one state. The check assumes so, and starts again if it is wrong.
+//! A specification state is the set of possible program states. A read can shrink that set, so the search may treat
+//! reads as read-only only while every set is a singleton. The check optimistically assumes this, and restarts if it
+//! turns out to be false.
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,8 +24,8 @@ use crate::spec::{Call, Pruning, Spec};
 use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, Verdict};
 use crate::verify::{NotProven, verify_all};
 
-/// An input with its output. An operation keeps its output when a reduction makes it indeterminate, so the program is asked only
-/// about calls that were recorded.
+/// An input-output pair. An operation keeps its output when a reduction makes it indeterminate, so the program is only
+/// queried about calls that were actually recorded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct ProgramCall {
     number: u32,
@@ -32,7 +33,7 @@ struct ProgramCall {
     is_read_only: bool,
 }
 
-/// An operation that the program knows by a number, as the modules for Python and Go do.
+/// An operation identified by a numeric handle, as in the Python and Go bindings.
 #[derive(Clone, Debug)]
 pub(crate) struct HandledCall {
     pub(crate) number: u32,
@@ -44,26 +45,26 @@ pub(crate) struct HandledCall {
     pub(crate) ending: Ending,
 }
 
-/// A history with the program that judges it.
+/// A history and the model program that checks it.
 #[derive(Debug)]
 pub(crate) struct ProgramHistory {
-    /// True if states and calls are numbers, which only the program can describe.
+    /// True if states and calls are opaque handles that only the program can describe.
     has_handles: bool,
     dialog: Mutex<Dialog>,
     greeting: Greeting,
     history: History<ProgramCall, ()>,
-    /// True once the program has returned several states.
+    /// True once the program has returned more than one possible state.
     has_branched: AtomicBool,
 }
 
-/// The use that is made of read-only operations.
+/// How the check treats read-only operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReadUse {
-    /// The search places them as soon as they are legal. It is abandoned when the program returns several states.
+    /// The search linearizes reads as soon as they are legal, and is abandoned if the program returns several states.
     Eager,
-    /// They are operations like others.
+    /// Reads get no special treatment.
     Ordinary,
-    /// Only reductions remove them, which is sound for sets of states too.
+    /// Reads are only removed by reductions, which is also sound for sets of states.
     Removable,
 }
 
@@ -74,7 +75,7 @@ struct ProgramSpec<'h> {
 }
 
 impl ProgramHistory {
-    /// Asks the program for its initial states and for the key of each call. A failure shows in the check.
+    /// Queries the program for its initial states and each call's key. Any failure is reported later, by the check.
     pub(super) fn new(calls: Vec<RecordedCall>, ask: Ask) -> Self {
         let mut dialog = Dialog::new(ask);
         let greeting = dialog.greet().unwrap_or_default();
@@ -101,7 +102,7 @@ impl ProgramHistory {
         Self::from_operations(dialog, greeting, operations, false)
     }
 
-    /// Asks the program for its initial states only. It has the operations already.
+    /// Queries only the initial states, since the program already has the operations.
     pub(crate) fn from_handles(calls: Vec<HandledCall>, ask: Ask) -> Self {
         let mut dialog = Dialog::new(ask);
         let greeting = dialog.greet().unwrap_or_default();
@@ -148,13 +149,13 @@ impl ProgramHistory {
         ProgramSpec { program: self, reads }
     }
 
-    /// Checks that the history is linearizable. If the program fails after the check was to stop, the verdict is unknown.
+    /// Checks the history for linearizability. If the program fails after a stop was requested, the verdict is unknown.
     pub(crate) fn try_check(&self, bounds: &Bounds<'_>) -> Result<CheckOutcome, ModelProgramError> {
         let is_full = || self.dialog().bytes > bounds.memory_bytes_max;
         let check = |reads| {
             let spec = self.spec(reads);
             let should_stop = || spec.is_abandoned() || is_full() || (bounds.should_stop)();
-            // One program answers one question at a time.
+            // The program handles one query at a time.
             let bounds = Bounds { should_stop: &should_stop, threads: 1, ..bounds.clone() };
             let outcome = last_steps::check(&spec, &self.history, &bounds, &|states, call| {
                 let mut dialog = self.dialog();
@@ -173,13 +174,13 @@ impl ProgramHistory {
         let failure = self.dialog().failure.clone();
         match failure {
             Some(_) if (bounds.should_stop)() => {
-                return Ok(undecided("the model program had not answered".to_owned()));
+                return Ok(undecided("the model program had not responded".to_owned()));
             }
             Some(failure) => return Err(failure),
             None if outcome.verdict == Verdict::Unknown && is_full() => {
                 let bound = bounds.memory_bytes_max;
                 outcome.reason = Some(format!(
-                    "the answers of the model program reached the bound of {bound} bytes of memory"
+                    "the responses of the model program reached the bound of {bound} bytes of memory"
                 ));
             }
             None => {}
@@ -241,7 +242,7 @@ impl ProgramSpec<'_> {
 impl Spec for ProgramSpec<'_> {
     type Op = ProgramCall;
     type Ret = ();
-    /// The numbers of the possible states, in ascending order.
+    /// The ids of the possible program states, in ascending order.
     type State = Arc<[u32]>;
 
     fn init(&self) -> Arc<[u32]> {
@@ -260,7 +261,7 @@ impl Spec for ProgramSpec<'_> {
         next.sort_unstable();
         next.dedup();
         self.program.has_branched.fetch_or(next.len() > 1, Ordering::Relaxed);
-        // In an abandoned search every operation is legal, so that it ends at once and reports no violation.
+        // Once a search is abandoned, treat every operation as legal so that it ends quickly without a violation.
         if self.is_abandoned() { Some(Arc::clone(states)) } else { (!next.is_empty()).then(|| next.into()) }
     }
 

@@ -1,17 +1,17 @@
-//! Shows where long values differ or repeat an element. Omits the parts that they share.
+//! Highlights where long values differ or contain a duplicate element, eliding their common parts.
 
 use super::letters::letter;
 use super::{Lane, WIDTH};
 use crate::hash::HashMap;
 use crate::verdict::Violation;
 
-/// The number of columns before the first difference of two long values.
+/// The columns of context shown before the first difference between two long values.
 const COLUMNS_BEFORE: usize = 20;
-/// The largest number of marks in one value.
+/// The maximum number of markers under one value.
 const MARKS_MAX: usize = 4;
 
-/// Returns the descriptions. Shortens those longer than `width` to the part around the first difference from another
-/// one.
+/// Returns each lane's description. Any longer than `width` is cut down to the region where it first differs from
+/// another.
 pub(super) fn excerpts(lanes: &[Lane], width: usize) -> Vec<String> {
     lanes
         .iter()
@@ -28,7 +28,7 @@ pub(super) fn excerpts(lanes: &[Lane], width: usize) -> Vec<String> {
             let text =
                 |range: std::ops::Range<usize>| words[range].iter().collect::<String>().trim().to_owned();
             if differs <= head + 1 {
-                // It resembles no other, so both its ends are shown.
+                // No other description is similar, so show both ends.
                 let tail = words.len() - (room + head) / 2;
                 return format!("{} … {}", text(0..(room + head) / 2), text(tail..words.len()));
             }
@@ -42,12 +42,12 @@ pub(super) fn excerpts(lanes: &[Lane], width: usize) -> Vec<String> {
         .collect()
 }
 
-/// Returns the length of the common prefix of two texts in characters.
+/// Returns the length in characters of the common prefix of two strings.
 fn common_prefix(one: &str, other: &str) -> usize {
     one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count()
 }
 
-/// Draws two values that disagree, or one with a repeated element, with marks under these places.
+/// Draws two diverging values, or one with a duplicate element, with markers under the relevant positions.
 pub(super) fn draw(text: &mut String, violation: &Violation, lanes: &[Lane]) {
     match violation.kind.as_str() {
         "forked" => draw_fork(text, lanes),
@@ -56,7 +56,7 @@ pub(super) fn draw(text: &mut String, violation: &Violation, lanes: &[Lane]) {
     }
 }
 
-/// Returns the list or text at the end of a description.
+/// Returns the list or string at the end of a description.
 fn returned_value(words: &str) -> Option<&str> {
     let at = words.find(" -> ")? + " -> ".len();
     words[at..].starts_with(['[', '"']).then(|| &words[at..])
@@ -77,7 +77,7 @@ fn draw_fork(text: &mut String, lanes: &[Lane]) {
     *text += &format!("  {}^ here they diverge\n", " ".repeat(3 + cut(first, shared).1));
 }
 
-/// Returns the part of a value around the character with this number, and the column of that character in it.
+/// Returns an excerpt of `value` around character index `number`, and that character's column in the excerpt.
 fn cut(value: &str, number: usize) -> (String, usize) {
     let from = number.saturating_sub(COLUMNS_BEFORE);
     let dots = if from > 0 { "… " } else { "" };
@@ -116,7 +116,7 @@ fn repeated_items(list: &str) -> Vec<(usize, usize)> {
     repeated.map(|(start, item)| (*start, item.chars().count())).take(MARKS_MAX).collect()
 }
 
-/// Returns the column and the length of each occurrence of an appended text that is there several times.
+/// Returns the column and length of each occurrence of a duplicated appended string.
 fn repeated_text(text: &str, lanes: &[Lane]) -> Vec<(usize, usize)> {
     let writes = lanes.iter().filter(|lane| !lane.words.contains(" -> "));
     let tokens =

@@ -1,9 +1,9 @@
-//! Draws the intervals of operations, one per line, in the order of events.
+//! Draws operation intervals as a timeline, one operation per line, positioned by event order.
 
 use super::letters::letter;
 use super::{Lane, WIDTH, differences};
 
-/// The least and the largest width of the intervals in columns.
+/// The minimum and maximum width of the timeline, in columns.
 const BARS: [usize; 2] = [36, 60];
 
 /// Draws one line per operation: its letter, process, description and interval.

@@ -1,4 +1,4 @@
-//! Replaces the descriptions of operations in an explanation by letters.
+//! Replaces operation descriptions in an explanation with letter labels.
 
 use std::cmp::Reverse;
 
@@ -7,7 +7,7 @@ use crate::history::OpId;
 use crate::phrases::brief;
 use crate::sort::SharedSort;
 
-/// The letters of the operations of a violation.
+/// The letter labels assigned to a violation's operations.
 pub(super) struct Letters {
     /// The id, the letter and the description of each operation.
     operations: Vec<(OpId, String, String)>,
@@ -28,7 +28,7 @@ impl Letters {
         Self { operations: lanes.iter().enumerate().map(operation).collect() }
     }
 
-    /// Replaces descriptions, and also the return values of reads, which make a sentence long.
+    /// Replaces descriptions with letters, and also elides the values returned by reads to keep the sentence short.
     pub(super) fn replace_with_values(&self, message: &str) -> String {
         let mut message = message.to_owned();
         for (_, letter, described) in &self.operations {
@@ -41,12 +41,12 @@ impl Letters {
         self.replace(&message, None)
     }
 
-    /// Replaces descriptions and ids of operations by letters. `ends` are the two operations of a precedence edge. If
-    /// both have the same description, its first occurrence is the first end.
+    /// Replaces operation descriptions and ids with letters. `ends` are the endpoints of a precedence edge. If both
+    /// have the same description, its first occurrence refers to the first endpoint.
     pub(super) fn replace(&self, words: &str, ends: Option<[OpId; 2]>) -> String {
         let rank = |id: OpId| ends.and_then(|ends| ends.iter().position(|end| *end == id)).unwrap_or(2);
         let mut operations: Vec<_> = self.operations.iter().collect();
-        // Longer descriptions first, because one may be a part of another.
+        // Replace longer descriptions first, because one may contain another.
         operations.sort_shared_by_key(|(id, _, described)| (Reverse(described.len()), rank(*id)));
         let mut words = words.to_owned();
         for (id, letter, described) in &operations {

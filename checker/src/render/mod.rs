@@ -1,8 +1,9 @@
-//! Renders a violation as text: a drawing of its operations, then the argument, in which they are called A, B, C.
+//! Renders a violation as text: a timeline of its operations, followed by an explanation that refers to them as A, B,
+//! C.
 //!
-//! The text has at most [`WIDTH`] columns. It contains nothing that the violation does not. Operations are in the
-//! order of their invocations. The drawing shows the order of events, not their times. [`PrecedenceGraph`] has the same
-//! operations as a graph.
+//! The output is at most [`WIDTH`] columns wide and shows only what the violation contains. Operations are listed in
+//! invocation order. The timeline shows event order, not elapsed time. [`PrecedenceGraph`] presents the same operations
+//! as a graph.
 
 mod differences;
 mod lanes;
@@ -18,18 +19,18 @@ use crate::verdict::{Edge, EdgeKind, Violation};
 use letters::Letters;
 pub use precedence::PrecedenceGraph;
 
-/// The largest width of a rendering in columns.
+/// The maximum width of the rendered text, in columns.
 pub const WIDTH: usize = 100;
-/// The largest number of operations that are drawn.
+/// The maximum number of operations to draw.
 const LANES_MAX: usize = 24;
-/// The largest number of steps of an argument that are written. A longer argument is for programs.
+/// The maximum number of explanation steps to print. Longer explanations are only useful to tools.
 const STEPS_MAX: usize = 200;
-/// The largest length of a message that describes its operations, in characters. A longer one names them by letters.
+/// The maximum length in characters of a message that spells out its operations. Longer messages use letter labels.
 const MESSAGE_MAX: usize = 200;
-/// The width of the labels before the steps of an argument, in columns.
+/// The width in columns of the label before each explanation step.
 const LABEL_WIDTH: usize = 15;
 
-/// The parts of an operation that a rendering shows.
+/// The data needed to draw one operation in a violation timeline.
 #[derive(Clone, Debug)]
 pub struct Lane {
     /// The id of the operation.
@@ -38,16 +39,16 @@ pub struct Lane {
     pub process: ProcessId,
     /// The description of the operation, see [`Spec::describe`].
     pub words: String,
-    /// The stamp of the invocation.
+    /// The logical timestamp of the invocation.
     pub invoked: u64,
-    /// The stamp of the return. `None` if the operation is indeterminate.
+    /// The logical timestamp of the return, or `None` if the operation is indeterminate.
     pub returned: Option<u64>,
     /// True if the operation failed, and so did not take effect.
     pub failed: bool,
 }
 
 impl Lane {
-    /// Returns the parts of an operation that a rendering shows.
+    /// Builds the timeline lane for an operation.
     pub fn new<S: Spec>(spec: &S, id: OpId, operation: &Operation<S::Op, S::Ret>) -> Self {
         Self {
             id,
@@ -61,7 +62,7 @@ impl Lane {
 }
 
 impl Violation {
-    /// Renders the violation as text: what is wrong, the operations, the argument.
+    /// Renders the violation as text: a summary, the operations, and a step-by-step explanation.
     ///
     /// # Panics
     /// Panics if the violation belongs to another history.
@@ -70,12 +71,12 @@ impl Violation {
     }
 }
 
-/// Renders a violation as text, see [`Violation::render`]. Calls `lane` for the parts of each operation.
+/// Renders a violation as text; see [`Violation::render`]. Calls `lane` to get each operation's details.
 pub fn render(violation: &Violation, lane: impl Fn(OpId) -> Lane) -> String {
     render_lanes(violation, &lane)
 }
 
-/// Does the work of [`render`], and is compiled once for all its callers.
+/// The non-generic implementation of [`render`], compiled once for all callers.
 fn render_lanes(violation: &Violation, lane: &dyn Fn(OpId) -> Lane) -> String {
     let violation = &without_control_characters(violation);
     let escaped_lane = |id: &OpId| {
@@ -102,7 +103,7 @@ fn render_lanes(violation: &Violation, lane: &dyn Fn(OpId) -> Lane) -> String {
     text
 }
 
-/// Escapes control characters, which a terminal would interpret. Keys may contain some.
+/// Escapes control characters, which may occur in keys and which a terminal would interpret.
 fn without_control_characters(violation: &Violation) -> Violation {
     let mut violation = violation.clone();
     violation.message = escape(&violation.message);
@@ -111,7 +112,7 @@ fn without_control_characters(violation: &Violation) -> Violation {
     violation
 }
 
-/// Escapes characters that cannot be printed, but not quotes and backslashes.
+/// Escapes unprintable characters, leaving quotes and backslashes unchanged.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -124,7 +125,7 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-/// Writes the first line, for example `x is not linearizable: LOST, what was acknowledged is gone`.
+/// Formats the title line, for example `x is not linearizable: LOST, what was acknowledged is gone`.
 fn title(violation: &Violation) -> String {
     let place = violation.key.as_deref().filter(|key| !key.is_empty()).unwrap_or("the history");
     let broken = match violation.check.as_str() {
@@ -155,7 +156,7 @@ fn sentence(message: &str) -> String {
     if message.ends_with(['.', '!', '?']) { message.to_owned() } else { format!("{message}.") }
 }
 
-/// Writes the steps of the argument, each with the kind of its reason.
+/// Writes the explanation steps, each labeled with its edge kind.
 fn draw_argument(text: &mut String, violation: &Violation, letters: &Letters) {
     if violation.steps.iter().any(|words| *words != violation.message) {
         text.push('\n');
@@ -195,7 +196,7 @@ fn label(kind: EdgeKind) -> &'static str {
     }
 }
 
-/// Writes wrapped text after a label. Further lines are indented like the first.
+/// Writes wrapped text after a label, with a hanging indent.
 fn paragraph(text: &mut String, label: &str, words: &str) {
     let indent = 2 + label.chars().count();
     let mut line = format!("  {label}");

@@ -1,7 +1,7 @@
-//! The precedence graph of a counterexample, as a graph of petgraph and in Graphviz's language DOT.
+//! Builds a counterexample's precedence graph with petgraph and exports it as Graphviz DOT.
 //!
-//! Operations have the same letters as in the text of the violation. Keys and values come from users' files, so no character of
-//! them may have a meaning for Graphviz.
+//! Operations get the same letters as in the text rendering. Keys and values are untrusted input, so every character
+//! that is special to Graphviz must be escaped.
 
 use petgraph::dot::{Config, Dot};
 use petgraph::graph::{DiGraph, NodeIndex};
@@ -13,21 +13,21 @@ use crate::phrases::brief;
 use crate::sort::SharedSort;
 use crate::verdict::{EdgeKind, LINEARIZABLE, Violation};
 
-/// The largest number of operations of a graph. A drawing with more cannot be read.
+/// The maximum number of operations in a graph. Larger graphs are unreadable.
 const OPERATIONS_MAX: usize = 100;
-/// The largest number of edges of a graph. A cycle has as many edges as operations, and real-time order a few times as many.
+/// The maximum number of edges in a graph. A cycle has one edge per operation, and real-time order has a few.
 const EDGES_MAX: usize = 4 * OPERATIONS_MAX;
-/// The largest number of characters of a label, before it is escaped. Graphviz refuses texts of more than 16 KiB.
+/// The maximum label length in characters, before escaping. Graphviz rejects strings over 16 KiB.
 const CHARACTERS_MAX: usize = 1_000;
-/// The width of the label of an operation or an edge, in columns.
+/// The width of operation and edge labels, in columns.
 const LABEL_COLUMNS: usize = 40;
 /// The width of the caption, in columns.
 const CAPTION_COLUMNS: usize = 90;
 
-/// The operations of a violation, with an edge from each one to those that must come after it.
+/// A graph of a violation's operations, with an edge from each operation to those that must follow it.
 ///
-/// The edges are the violation's [cycle](Violation::edges). If a violation of linearizability has none, they show which operation
-/// returned before which other one was invoked. The graph has at most 100 operations, and its caption says if it lacks any.
+/// The edges are the violation's [cycle](Violation::edges). For a linearizability violation without a cycle, they show
+/// real-time order instead. The graph holds at most 100 operations, and the caption says if any were omitted.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct PrecedenceGraph {
@@ -37,7 +37,7 @@ pub struct PrecedenceGraph {
 }
 
 impl PrecedenceGraph {
-    /// Builds the graph of a violation. Calls `lane` for the parts of each operation.
+    /// Builds the graph for a violation. Calls `lane` to get each operation's details.
     pub fn new(violation: &Violation, lane: &dyn Fn(OpId) -> Lane) -> Self {
         let (shown, is_complete) = shown_operations(violation);
         let lanes: Vec<Lane> = shown.iter().map(|id| lane(*id)).collect();
@@ -73,9 +73,9 @@ impl PrecedenceGraph {
         Self { graph: DiGraph::new(), caption: "No violation was found.\n".to_owned() }
     }
 
-    /// Writes the graph in DOT. `dot -Tsvg` draws it.
+    /// Returns the graph in DOT format. Render it with `dot -Tsvg`.
     pub fn to_dot(&self) -> String {
-        // Petgraph escapes the labels of nodes and edges in the same way, but writes none for the graph.
+        // Petgraph escapes node and edge labels this way, but does not write a graph label.
         let caption = self.caption.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\l");
         let content = Dot::with_config(&self.graph, &[Config::GraphContentOnly]);
         format!(
@@ -84,8 +84,8 @@ impl PrecedenceGraph {
     }
 }
 
-/// Returns the operations of the graph in ascending order, and true if these are all operations of the violation. If a cycle is
-/// too long to show, its beginning is kept, so that the graph stays connected.
+/// Returns the operations to show, in ascending order, and whether they are all of the violation's operations. A cycle
+/// that is too long is truncated to a prefix, so the graph stays connected.
 fn shown_operations(violation: &Violation) -> (Vec<OpId>, bool) {
     let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
     let (mut shown, mut is_complete) = (Vec::new(), true);
@@ -113,9 +113,9 @@ fn operation_label(number: usize, lane: &Lane) -> String {
     lines(&[&heading, &brief(&lane.words)], LABEL_COLUMNS)
 }
 
-/// Adds an edge from each operation to those that were invoked after it had returned, unless it follows from other such edges.
+/// Adds the real-time order edges, omitting those implied by transitivity.
 fn add_real_time(graph: &mut DiGraph<String, String>, lanes: &[Lane]) {
-    // A failed operation has no place in any order.
+    // A failed operation is not part of any order.
     let precedes = |one: &Lane, other: &Lane| {
         !one.failed && !other.failed && one.returned.is_some_and(|returned| returned < other.invoked)
     };
@@ -133,7 +133,7 @@ fn add_real_time(graph: &mut DiGraph<String, String>, lanes: &[Lane]) {
     }
 }
 
-/// Writes paragraphs as the lines of a label. Graphviz would read `&lt;` as one character, so ampersands are escaped too.
+/// Wraps paragraphs into label lines. Also escapes ampersands, because Graphviz decodes entities such as `&lt;`.
 fn lines(paragraphs: &[&str], columns: usize) -> String {
     let mut text = String::new();
     for paragraph in paragraphs {

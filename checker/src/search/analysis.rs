@@ -1,7 +1,7 @@
-//! Analyses a state together with the open operations: which read-only operations are legal, and which operations the
-//! others need before they can become legal.
+//! Analyzes the in-flight operations in a given state: which reads are legal, and which operations must run before
+//! others can become legal.
 //!
-//! The result depends only on the open operations and the state, so positions that share both share the result.
+//! The result depends only on the in-flight operations and the state, so it is cached across search positions.
 
 use rustc_hash::FxHashMap;
 
@@ -10,42 +10,42 @@ use super::open_operations::OpenOperations;
 use super::slot_set::SlotSet;
 use crate::numbered::{Access, NumberedOperations};
 
-/// The largest number of analyses that are kept.
+/// The maximum number of cached analyses.
 const KEPT_MAX: usize = 1 << 14;
 
-/// Required operations that are not legal in a state and cannot become legal without one of the helpers.
+/// Completed operations (`goals`) that are illegal in a state and can become legal only after one of `helpers` runs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Need<const N: usize> {
     pub(super) goals: SlotSet<N>,
     pub(super) helpers: SlotSet<N>,
 }
 
-/// The analysis of one state and the operations that are open in it.
+/// The analysis of the in-flight operations in one state.
 #[derive(Debug)]
 pub(super) struct StateAnalysis<const N: usize> {
-    /// The open read-only operations that are legal in the state.
+    /// The in-flight read-only operations that are legal in the state.
     pub(super) legal_reads: SlotSet<N>,
     pub(super) needs: Vec<Need<N>>,
 }
 
-/// Analyses by the number of returns passed and the state.
+/// A cache of analyses, keyed by the number of return events processed and the state.
 pub(super) type Analyses<const N: usize> = FxHashMap<(u32, u32), StateAnalysis<N>>;
 
-/// Forgets all analyses if there is no room for one more.
+/// Clears the analysis cache if it is full.
 pub(super) fn make_room<const N: usize>(analyses: &mut Analyses<N>) {
     if analyses.len() >= KEPT_MAX {
         analyses.clear();
     }
 }
 
-/// Estimates the memory of the analyses in bytes.
+/// Estimates the memory used by the analysis cache, in bytes.
 pub(super) fn bytes<const N: usize>(analyses: &Analyses<N>) -> usize {
-    // Most have one or two needs.
+    // Most analyses have one or two `needs`.
     analyses.capacity() * (size_of::<StateAnalysis<N>>() + 9) + analyses.len() * 2 * size_of::<Need<N>>()
 }
 
 impl<const N: usize> StateAnalysis<N> {
-    /// Analyses `state`, and adds the search steps that it takes to `steps`.
+    /// Analyzes `state`, and adds the cost in search steps to `steps`.
     pub(super) fn new(
         operations: &dyn NumberedOperations,
         (input, open): (&SearchInput, &OpenOperations<N>),

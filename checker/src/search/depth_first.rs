@@ -1,19 +1,20 @@
-//! The depth-first search of one partition. It places one operation at a time.
+//! Depth-first search for a linearization of one partition. It *places* (linearizes) one operation at a time. An
+//! operation is *open* while it is in flight, *required* if it completed, and *optional* if it is indeterminate.
 //!
-//! *Read-only operations* are placed as soon as they are legal. If a linearization has one later, it can be moved
-//! forward to that point and the linearization stays legal.
+//! *Read-only operations* are placed as soon as they are legal. If a linearization places one later, moving it up to
+//! that point keeps the linearization legal.
 //!
-//! *Just in time* (Lowe 2017): operations are placed only until the operation that returns next is satisfied. All
-//! operations placed in such a run are open.
+//! *Just-in-time linearization* (Lowe 2017): operations are placed only until the next operation to return is
+//! satisfied. All operations placed in such a run are open.
 //!
-//! *Laziness*: let a run place the overwrite `w` and later another overwrite `y`, where `w` is not the next to return
-//! and no operation in between observes the state after `w`. Then `w` need not be placed. If it is optional, it can
-//! be left out. If it is required, it can stand directly before `y`, whose result does not depend on it. So `y`
-//! places all other open required overwrites *provisionally*. The search may pass the return of such an operation, or
-//! place it again until then. An overwrite is therefore tried only if another operation waits for its state: a
-//! read-only operation that is legal there, or an update that is legal there. The same holds for optional updates. An
-//! operation that is legal and does not change the current state is placed provisionally too. If it is an overwrite,
-//! placing it for good is still worth trying, because that places others provisionally.
+//! *Laziness*: suppose a run places overwrite `w` and later overwrite `y`, where `w` is not the next to return and
+//! nothing in between observes the state after `w`. Then `w` need not be placed. If it is optional, it can be omitted.
+//! If it is required, it can go immediately before `y`, whose result does not depend on it. Placing `y` therefore
+//! places all other open required overwrites *provisionally*. The search may move past such an operation's return, or
+//! place it again before then. So an overwrite is tried only if another operation needs its state: a read-only
+//! operation or an update that is legal in that state. The same applies to optional updates. A legal operation that
+//! leaves the current state unchanged is also placed provisionally. If it is an overwrite, placing it permanently is
+//! still worth trying, because that places others provisionally.
 //!
 //! *Symmetry*: let `a` and `u` be interchangeable and open, and let `a` return first. If a linearization places `u`
 //! now and `a` later, it can place `a` now and `u` later, before either returns. If it never places `a`, then `a` is
@@ -32,58 +33,58 @@ use crate::verdict::Bounds;
 
 /// The number of steps between two checks of the memory bound and of `should_stop`.
 const STEPS_PER_CHECK: u64 = 1024;
-/// The most work between two such checks, if steps on large states take long.
+/// The maximum work between limit checks. It matters when large states make steps slow.
 const WORK_PER_CHECK: usize = 1 << 24;
 
-/// A point of the search: the operations that are placed, and the state after them.
+/// A node in the search tree: the operations linearized so far and the resulting state.
 #[derive(Clone, Copy)]
 struct Position<const N: usize> {
-    /// The number of returns passed. All operations that returned are placed.
+    /// The number of return events processed. Every operation that has returned is already linearized.
     passed: u32,
     state: u32,
-    /// Open operations that are placed.
+    /// The in-flight operations that are already linearized.
     placed: SlotSet<N>,
-    /// Open required operations that are placed provisionally.
+    /// The in-flight required operations that are provisionally linearized and may still move later.
     provisional: SlotSet<N>,
 }
 
-/// A position with the choices that are left to try.
+/// A stack frame of the search: a position and its untried moves.
 struct SearchFrame<const N: usize> {
     position: Position<N>,
     placed_count: usize,
-    /// True if the next return may be passed because its operation is provisional.
+    /// True if the search may advance past the next return, because that operation is provisionally linearized.
     may_pass: bool,
     left: SlotSet<N>,
-    /// Operations that help the next one to return. They are tried first.
+    /// Operations that can make the next operation to return legal. They are tried first.
     helpers: SlotSet<N>,
 }
 
-/// A choice of the search.
+/// A move that the search can make from a position.
 enum SearchMove {
-    /// Passes the return of a provisional operation.
+    /// Advances past the return of a provisionally linearized operation.
     Pass,
-    /// Places the operation of a slot, which leads to a state.
+    /// Linearizes the operation in `slot`, resulting in `state`.
     Place { slot: u32, state: u32 },
-    /// Places the operation of a slot provisionally. It does not change the state.
+    /// Provisionally linearizes the operation in `slot`, which leaves the state unchanged.
     PlaceProvisionally { slot: u32 },
 }
 
-/// A search of one partition, for histories with at most `64 * N` operations open at once.
+/// The search over one partition, for histories with at most `64 * N` concurrent operations.
 pub(super) struct DepthFirstSearch<'r, const N: usize> {
     search: &'r mut NumberedSearch,
     operations: &'r mut dyn NumberedOperations,
     bounds: &'r Bounds<'r>,
     techniques: Techniques,
-    /// The number of operations in an order at which the search ends successfully.
+    /// The search succeeds as soon as it finds a legal order of this length.
     sufficient_length: usize,
     longest: usize,
-    /// The largest number of returns passed.
+    /// The highest number of return events processed on any path.
     furthest: u32,
     here: Position<N>,
     open: OpenOperations<N>,
     analyses: Analyses<N>,
     visited: VisitedPositions<N>,
-    /// Positions at cuts. They are never forgotten, so the search continues from each only once.
+    /// The positions visited at cuts (quiescent points). They are never evicted, so each is explored only once.
     visited_cuts: VisitedPositions<N>,
     frames: Vec<SearchFrame<N>>,
 }
@@ -115,7 +116,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         }
     }
 
-    /// Runs the search: enters a position, tries its moves, and goes back when none is left.
+    /// Runs the search: enters a position, tries its moves, and backtracks when none remain.
     pub(super) fn decide(mut self) -> Decision {
         let mut entered = self.enter();
         let mut next_check = STEPS_PER_CHECK;
@@ -169,7 +170,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         self.here.passed as usize == self.search.input.returns.len()
     }
 
-    /// Returns the order that was found, as indices into the operations that were given.
+    /// Returns the order that was found, as indices into the input operations.
     fn order(&self) -> Vec<u32> {
         let placed = &self.search.placed;
         let definite = placed.iter().filter(|placed| !placed.provisional).map(|placed| placed.operation);
@@ -204,7 +205,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         self.search.input.operations[returning as usize].slot
     }
 
-    /// Analyses a state with the operations that are open now.
+    /// Returns the analysis of `state` for the operations currently in flight.
     fn analysis(&mut self, state: u32) -> &StateAnalysis<N> {
         let key = (self.here.passed, state);
         if !self.analyses.contains_key(&key) {
@@ -222,10 +223,10 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         &self.analyses[&key]
     }
 
-    /// Returns a frame with everything that is to be tried from here.
+    /// Creates a frame with all moves to try from the current position.
     fn new_frame(&mut self) -> SearchFrame<N> {
         let (position, placed_count) = (self.here, self.search.placed.len());
-        // Read-only operations that are legal are placed already. The others are not legal in this state.
+        // Legal read-only operations are already placed, so the remaining ones are illegal in this state.
         let open = self.open.slots.difference(&position.placed).difference(&self.open.read_only);
         let mut left = open;
         if self.techniques.symmetry {
@@ -246,8 +247,8 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         SearchFrame { position, placed_count, may_pass: position.provisional.contains(due), left, helpers }
     }
 
-    /// Takes the next move of the last frame. The operation that returns next comes first, then its helpers, then the
-    /// others.
+    /// Takes the next move from the top frame. Tries the next operation to return first, then those that can enable it,
+    /// then the rest.
     fn next_move(&mut self) -> Option<SearchMove> {
         let due = self.due();
         loop {
@@ -274,7 +275,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         }
     }
 
-    /// Returns how to place a legal operation that leads to `state`, or `None` if placing it now gains nothing.
+    /// Returns the move that linearizes a legal operation leading to `state`, or `None` if doing so now gains nothing.
     fn move_for(&mut self, slot: u32, state: u32, is_due: bool) -> Option<SearchMove> {
         let place = SearchMove::Place { slot, state };
         let unchanged = state == self.here.state;
@@ -294,14 +295,15 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         (!may_wait || self.is_state_needed(state, slot)).then_some(place)
     }
 
-    /// Returns the open required overwrites that are not placed. Placing another overwrite places them provisionally.
+    /// Returns the in-flight required overwrites that are not yet linearized. Linearizing another overwrite places them
+    /// provisionally.
     fn unplaced_overwrites(&self) -> SlotSet<N> {
         let settled = self.here.placed.union(&self.here.provisional).union(&self.open.optional);
         self.open.slots.intersection(&self.open.overwrites).difference(&settled)
     }
 
-    /// Returns true if an open operation that depends on the state is legal in `state`. `slot` is the operation that
-    /// leads there, and does not count.
+    /// Returns true if some in-flight, state-dependent operation is legal in `state`. Ignores `slot`, the operation
+    /// that produces `state`.
     fn is_state_needed(&mut self, state: u32, slot: u32) -> bool {
         let unplaced = self.open.slots.difference(&self.here.placed);
         let legal_reads = self.analysis(state).legal_reads;
@@ -348,8 +350,8 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         }
     }
 
-    /// Passes the returns of placed operations and places every read-only operation that is legal. Returns true if
-    /// the position is new and may lead to a linearization.
+    /// Advances past the returns of linearized operations, and linearizes every legal read-only operation. Returns true
+    /// if the resulting position is new and may lead to a linearization.
     fn enter(&mut self) -> bool {
         loop {
             if !self.pass_returns() {
@@ -375,7 +377,8 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         is_new
     }
 
-    /// Returns true if a required operation can no longer become legal, because all its helpers are placed.
+    /// Returns true if a required operation can never become legal, because all operations that could enable it are
+    /// already linearized.
     fn is_dead_end(&mut self) -> bool {
         let satisfied = self.here.placed.union(&self.here.provisional);
         let spent = self.here.placed;
@@ -395,7 +398,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         }
     }
 
-    /// Passes the returns of placed operations. Returns false if that leads to a known position.
+    /// Advances past the returns of linearized operations. Returns false on reaching an already visited position.
     fn pass_returns(&mut self) -> bool {
         while !self.is_complete() && self.here.placed.contains(self.due()) {
             if !self.pass() {
@@ -405,7 +408,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         true
     }
 
-    /// Passes the next return. Returns false if that leads to a known position.
+    /// Advances past the next return. Returns false on reaching an already visited position.
     fn pass(&mut self) -> bool {
         let due = self.due();
         debug_assert!(
@@ -422,8 +425,8 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
             if !self.visited_cuts.insert(&self.key()) {
                 return false;
             }
-            // Sound: positions before the cut are not entered again. Those after it are searched again at most once
-            // for each state at the cut.
+            // This is sound: positions before the cut are never re-entered, and those after it are searched again at
+            // most once per state at the cut.
             if self.visited.bytes() > remembered_bytes_max {
                 self.visited.clear();
             }
@@ -431,7 +434,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         true
     }
 
-    /// Goes back to an earlier position, by undoing the moves that led from there to here.
+    /// Backtracks to an earlier position by reverting the moves made since.
     fn return_to(&mut self, position: Position<N>, placed_count: usize) {
         self.search.placed.truncate(placed_count);
         while self.here.passed > position.passed {

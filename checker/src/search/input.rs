@@ -1,5 +1,5 @@
-//! Prepares the operations of a partition for the search: drops what it need not place, sorts the returns, and gives
-//! each operation a slot for the time in which it is open.
+//! Prepares a partition for the search: drops irrelevant operations, sorts the returns, and assigns each operation a
+//! bit set slot for as long as it is in flight.
 
 use super::{NONE, SLOT_WORDS_MAX, Techniques, narrow};
 use crate::history::Completion;
@@ -7,23 +7,25 @@ use crate::numbered::{Access, NumberedOperations};
 use crate::sort::SharedSort;
 use crate::spec::Effect;
 
-/// Bounds how many operations are compared to find an interchangeable one, or the last possible helper of another.
+/// The maximum number of operations scanned to find an interchangeable operation, or the last one that could enable
+/// another.
 const COMPARED_MAX: usize = 256;
 
-/// An operation as the search sees it, before it has a place in the order.
+/// The search's precomputed data for one operation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SearchedOperation {
-    /// The index of the operation in the slice that was given to the search.
+    /// The operation's index in the input slice.
     pub(super) index: u32,
-    /// Position in a [`SlotSet`](super::slot_set::SlotSet), or [`NONE`] if it is invoked after the last return.
+    /// The operation's bit in a [`SlotSet`](super::slot_set::SlotSet), or [`NONE`] if it is invoked after the last
+    /// return.
     pub(super) slot: u32,
     pub(super) invoked: u64,
-    /// The stamp of the return; [`u64::MAX`] if the operation is optional.
+    /// The return timestamp, or [`u64::MAX`] if the operation is indeterminate.
     pub(super) returned: u64,
     pub(super) access: Access,
-    /// Operations of the same class are interchangeable. [`NONE`] if it is interchangeable with no other.
+    /// The equivalence class of interchangeable operations, or [`NONE`] if the operation is unique.
     pub(super) class: u32,
-    /// The number of operations up to the last one that can help this one to become legal.
+    /// One past the index of the last operation that could make this one legal.
     pub(super) helpers_end: u32,
 }
 
@@ -34,23 +36,23 @@ impl SearchedOperation {
     }
 }
 
-/// The operations of a partition as the search uses them.
+/// A partition's operations, preprocessed for the search.
 #[derive(Debug, Default)]
 pub(super) struct SearchInput {
-    /// The operations that the search may place, in the order of their invocations.
+    /// The operations that the search may linearize, in invocation order.
     pub(super) operations: Vec<SearchedOperation>,
-    /// Positions in `operations` of the required ones, in the order of their returns.
+    /// The indices in `operations` of the completed operations, in return order.
     pub(super) returns: Vec<u32>,
-    /// By the number of returns passed: true if no required operation is open then.
+    /// `cuts[i]` is true if no required (completed) operation is in flight after `i` returns.
     pub(super) cuts: Vec<bool>,
     pub(super) slots: usize,
-    /// The first slot of an optional operation. Required operations have lower slots, so that they are tried first.
+    /// The first slot for indeterminate operations. Completed operations get lower slots, so they are tried first.
     pub(super) required_slots: usize,
     free: Vec<u32>,
 }
 
 impl SearchInput {
-    /// Replaces the content by the operations of another partition.
+    /// Reinitializes the input with another partition's operations.
     pub(super) fn prepare(&mut self, operations: &dyn NumberedOperations, techniques: Techniques) {
         self.operations.clear();
         self.returns.clear();
@@ -91,7 +93,7 @@ impl SearchInput {
         self.returns.sort_shared_by_key(|operation| self.operations[*operation as usize].returned);
         self.assign_slots();
         self.find_cuts();
-        // With more open operations, the search gives up at once.
+        // With more concurrent operations than this, the search gives up immediately.
         if self.slots > SLOT_WORDS_MAX * 64 {
             return;
         }
@@ -103,8 +105,9 @@ impl SearchInput {
         }
     }
 
-    /// Assigns slots along the returns. An operation reuses the slot of one that returned before it was invoked.
-    /// Optional operations never return, so each has its own slot, after those of all required ones.
+    /// Assigns slots by sweeping over the returns. An operation reuses the slot of one that returned before its
+    /// invocation. Indeterminate operations never return, so each gets a dedicated slot above those of the completed
+    /// operations.
     fn assign_slots(&mut self) {
         self.free.clear();
         let (mut required, mut optional, mut next) = (0, 0, 0);
@@ -129,7 +132,7 @@ impl SearchInput {
         self.slots = (required + optional) as usize;
     }
 
-    /// Marks the returns after which every required operation that was invoked has returned.
+    /// Marks the quiescent points: returns after which no required operation is in flight.
     fn find_cuts(&mut self) {
         self.cuts.clear();
         self.cuts.resize(self.returns.len() + 1, false);
@@ -144,7 +147,7 @@ impl SearchInput {
         }
     }
 
-    /// Puts interchangeable operations that may be open at the same time into one class. It may miss some.
+    /// Groups concurrent, interchangeable operations into equivalence classes. This is best-effort and may miss some.
     fn find_classes(&mut self, operations: &dyn NumberedOperations) {
         let (mut classes, mut next) = (0, 0);
         let mut open: Vec<u32> = Vec::new();
@@ -173,7 +176,7 @@ impl SearchInput {
         }
     }
 
-    /// Finds, for each required operation, the last one invoked before its return that can help it to become legal.
+    /// For each required operation, finds the last operation invoked before its return that could make it legal.
     fn find_helpers(&mut self, operations: &dyn NumberedOperations) {
         for &goal in &self.returns {
             let searched = self.operations[goal as usize];

@@ -1,9 +1,9 @@
-//! The general search: decides any [`Spec`] by looking for a linearization, one partition at a time.
+//! The generic linearizability search, which works for any [`Spec`], one partition at a time.
 //!
-//! It is Wing and Gong's depth-first search with a memory of visited positions (Lowe, "Testing for linearizability",
-//! 2017). A position is the number of returns passed, the open operations that are placed, and the state.
-//! Indeterminate operations are optional. [`Techniques`] lists what makes the search fast. Its bounds are counted in
-//! steps and bytes, never in time.
+//! This is Wing and Gong's depth-first search with memoization of visited positions (Lowe, "Testing for
+//! linearizability", 2017). A position consists of the number of return events processed, the in-flight operations
+//! already linearized, and the state. Indeterminate operations are optional. [`Techniques`] lists the optimizations.
+//! Limits are measured in steps and bytes, never in time.
 
 mod analysis;
 mod depth_first;
@@ -26,20 +26,19 @@ use depth_first::DepthFirstSearch;
 use input::SearchInput;
 pub use techniques::Techniques;
 
-/// The width of the largest [`slot_set::SlotSet`] in words of 64 slots. It bounds how many operations may be open at
-/// once.
+/// The maximum width of a [`slot_set::SlotSet`] in 64-bit words, which limits the number of concurrent operations.
 const SLOT_WORDS_MAX: usize = 64;
-/// Stands for a missing operation, state or slot.
+/// The sentinel for a missing operation, state or slot.
 const NONE: u32 = u32::MAX;
 
-/// The bound that ended a search without a decision.
+/// The limit that stopped a search before it reached a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// The largest number of steps.
+    /// The maximum number of steps.
     Steps(u64),
-    /// The largest memory in bytes.
+    /// The memory limit in bytes.
     MemoryBytes(usize),
-    /// The largest number of operations that may be open at once.
+    /// The maximum number of concurrent operations.
     OpenOperations(usize),
     /// [`Bounds::should_stop`] returned true.
     Stopped,
@@ -70,7 +69,7 @@ pub enum Decision {
     Undecided(Limit),
 }
 
-/// Searches partitions, one after the other. It reuses its tables, so that many small partitions cost little.
+/// Searches partitions one at a time, reusing its tables so that many small partitions are cheap.
 #[derive(Debug)]
 pub struct Search<'s, S: Spec> {
     states: StateTable<'s, S>,
@@ -82,28 +81,28 @@ pub struct Search<'s, S: Spec> {
 #[derive(Debug, Default)]
 pub(crate) struct NumberedSearch {
     input: SearchInput,
-    /// The next state by operation and state, or [`NONE`] if the operation is not legal there.
+    /// A cache from `(operation, state)` to the next state, or [`NONE`] if the operation is illegal in that state.
     transitions: FxHashMap<(u32, u32), u32>,
     placed: Vec<PlacedOperation>,
     steps: u64,
-    /// The work since the last check of the bounds, in bytes of states and pairs of open operations. Steps do not measure
-    /// it.
+    /// Work done since the last limit check that steps do not capture, in state bytes and pairs of in-flight
+    /// operations.
     work: usize,
     impossible_since: u64,
-    /// The length of the longest legal order, after a search has reached a bound.
+    /// The length of the longest legal order found before the search hit a limit.
     longest_so_far: usize,
 }
 
-/// An operation that the search has placed in the order.
+/// An operation that the search has added to the linearization.
 #[derive(Clone, Copy, Debug)]
 struct PlacedOperation {
     operation: u32,
-    /// True if the operation can stand here but may still be placed later. Then the later place counts.
+    /// True if the operation is legal here but may be linearized again later, in which case the later position wins.
     provisional: bool,
 }
 
 impl<'s, S: Spec> Search<'s, S> {
-    /// Creates a search for linearizations under a specification, with all its shortcuts switched on.
+    /// Creates a linearizability search for `spec` with all optimizations enabled.
     pub fn new(spec: &'s S) -> Self {
         Self {
             states: StateTable::new(spec),
@@ -112,20 +111,20 @@ impl<'s, S: Spec> Search<'s, S> {
         }
     }
 
-    /// Uses only the given techniques.
+    /// Enables only the given optimizations.
     #[must_use]
     pub fn with_techniques(mut self, techniques: Techniques) -> Self {
         self.techniques = techniques;
         self
     }
 
-    /// Returns the number of steps of the last search.
+    /// Returns the number of steps taken by the last search.
     pub fn steps(&self) -> u64 {
         self.numbered.steps
     }
 
-    /// Looks for a linearization of one partition, whose operations are in the order of their invocations. Failed
-    /// operations and unobserved indeterminate ones are left out.
+    /// Searches for a linearization of one partition. `operations` must be in invocation order. Failed operations and
+    /// unobserved indeterminate ones are omitted.
     pub fn decide(&mut self, operations: &[&Operation<S::Op, S::Ret>], bounds: &Bounds<'_>) -> Decision {
         self.numbered.run(&mut self.states.number(operations), bounds, self.techniques, usize::MAX)
     }
@@ -140,7 +139,7 @@ impl<'s, S: Spec> Search<'s, S> {
         self.numbered.longest_legal_order(&mut self.states.number(operations), bounds, self.techniques)
     }
 
-    /// Returns the longest legal order that is found within the bounds, and true if there is no longer one.
+    /// Returns the longest legal order found within the bounds, and whether it is known to be the longest.
     pub(crate) fn furthest_order(
         &mut self,
         operations: &[&Operation<S::Op, S::Ret>],
@@ -165,9 +164,8 @@ impl NumberedSearch {
         self.steps
     }
 
-    /// Returns the stamp of the first return that no order reached, after a search found a partition illegal. It is a
-    /// guess at the return since which the partition is illegal. The true one may be later, because looking ahead
-    /// gives up early.
+    /// After a partition is found illegal, returns the timestamp of the first return that no order reached. This
+    /// estimates when the partition became illegal; the true point may be later, because look-ahead prunes early.
     pub(crate) fn impossible_since(&self) -> u64 {
         self.impossible_since
     }
@@ -179,7 +177,7 @@ impl NumberedSearch {
         bounds: &Bounds<'_>,
         techniques: Techniques,
     ) -> Option<Vec<(u32, String)>> {
-        // Without techniques the search tries every order, so it finds the longest of all, if the bounds suffice.
+        // Without optimizations the search tries every order, so it finds the longest one if the bounds allow.
         let order = self
             .longest_order(operations, bounds, Techniques::NONE)
             .or_else(|| self.longest_order(operations, bounds, techniques))?;
@@ -198,7 +196,8 @@ impl NumberedSearch {
         operations: &mut dyn NumberedOperations,
         bounds: &Bounds<'_>,
     ) -> (Vec<u32>, bool) {
-        // The other techniques give up an order as soon as it cannot be completed, although it could get longer.
+        // The other optimizations abandon an order as soon as it cannot be completed, even if it could still be
+        // extended.
         let exhaustive = Techniques { symmetry: true, ..Techniques::NONE };
         let mut furthest = Vec::new();
         for techniques in [exhaustive, Techniques::ALL] {
@@ -230,7 +229,7 @@ impl NumberedSearch {
         if let Decision::Legal(order) = decision { Some(order) } else { None }
     }
 
-    /// Searches for an order of all required operations. An order of `length` operations is sufficient.
+    /// Searches for an order of all required operations, stopping early once an order reaches `length`.
     fn run(
         &mut self,
         operations: &mut dyn NumberedOperations,
@@ -262,7 +261,7 @@ impl NumberedSearch {
     }
 }
 
-/// Converts an index to the width in which the search stores it.
+/// Narrows an index to the `u32` that the search stores.
 fn narrow(index: usize) -> u32 {
     u32::try_from(index).expect("a history has fewer than u32::MAX operations")
 }

@@ -1,13 +1,14 @@
-//! The operations that are open before the next return, by slot. The search may place only these.
+//! Tracks, by slot, the operations in flight just before the next return. The search may linearize only these.
 //!
-//! The search moves forward and back along the returns. Both directions lead to the same set of open operations.
+//! The search moves forwards and backwards through the returns. The set at a given return is the same from either
+//! direction.
 
 use super::input::SearchInput;
 use super::slot_set::SlotSet;
 use super::{NONE, narrow};
 use crate::numbered::Access;
 
-/// The operations that were invoked before the next return and have not returned, whether placed or not.
+/// The operations in flight just before the next return, whether or not they are linearized yet.
 pub(super) struct OpenOperations<const N: usize> {
     /// The number of operations invoked before the next return.
     pub(super) invoked: usize,
@@ -15,14 +16,14 @@ pub(super) struct OpenOperations<const N: usize> {
     pub(super) read_only: SlotSet<N>,
     pub(super) overwrites: SlotSet<N>,
     pub(super) optional: SlotSet<N>,
-    /// The open operation of each slot.
+    /// The in-flight operation in each slot.
     operations: Vec<u32>,
     /// For each slot, the slots of interchangeable operations that return earlier.
     earlier: Vec<SlotSet<N>>,
 }
 
 impl<const N: usize> OpenOperations<N> {
-    /// Returns the operations that are open before the first return.
+    /// Creates the set of operations in flight just before the first return.
     pub(super) fn new(input: &SearchInput) -> Self {
         let mut open = Self {
             invoked: 0,
@@ -37,7 +38,7 @@ impl<const N: usize> OpenOperations<N> {
         open
     }
 
-    /// Returns the open operation of a slot.
+    /// Returns the in-flight operation in `slot`.
     pub(super) fn operation(&self, slot: u32) -> u32 {
         debug_assert!(self.slots.contains(slot), "the slot is empty");
         self.operations[slot as usize]
@@ -48,13 +49,13 @@ impl<const N: usize> OpenOperations<N> {
         &self.earlier[slot as usize]
     }
 
-    /// Moves forward over return number `passed`.
+    /// Advances past the return at index `passed`.
     pub(super) fn advance(&mut self, input: &SearchInput, passed: usize) {
         self.close(input, input.returns[passed]);
         self.invoke_until_return(input, passed + 1);
     }
 
-    /// Moves back over return number `passed`.
+    /// Rewinds to just before the return at index `passed`.
     pub(super) fn retreat(&mut self, input: &SearchInput, passed: usize) {
         let returning = input.returns[passed];
         let stamp = input.operations[returning as usize].returned;

@@ -2,7 +2,7 @@
 
 use super::narrow;
 
-/// A set of slots. Each open operation of a search has a slot.
+/// A bit set of slots. Each in-flight operation in a search occupies one slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SlotSet<const N: usize>([u64; N]);
 

@@ -1,29 +1,29 @@
-//! The techniques that make the search faster. Each can be switched off, to measure it and to test that it changes no
-//! verdict.
+//! Search optimizations. Each can be disabled, to benchmark it and to test that it does not change verdicts.
 
-/// The techniques that a search uses. They change how long it takes, never its decision.
+/// The optimizations that a search uses. They affect its running time, never its decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Techniques {
-    /// Leaves out the indeterminate operations that no other operation can observe, see
+    /// Omits indeterminate operations that no other operation can observe. See
     /// [`Pruning::unobserved`](crate::Pruning::unobserved).
     pub omission: bool,
-    /// Drops a position if another one with the same state has placed at least the same operations and used up no
-    /// more.
+    /// Prunes a search position if a visited one with the same state has satisfied at least the same operations and
+    /// consumed no others.
     pub dominance: bool,
-    /// Tries only the first to return of several interchangeable pending operations.
+    /// Among interchangeable pending operations, tries only the one that returns first.
     pub symmetry: bool,
-    /// Places an overwrite only when another operation needs its state, or when it returns.
+    /// Defers linearizing an overwrite until it returns or another operation needs its state.
     pub laziness: bool,
-    /// Drops a position in which a pending operation can no longer become legal, and tries first the operations that
-    /// help the next one to return.
+    /// Prunes a search position if a pending operation can never become legal, and prefers operations that enable the
+    /// next one to return.
     pub look_ahead: bool,
-    /// Cuts the history where no completed operation is pending: what follows depends on the state alone. The number
-    /// is a bound in bytes: if more is remembered at a cut, all positions except those at cuts are forgotten.
+    /// Splits the history at points where no completed operation is pending, since the rest then depends only on the
+    /// state. The value is a threshold in bytes: if the visited set exceeds it at a cut, all positions except those at
+    /// cuts are evicted.
     pub cuts: Option<usize>,
 }
 
 impl Techniques {
-    /// All techniques.
+    /// All optimizations enabled.
     pub const ALL: Self = Self {
         omission: true,
         dominance: true,
@@ -32,7 +32,7 @@ impl Techniques {
         look_ahead: true,
         cuts: Some(64 << 20),
     };
-    /// No technique. The search still never enters the same position twice.
+    /// All optimizations disabled. The search still never visits the same position twice.
     pub const NONE: Self = Self {
         omission: false,
         dominance: false,

@@ -1,33 +1,33 @@
-//! The positions that the search has entered. None is entered twice, and none that is no better than an earlier one.
+//! The search's visited set. A position is skipped if it was already visited or is dominated by a visited one.
 
 use rustc_hash::FxHashMap;
 
 use super::NONE;
 use super::slot_set::SlotSet;
 
-/// The number of comparisons that costs as much as one step of the search.
+/// The number of position comparisons charged as one search step.
 const COMPARISONS_PER_STEP: u64 = 16;
 
-/// The part of a position that determines what can follow.
+/// The memoization key of a search position: everything that determines how the search can continue.
 ///
-/// Of two positions with the same number of returns and the same state, one dominates the other if it satisfies all
-/// operations that the other does and has spent no others. Proof: take a linearization that continues from the other
-/// position. Every operation in it is not spent there, so it is not spent here, and is legal in the same state. Every
-/// operation that returns is either satisfied there already or placed before its return; both hold here as well.
+/// Given positions A and B with the same return count and state, A dominates B if A satisfies every operation that B
+/// does and has spent only operations that B has spent. Proof: take a linearization that continues from B. None of its
+/// operations are spent in B, so none are spent in A, and each is legal in the same state. Every operation that returns
+/// is either already satisfied in B or linearized before its return, and the same then holds for A.
 #[derive(Clone, Copy)]
 pub(super) struct PositionKey<const N: usize> {
-    /// The number of returns passed. All operations that returned are placed.
+    /// The number of return events processed. Every operation that has returned is already linearized.
     pub(super) passed: u32,
     pub(super) state: u32,
-    /// Open required operations that are placed, at least provisionally.
+    /// The in-flight required operations that are linearized, at least provisionally.
     pub(super) satisfied: SlotSet<N>,
-    /// Open operations that changed the state and cannot be placed again.
+    /// The in-flight operations that changed the state and cannot be linearized again.
     pub(super) spent: SlotSet<N>,
-    /// Open required operations other than overwrites. For these, `satisfied` and `spent` nearly always agree.
+    /// The in-flight required operations other than overwrites. For these, `satisfied` and `spent` nearly always agree.
     pub(super) firm: SlotSet<N>,
 }
 
-/// The number of returns passed, the state, and the slots on which all positions of a bucket agree.
+/// A bucket key: the number of returns processed, the state, and the slots shared by all positions in the bucket.
 type Bucket<const N: usize> = (u32, u32, SlotSet<N>);
 
 #[derive(Clone, Copy)]
@@ -38,12 +38,12 @@ struct VisitedPosition<const N: usize> {
     next: u32,
 }
 
-/// A set of positions. With `dominance`, no position in it dominates another one of its bucket.
+/// The set of visited search positions. With `dominance` enabled, no position dominates another in the same bucket.
 pub(super) struct VisitedPositions<const N: usize> {
     dominance: bool,
     buckets: FxHashMap<Bucket<N>, u32>,
     positions: Vec<VisitedPosition<N>>,
-    /// The first unused entry of `positions`, or [`NONE`].
+    /// The head of the free list in `positions`, or [`NONE`].
     free: u32,
     comparisons: u64,
 }
@@ -53,11 +53,12 @@ impl<const N: usize> VisitedPositions<N> {
         Self { dominance, buckets: FxHashMap::default(), positions: Vec::new(), free: NONE, comparisons: 0 }
     }
 
-    /// Adds a position and removes those that it dominates. Returns false if it is known or dominated itself.
+    /// Inserts a position and removes those it dominates. Returns false if it is already present or is itself
+    /// dominated.
     pub(super) fn insert(&mut self, key: &PositionKey<N>) -> bool {
         let PositionKey { passed, state, satisfied, spent, firm } = *key;
-        // Only positions that agree on the firm operations are compared. That misses some that dominate, which is
-        // sound.
+        // Only compare positions that agree on the `firm` operations. This misses some dominating positions, which is
+        // still sound.
         let slots = if self.dominance { spent.intersection(&firm) } else { satisfied.union(&spent) };
         let head = self.buckets.entry((passed, state, slots)).or_insert(NONE);
         let (mut at, mut before) = (*head, NONE);

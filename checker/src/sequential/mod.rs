@@ -1,15 +1,15 @@
-//! Sequential consistency: the operations have a legal order that keeps the order of each process, whatever the times at
-//! which they took place (Lamport, "How to Make a Multiprocessor Computer That Correctly Executes Multiprocess Programs",
-//! 1979).
+//! Sequential consistency: the operations have a legal order that respects each process's program order, regardless of
+//! real time (Lamport, "How to Make a Multiprocessor Computer That Correctly Executes Multiprocess Programs", 1979).
 //!
 //! ```text
 //! process 1   write x 1   |---|
 //! process 2   read x -> nil       |---|    not linearizable, but sequentially consistent: the read may come first
 //! ```
 //!
-//! An indeterminate operation comes after those that its process had completed before it, or not at all. The order of keys
-//! matters here, so a history is judged as a whole. To decide it is NP-complete (Gibbons and Korach, "Testing Shared
-//! Memories", 1997). A linearization is such an order, and monitors find one quickly; without one, a bounded search decides.
+//! An indeterminate operation takes effect after its process's earlier completed operations, or not at all. Ordering
+//! across keys matters, so the history is checked as a whole. The problem is NP-complete (Gibbons and Korach, "Testing
+//! Shared Memories", 1997). A linearization is a valid order and monitors find one quickly; if there is none, the check
+//! falls back to a bounded search.
 
 mod search;
 mod verify;
@@ -34,10 +34,11 @@ use verify::UntypedHistory;
 /// The name of this check in a [`CheckOutcome`].
 const NAME: &str = "sequential";
 
-/// The number of operations that an explanation lists.
+/// The maximum number of operations listed in an explanation.
 const LISTED_MAX: usize = 20;
 
-/// Reads a history that is judged for sequential consistency. `spec_for` returns the specification for the whole history.
+/// Reads a history to be checked for sequential consistency. `spec_for` builds the specification from the whole
+/// history.
 ///
 /// # Errors
 /// Returns an error for the first operation that the specification cannot read.
@@ -49,7 +50,7 @@ pub(crate) fn read<S: RecordedSpec + Debug + Send + 'static>(
     Ok(judged(spec_for(&history), history))
 }
 
-/// Returns a history that is judged for sequential consistency.
+/// Wraps a history so that it is checked for sequential consistency.
 pub(crate) fn judged<S: Spec + Debug + Send + 'static>(
     spec: S,
     history: Arc<History<S::Op, S::Ret>>,
@@ -66,7 +67,7 @@ pub(crate) fn check<S: Spec>(
     let is_vacuous = history.operations().iter().all(|operation| operation.ret().is_none());
     let known = if is_vacuous { Some(Vec::new()) } else { find_linearization(spec, history, bounds) };
     let stop = StopSignal::new(bounds);
-    // Operations that touch may be in the wrong order in a linearization of several keys.
+    // A multi-key linearization may misorder operations whose intervals share an endpoint.
     let known =
         known.filter(|order| verify::replay(UntypedHistory::new(spec, history), order, &stop).is_ok());
     let partitions = || history.partitions(|op| spec.partition(op));
@@ -88,7 +89,7 @@ fn conclude<'h>(
     };
     let (verdict, reason, violations, proof) = match found {
         SequentialOrder::Found(order) if is_vacuous => {
-            let reason = "no operation completed: nothing to judge".to_owned();
+            let reason = "no operation completed: nothing to check".to_owned();
             (Verdict::Vacuous, Some(reason), Vec::new(), Some(Proof::Order(order)))
         }
         SequentialOrder::Found(order) => (Verdict::Valid, None, Vec::new(), Some(Proof::Order(order))),
@@ -112,7 +113,7 @@ fn conclude<'h>(
     CheckOutcome { check: NAME.to_owned(), verdict, violations, reason, partitions: vec![whole] }
 }
 
-/// Explains a violation by the longest legal order that was found, and the operations that come `next` and do not fit.
+/// Explains a violation by showing the longest legal order found and the `next` operations that cannot extend it.
 fn explain(
     operations: &mut dyn NumberedOperations,
     partitions: &Partitions<'_>,

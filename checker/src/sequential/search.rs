@@ -1,9 +1,9 @@
-//! Searches for an order of all operations that is legal and keeps the order of each process.
+//! Searches for a legal order of all operations that respects each process's program order.
 //!
-//! The search appends one operation after the other. A read is placed as soon as it is legal: if there is an order in which it
-//! comes later, it may as well come now. That does not hold for a write of the value that is there already, because a later
-//! read may need it. So writes are choices. The one that was invoked first is tried first, because most stores nearly keep real
-//! time. No position is entered twice.
+//! The search appends one operation at a time. A read is appended as soon as it is legal, since delaying it never
+//! helps. That does not hold for a write of the current value, which a later read may need, so writes are branch
+//! points. They are tried in invocation order, because most stores nearly respect real time. No position is visited
+//! twice.
 
 use std::cmp::Reverse;
 
@@ -14,14 +14,14 @@ use crate::search::Limit;
 use crate::sort::SharedSort;
 use crate::verdict::{Bounds, StopSignal};
 
-/// The number of bytes whose copy takes as long as another step.
+/// The number of copied bytes charged as one search step.
 const COPIED_BYTES_PER_STEP: usize = 64;
 
 /// The result of a search for an order.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SequentialOrder {
     Found(Vec<OpId>),
-    /// There is no such order.
+    /// No sequentially consistent order exists.
     Impossible {
         /// The longest legal order that the search found.
         longest: Vec<OpId>,
@@ -31,14 +31,16 @@ pub(super) enum SequentialOrder {
     Undecided(Limit),
 }
 
-/// Operations that take effect one after the other: all that a process completed, or a single indeterminate one.
+/// A chain of operations that take effect in order: all of a process's completed operations, or a single indeterminate
+/// one.
 struct Line {
     operations: Vec<OpId>,
-    /// For an indeterminate operation: the line of its process, and the number of operations of that line before it.
+    /// For an indeterminate operation: the index of its process's chain, and how many operations in that chain precede
+    /// it.
     after: Option<(usize, u32)>,
 }
 
-/// An operation that was placed, with what is needed to remove it again.
+/// An operation appended to the order, with the data needed to backtrack.
 struct Placement {
     line: usize,
     operation: OpId,
@@ -46,27 +48,27 @@ struct Placement {
     state_before: u32,
 }
 
-/// A position at which the search has a choice.
+/// A point at which the search branches.
 struct ChoicePoint {
-    /// The number of operations placed before the choice.
+    /// The length of the order at the branch point.
     placed: usize,
-    /// The choices that are left, the best one last: the line of an operation.
+    /// The untried choices, as chain indices, with the best one last.
     lines: Vec<usize>,
 }
 
-/// A search in progress.
+/// The state of a sequential consistency search.
 pub(super) struct SequentialSearch<'h> {
     operations: &'h mut dyn NumberedOperations,
     lines: Vec<Line>,
     /// For each operation, the index of its partition's state in `position`.
     partitions: Vec<usize>,
-    /// The number of placed operations of each line, then the number of the state of each partition.
+    /// The number of operations ordered so far from each chain, followed by each partition's state id.
     position: Vec<u32>,
     order: Vec<Placement>,
-    /// The number of completed operations that are not placed.
+    /// The number of completed operations not yet in the order.
     left: usize,
     steps: u64,
-    /// The work since the last check of the bounds: steps, and parts of states that these copied.
+    /// The work done since the last limit check: steps, plus the cost of copying states.
     work: usize,
 }
 
@@ -107,7 +109,7 @@ impl<'h> SequentialSearch<'h> {
         search
     }
 
-    /// Returns the next operation of a line, and the state to which it leads, if it is legal now.
+    /// Returns a chain's next operation and the resulting state, if that operation is legal now.
     fn legal_step(&mut self, line: usize) -> Option<(OpId, u32)> {
         let Line { operations, after } = &self.lines[line];
         let id = *operations.get(self.position[line] as usize)?;
@@ -128,7 +130,7 @@ impl<'h> SequentialSearch<'h> {
         self.order.push(Placement { line, operation, partition, state_before });
     }
 
-    /// Removes all but the first operations of the order.
+    /// Backtracks until only the first `placed` operations remain in the order.
     fn truncate(&mut self, placed: usize) {
         while self.order.len() > placed {
             let Placement { line, partition, state_before, .. } = self.order.pop().expect("it is longer");
@@ -138,8 +140,8 @@ impl<'h> SequentialSearch<'h> {
         }
     }
 
-    /// Places every completed operation that is legal and only reads. Returns the lines whose next operation is legal and may
-    /// write, the best one last.
+    /// Appends every legal, completed read-only operation. Returns the chains whose next operation is legal and may
+    /// write, best last.
     fn place_reads(&mut self) -> Vec<usize> {
         let mut writes: Vec<(Reverse<(bool, OpId)>, usize)> = Vec::new();
         for line in 0..self.lines.len() {
@@ -199,7 +201,7 @@ impl<'h> SequentialSearch<'h> {
         self.order.iter().map(|placement| placement.operation).collect()
     }
 
-    /// Returns the next operation of each process that still has to complete one.
+    /// Returns each process's next completed operation that is not yet in the order.
     fn next_completed(&self) -> Vec<OpId> {
         let lines = self.lines.iter().zip(&self.position).filter(|(line, _)| line.after.is_none());
         lines.filter_map(|(line, placed)| line.operations.get(*placed as usize).copied()).collect()

@@ -1,5 +1,5 @@
-//! Verifies the proofs of sequential consistency: replays an order, or tries all orders of a few operations. It shares no code
-//! with the search.
+//! Verifies sequential consistency proofs by replaying an order, or by trying all orders of a few operations. Shares no
+//! code with the search.
 
 use crate::certificate::Proof;
 use crate::hash::{HashMap, HashSet};
@@ -8,18 +8,18 @@ use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, StopSignal, Verdict};
 use crate::verify::{NotProven, POSITIONS_MAX, Transitions, follows_from_parts, transitions};
 
-/// The largest product of the number of positions and the number of operations. It bounds time and memory.
+/// The limit on visited positions times operations, which bounds time and memory.
 const PLACES_MAX: usize = 100_000_000;
 
-/// A history without the types of its specification.
+/// A type-erased history.
 pub(super) struct UntypedHistory<'h> {
     transitions: Box<dyn Transitions + 'h>,
     operations: Vec<Outline>,
-    /// For each operation, the number of its partition.
+    /// The partition index of each operation.
     partitions: Vec<usize>,
     /// The first operation of each partition.
     firsts: Vec<usize>,
-    /// For each operation, the one that its process had completed before it.
+    /// For each operation, the previous completed operation of the same process.
     previous: Vec<Option<OpId>>,
 }
 
@@ -79,7 +79,7 @@ fn verify_outcome(
     }
 }
 
-/// Checks that an order is legal, keeps the order of each process, and has every completed operation once.
+/// Checks that an order is legal, respects program order, and contains every completed operation exactly once.
 pub(super) fn replay(
     history: UntypedHistory<'_>,
     order: &[OpId],
@@ -109,7 +109,7 @@ pub(super) fn replay(
     missing.map_or(Ok(()), |at| Err(NotProven::Missing(op_id(at))))
 }
 
-/// Checks that no order of the operations is legal and keeps the order of each process.
+/// Checks exhaustively that no legal order respects program order.
 fn try_all_orders(history: UntypedHistory<'_>, stop: &StopSignal<'_>) -> Result<(), NotProven> {
     let UntypedHistory { mut transitions, operations, partitions, firsts, previous } = history;
     let initial: Vec<usize> = firsts.iter().map(|first| transitions.initial_state(*first)).collect();

@@ -1,4 +1,4 @@
-//! The operations that reductions leave of a partition, without their types.
+//! A type-erased view of the operations that remain in a partition after reductions.
 
 use std::rc::Rc;
 
@@ -11,22 +11,22 @@ use crate::value::Value;
 use crate::verdict::Violation;
 use crate::verify::{ReducedOperation, apply_reduction, unreduced};
 
-/// The operations that reductions have left. They never change, so they are shared.
+/// A shared, immutable list of the operations that remain after reductions.
 pub(crate) type ReducedList<'p> = Rc<dyn Reducible<'p> + 'p>;
 
-/// The work on reduced operations that needs the types of their specification.
+/// The specification-dependent methods of a reduced operation list.
 pub(crate) trait Reducible<'p>: OperationList {
     /// Applies one more reduction. `None` if it does not apply.
     fn reduce(&self, reduction: &Reduction) -> Option<ReducedList<'p>>;
     /// See [`Pruning::units`].
     fn units(&self, about: &[OpId]) -> Vec<Value>;
-    /// Calls `work` once, with the operations as a search needs them.
+    /// Calls `work` once with the operations in the type-erased form that the search uses.
     fn with_numbers(&self, work: &mut dyn FnMut(&mut dyn NumberedOperations));
     /// See [`Monitor::explain`].
     fn explain_by_monitor(&self, key: &str) -> Option<Violation>;
 }
 
-/// Returns the operations of a partition before the first reduction: all that did not fail.
+/// Returns the starting point for reductions: all of the partition's operations that did not fail.
 pub(crate) fn reducible<'p, S: Spec>(
     spec: &'p S,
     partition: &'p [Indexed<'p, S::Op, S::Ret>],
@@ -37,7 +37,7 @@ pub(crate) fn reducible<'p, S: Spec>(
 /// The only implementation of [`Reducible`].
 struct TypedReduction<'p, S: Spec> {
     spec: &'p S,
-    /// All operations, as the history has them.
+    /// All of the partition's operations, as originally recorded.
     partition: &'p [Indexed<'p, S::Op, S::Ret>],
     left: Vec<ReducedOperation<S>>,
 }

@@ -1,7 +1,7 @@
-//! Sequential specifications: what one operation may do to one state.
+//! Sequential specifications, which define how each operation may change the state.
 //!
-//! [`Spec`] is all that a new object needs. [`Pruning`] and [`Monitor`] are optional; they make checking faster and
-//! explanations more readable, and never change a verdict. A specification knows nothing of concurrency.
+//! A new object type only needs to implement [`Spec`]. [`Pruning`] and [`Monitor`] are optional: they speed up checking
+//! and improve explanations, but never change a verdict. Specifications do not deal with concurrency.
 
 mod monitor;
 mod pruning;
@@ -32,24 +32,22 @@ pub trait Spec: Sync {
     /// The state of the object, or of one partition of it.
     type State: Clone + Eq + Hash + Debug + Send;
 
-    /// Returns the state before any operation.
+    /// Returns the initial state.
     fn init(&self) -> Self::State;
 
-    /// Returns the state of one partition before any operation. `op` is an operation of that partition. By default it is
-    /// [`Spec::init`].
+    /// Returns the initial state of the partition that `op` belongs to. Defaults to [`Spec::init`].
     fn init_for(&self, _op: &Self::Op) -> Self::State {
         self.init()
     }
 
     /// Returns the next state if `op` may return `ret` in `state`, otherwise `None`.
     ///
-    /// `ret` is `None` if the operation is indeterminate. Then every return value is acceptable, and the next state
-    /// is the one that follows from the value that the object would return in `state`.
+    /// `ret` is `None` if the operation is indeterminate. Any return value is then acceptable, and the next state
+    /// follows from whatever the object would return in `state`.
     fn step(&self, state: &Self::State, op: &Self::Op, ret: Option<&Self::Ret>) -> Option<Self::State>;
 
-    /// Does the same as [`Spec::step`], in place. Returns false and leaves the state as it is if `op` may not return
-    /// `ret`. Implement it if states are large and operations change little of them: long orders are replayed with
-    /// it.
+    /// The in-place version of [`Spec::step`]. Returns false and leaves the state unchanged if `op` may not return
+    /// `ret`. It is used to replay long orders, so override it if states are large and operations make small changes.
     fn advance(&self, state: &mut Self::State, op: &Self::Op, ret: Option<&Self::Ret>) -> bool {
         match self.step(state, op, ret) {
             Some(next) => {
@@ -62,8 +60,8 @@ pub trait Spec: Sync {
 
     /// Returns the partition that `op` belongs to, usually its key.
     ///
-    /// Operations of different partitions must not affect each other. Each partition is checked by itself, from its
-    /// own [`Spec::init`], because linearizability is local (Herlihy and Wing, 1990, theorem 1).
+    /// Operations in different partitions must not affect each other. Each partition is checked independently, starting
+    /// from its own [`Spec::init`], because linearizability is a local property (Herlihy and Wing, 1990, theorem 1).
     fn partition<'a>(&self, _op: &'a Self::Op) -> Option<Cow<'a, str>> {
         None
     }
@@ -81,7 +79,7 @@ pub trait Spec: Sync {
         format!("{state:?}")
     }
 
-    /// Returns the rules that make a search over this object faster. By default there are none.
+    /// Returns the pruning rules that speed up the search for this object. By default there are none.
     fn pruning(&self) -> &impl Pruning<Self> {
         &()
     }
@@ -92,7 +90,7 @@ pub trait Spec: Sync {
     }
 }
 
-/// Returns the state of a partition before its operations, of which `first` is one. `None` if it has none.
+/// Returns a partition's initial state. `first` is one of its operations, or `None` if the partition is empty.
 pub(crate) fn initial_state<S: Spec + ?Sized>(spec: &S, first: Option<&S::Op>) -> S::State {
     first.map_or_else(|| spec.init(), |op| spec.init_for(op))
 }

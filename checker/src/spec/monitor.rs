@@ -1,10 +1,10 @@
-//! Decision procedures for one kind of object, faster than a search.
+//! Monitors: object-specific decision procedures that are faster than the generic search.
 
 use super::Spec;
 use crate::history::{Indexed, Operation};
 use crate::verdict::Violation;
 
-/// The verdict of a [`Monitor`] on one partition. Operations are indices into the slice that was given.
+/// A [`Monitor`]'s verdict on one partition. Operations are indices into the input slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MonitorVerdict {
     /// A linearization: every completed operation once, and the indeterminate ones that took effect.
@@ -13,22 +13,22 @@ pub enum MonitorVerdict {
     Illegal(Vec<u32>),
 }
 
-/// Decides and explains histories of one kind of object by its own rules, for example that a queue keeps the order of
-/// its elements. All methods are optional.
+/// Decides and explains histories using rules specific to one object type, such as a queue's FIFO order. All methods
+/// are optional.
 ///
 /// A specification usually implements this trait for itself and returns `self` from [`Spec::monitor`].
 pub trait Monitor<S: Spec + ?Sized> {
-    /// Decides one partition without a search. The operations are in the order of their invocations. `None` leaves
-    /// the decision to the search. The verdict is final: the implementation must have replayed the linearization, or
-    /// rechecked the witness.
+    /// Decides one partition without searching, or returns `None` to fall back to the search. Operations are in
+    /// invocation order. The verdict is final, so the implementation must have replayed the linearization or rechecked
+    /// the witness.
     fn decide(&self, _operations: &[&Operation<S::Op, S::Ret>]) -> Option<MonitorVerdict> {
         None
     }
 
-    /// Explains why a partition is not linearizable. `None` gives the general explanation.
+    /// Explains why a partition is not linearizable. Return `None` to use the generic explanation.
     ///
-    /// `reduced` is what reductions left of `operations`. It is empty at the first call; if that returns `None`, the
-    /// method is called again with the reduced operations, whose return values
+    /// `reduced` holds what remains of `operations` after reductions, and is empty on the first call. If that call
+    /// returns `None`, the method is called again with the reduced operations, whose return values
     /// [`Pruning::reduce`](super::Pruning::reduce) may have changed.
     fn explain(
         &self,
@@ -40,5 +40,5 @@ pub trait Monitor<S: Spec + ?Sized> {
     }
 }
 
-/// No decision procedure: the search decides, and the general explanation is given.
+/// The no-op monitor, which defers to the search and the generic explanation.
 impl<S: Spec + ?Sized> Monitor<S> for () {}

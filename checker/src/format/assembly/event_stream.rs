@@ -1,4 +1,4 @@
-//! Turns the events of a file into a recording while they are read, so that they are never all in memory.
+//! Builds a recording from events as they are read, without holding all events in memory.
 
 use super::event_survey::{EventForm, EventSurvey};
 use super::events::Events;
@@ -10,23 +10,23 @@ use crate::format::error::FormatError;
 use crate::format::recording::Recording;
 use crate::format::source::Source;
 
-/// The events of a file so far.
+/// An event sink that pairs invocations with completions while the file is being read.
 pub(crate) struct EventStream<'a> {
     source: Source<'a>,
     matching: Matching,
     survey: EventSurvey,
-    /// True if an earlier pass over all events has found their form.
+    /// True if an earlier full pass has already determined the `EventForm`.
     knows_form: bool,
     state: StreamState<'a>,
 }
 
 enum StreamState<'a> {
-    /// There has been no event yet.
+    /// No events have been seen yet.
     Empty,
     Pairing(Box<Pairing<'a>>),
     /// Events of this form cannot be paired.
     Refused(EventForm, Refusal),
-    /// Later events have another form than the first ones.
+    /// Later events contradict the form inferred from the first events.
     Contradicted,
 }
 
@@ -50,7 +50,7 @@ impl<'a> EventSink<'a> for EventStream<'a> {
 }
 
 impl<'a> EventStream<'a> {
-    /// Reads the events of a source. Returns also what else the reader has found in each part.
+    /// Reads all events from a source. Also returns the reader's other findings for each chunk.
     pub(crate) fn read<P: Piece>(
         source: Source<'a>,
         is_whole: bool,
@@ -77,7 +77,7 @@ impl<'a> EventStream<'a> {
         StreamState::Pairing(Box::new(Pairing::new(self.source, self.matching, form)))
     }
 
-    /// Returns the recording of all events.
+    /// Finishes pairing and returns the recording.
     pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Refusal> {
         self.survey.check(self.source)?;
         match self.state {

@@ -1,6 +1,8 @@
-//! What only all events of a file together show: whether it has invocations, keys in its values, and names for its processes.
+//! Infers file-wide properties of events: whether invocations are recorded, values include keys, and processes have
+//! names.
 //!
-//! Events are not kept. So they are paired by what the first ones show, and the file is read again if later ones contradict that.
+//! Events are not retained, so pairing uses the properties inferred from the first events. If later events contradict
+//! them, the file is read again.
 
 use super::events::{EventType, RawEvent};
 use super::independent_keys::KeyEvidence;
@@ -10,22 +12,22 @@ use crate::format::raw::Ending;
 use crate::format::source::Source;
 use crate::format::syntax::times::{StampScale, TimeSpan};
 
-/// A summary of some events.
+/// A summary of the events seen so far.
 #[derive(Default)]
 pub(crate) struct EventSurvey {
     has_events: bool,
     has_invocations: bool,
     processes: ProcessList,
-    /// What the invocations say about keys, and what the completions say if there are no invocations.
+    /// Evidence for keyed values from invocations, and from completions as a fallback for files without invocations.
     keys: [KeyEvidence; 2],
     times: TimeSpan,
 }
 
-/// The way in which the events of a file are written.
+/// The conventions that a file uses to record events.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct EventForm {
     pub(crate) lacks_invocations: bool,
-    /// True if values are pairs of a key and a value.
+    /// True if values are `[key value]` pairs.
     pub(crate) is_keyed: bool,
     pub(crate) numbers: ProcessNumbers,
     pub(crate) scale: StampScale,
@@ -50,7 +52,7 @@ impl EventSurvey {
         }
     }
 
-    /// Returns the form of the events so far.
+    /// Returns the form inferred from the events seen so far.
     pub(crate) fn form(&self) -> EventForm {
         EventForm {
             lacks_invocations: self.has_events && !self.has_invocations,

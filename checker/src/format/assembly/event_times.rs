@@ -1,13 +1,14 @@
-//! Decides between the order of the lines and the order of the times, if a list of events has both and they differ.
+//! Chooses between line order and timestamp order when they disagree.
 //!
 //! ```text
-//! line 1   read begins at 5 s      The logs of two clients were joined. By the lines, the read
-//! line 2   read ends at 6 s        comes first. By the times, it has missed the write.
+//! line 1   read begins at 5 s      The logs of two clients were concatenated. In line order, the read
+//! line 2   read ends at 6 s        comes first. In timestamp order, it missed the write.
 //! line 3   write begins at 1 s
 //! ```
 //!
-//! Threads that share one log take the time before they get their turn to write, so times go back a little in every real log.
-//! Then the lines decide. If times go back by a noticeable part of an operation's duration, they decide.
+//! Threads that share a log read the clock before they get to write, so timestamps jitter backwards slightly in every
+//! real log. In that case line order is used. If timestamps jump back by a significant fraction of an operation's
+//! duration, timestamp order is used.
 
 use crate::format::doubt::Refusal;
 use crate::format::operation_table::OperationTable;
@@ -15,10 +16,10 @@ use crate::format::raw::RawOperation;
 use crate::format::source::Source;
 use crate::hash::HashMap;
 
-/// Times may go back by the median duration of an operation divided by this.
+/// Backward jumps of up to the median operation duration divided by this value count as jitter.
 const JITTER_DIVISOR: u64 = 20;
 
-/// The largest step by which the times of a list of events go back.
+/// Tracks the largest backward jump in a sequence of event timestamps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StepBack {
     latest: u64,
@@ -27,7 +28,7 @@ pub(crate) struct StepBack {
 }
 
 impl StepBack {
-    /// Adds the time of the next event.
+    /// Records the timestamp of the next event.
     #[inline]
     pub(crate) fn add(&mut self, time: u64, line: u64) {
         self.latest = self.latest.max(time);
@@ -36,17 +37,17 @@ impl StepBack {
         }
     }
 
-    /// Returns true if the times of these operations contradict their lines.
+    /// Returns true if the jump is too large to be jitter, meaning that the timestamps contradict line order.
     pub(crate) fn is_large(self, operations: &OperationTable) -> bool {
         self.size > 0 && self.size > median_duration(operations) / JITTER_DIVISOR
     }
 }
 
-/// Gives the operations the stamps of their times, and returns that assumption in words. The
-/// operations are in the order of their lines.
+/// Reassigns logical timestamps from the recorded times, and returns a description of this assumption. `operations`
+/// must be in line order.
 ///
 /// # Errors
-/// Returns an error if the times cannot order the events.
+/// Returns an error if the recorded times are not sufficient to order the events.
 pub(crate) fn order_by_times(
     source: Source<'_>,
     operations: &mut [RawOperation],
@@ -67,7 +68,7 @@ pub(crate) fn order_by_times(
                 };
                 let refusal = Refusal::from(source.error(place.offset, cause));
                 return Err(
-                    refusal.with_remedies("to let the lines decide", [vec![("ignore", "time".to_owned())]])
+                    refusal.with_remedies("to use line order", [vec![("ignore", "time".to_owned())]])
                 );
             };
             last = time;
@@ -79,7 +80,8 @@ pub(crate) fn order_by_times(
         latest.insert(operation.process.0, last);
     }
     Ok(format!(
-        "the times are those of one clock and order the events, because they go back in line {}; --map ignore=time lets the lines decide",
+        "the timestamps come from one clock and order the events, because they go backwards in line \
+         {}; --map ignore=time uses line order",
         step.line
     ))
 }

@@ -1,7 +1,7 @@
-//! Events of a recorded history, as a reader finds them, before completions are matched with invocations.
+//! Raw history events as parsed by a reader, before completions are matched with invocations.
 //!
-//! A reader knows how a format writes events, not what they mean. It reads one part of a source, which begins at a
-//! line, so that several parts can be read in parallel.
+//! A reader knows a format's syntax, not what the events mean. It reads one chunk of the source, starting at a line
+//! boundary, so chunks can be read in parallel.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::format::raw::{Ending, FailureDetails};
 use crate::format::syntax::times::Moment;
 use crate::value::Value;
 
-/// The type of an event, which every format writes in the same way.
+/// The event type, which all formats spell the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EventType {
     Invoke,
@@ -34,13 +34,12 @@ impl EventType {
     }
 }
 
-/// Returns true if the error of a failed compare-and-set says that it ran and saw another value than the expected
-/// one.
+/// Returns true if a compare-and-set error means that the operation ran but found an unexpected value.
 pub(crate) fn is_mismatch(error: &str) -> bool {
     matches!(error.trim_start_matches(':'), "precondition" | "precondition-failed" | "did-not-succeed")
 }
 
-/// Returns true for the values by which a store says that it has done an operation.
+/// Returns true if `value` is a plain acknowledgement, such as `OK`.
 pub(crate) fn is_acknowledgement(value: &Value) -> bool {
     let is_word =
         |text: &str| ["ok", "stored", "success", "done"].iter().any(|word| text.eq_ignore_ascii_case(word));
@@ -51,7 +50,7 @@ pub(crate) fn is_acknowledgement(value: &Value) -> bool {
     }
 }
 
-/// The process of an event as it was recorded. Processes with names get numbers when completions are matched.
+/// An event's process as recorded. Named processes are assigned numbers during pairing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Process<'a> {
     Number(u64),
@@ -60,15 +59,15 @@ pub(crate) enum Process<'a> {
 }
 
 impl Process<'_> {
-    /// The process of an event that has none.
+    /// The placeholder for events that record no process.
     pub(crate) const UNNAMED: Self = Self::Name(Cow::Borrowed(""));
 
-    /// Returns true if the process has a name in place of a number.
+    /// Returns true if the process is identified by name rather than by number.
     pub(crate) fn is_named(&self) -> bool {
         matches!(self, Self::Name(name) if !name.is_empty())
     }
 
-    /// Returns the process without a reference to the source.
+    /// Returns an owned copy that does not borrow from the source.
     pub(crate) fn to_static(&self) -> Process<'static> {
         match self {
             Self::Number(number) => Process::Number(*number),
@@ -77,8 +76,8 @@ impl Process<'_> {
     }
 }
 
-/// The error for a key that is neither a text nor a number.
-pub(crate) const UNSUPPORTED_KEY: &str = "the key has an unsupported type; expected a text or a number";
+/// The error message for a key that is neither a string nor a number.
+pub(crate) const UNSUPPORTED_KEY: &str = "the key has an unsupported type; expected a string or a number";
 
 /// An invocation or a completion by a client, as it was recorded.
 #[derive(Clone, Debug)]
@@ -90,38 +89,38 @@ pub(crate) struct RawEvent<'a> {
     /// The hash of the id that an invocation shares with its completion. Zero unless events are matched by id.
     pub(crate) id: u64,
     pub(crate) event_type: EventType,
-    /// The name by which the models know the operation. `None` if none was recorded; then the value must be a transaction.
+    /// The canonical function name. `None` if none was recorded, in which case the value must be a transaction.
     pub(crate) function: Option<Arc<str>>,
     pub(crate) key: Option<Cow<'a, str>>,
-    /// The recorded value. `None` if no [`Value`] can hold it, such as an object of Java.
+    /// The recorded value. `None` if it cannot be represented as a [`Value`], such as a Java object.
     pub(crate) value: Option<Value>,
     /// The details of a failed or indeterminate completion.
     pub(crate) failure: Option<Box<FailureDetails>>,
 }
 
-/// Some consecutive events of a recorded history.
+/// A batch of consecutive events from a recorded history.
 #[derive(Debug, Default)]
 pub(crate) struct Events<'a> {
-    /// The events of clients, in order.
+    /// The client events, in order.
     pub(crate) events: Vec<RawEvent<'a>>,
-    /// The number of events of faults, which are left out.
+    /// The number of fault events that were skipped.
     pub(crate) fault_events: usize,
-    /// The number of log messages, which are left out.
+    /// The number of log messages that were skipped.
     pub(crate) log_messages: usize,
 }
 
-/// The number of events that a reader collects before it hands them on. They fit into the cache of a CPU.
+/// The number of events that a reader buffers before flushing. Sized to fit in the CPU cache.
 const BATCH: usize = 1 << 11;
 
 impl<'a> Events<'a> {
-    /// Makes room for the events of this many lines.
+    /// Reserves capacity for one event per line.
     pub(crate) fn make_room(&mut self, lines: usize) {
-        /// A part with more lines has blank ones, which need no room.
+        /// Caps the reservation: a chunk with more lines than this contains blank lines.
         const ROOM_MAX: usize = 1 << 15;
         self.events.reserve_exact(lines.min(ROOM_MAX));
     }
 
-    /// Adds the event of a client, or counts the event of a fault if there is none.
+    /// Adds a client event, or counts a fault event if `event` is `None`.
     #[inline]
     pub(crate) fn add(&mut self, event: Option<RawEvent<'a>>) {
         match event {
@@ -130,12 +129,12 @@ impl<'a> Events<'a> {
         }
     }
 
-    /// Returns true if it is time to hand the events on.
+    /// Returns true if the batch is full and should be flushed.
     pub(crate) fn is_full(&self) -> bool {
         self.events.len() >= BATCH
     }
 
-    /// Removes all events, and keeps their room.
+    /// Removes all events but keeps the allocated capacity.
     pub(crate) fn clear(&mut self) {
         self.events.clear();
         (self.fault_events, self.log_messages) = (0, 0);

@@ -1,7 +1,7 @@
 //! Detects Jepsen's independent keys: values that are pairs of a key and the actual value.
 //!
-//! Jepsen extends a workload to several keys by writing `[key value]` for each value. Nothing marks such a pair, so
-//! `[6 nil]` may be the key 6 or a list. The invocations decide together: a completion may lack its key.
+//! Jepsen extends a workload to several keys by writing each value as `[key value]`. These pairs are not marked, so
+//! `[6 nil]` may be key 6 or a list. Detection looks at all invocations, because a completion may omit its key.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::format::raw::TRANSACTION;
 use crate::format::source::Source;
 use crate::value::Value;
 
-/// Splits a value into its key and the actual value. That of a compare-and-set is `[key [old new]]` or `[key old new]`.
+/// Splits a value into its key and the actual value. A compare-and-set uses `[key [old new]]` or `[key old new]`.
 pub(crate) fn key_and_value(function: Option<&str>, value: &Value) -> Option<(Arc<str>, Value)> {
     match (function == Some("cas"), value.as_list()?) {
         (true, [key, old, new]) => Some((key_of(key)?, Value::List([old.clone(), new.clone()].into()))),
@@ -22,13 +22,13 @@ pub(crate) fn key_and_value(function: Option<&str>, value: &Value) -> Option<(Ar
     }
 }
 
-/// What the events that begin operations say about keys. Without keys, the value of a read's invocation is nil.
+/// Evidence from invocations about whether values include keys. Without keys, a read is invoked with nil.
 #[derive(Default)]
 pub(crate) struct KeyEvidence {
     has_pair: bool,
-    /// The line of the first read that asks for a key.
+    /// The line of the first read that specifies a key.
     asks_for_key: Option<u64>,
-    /// The byte offset of the first value that is no pair.
+    /// The byte offset of the first value that is not a pair.
     without_key: Option<usize>,
 }
 
@@ -48,17 +48,18 @@ impl KeyEvidence {
         }
     }
 
-    /// Returns true if every operation has a pair of a key and a value.
+    /// Returns true if every operation's value is a `[key value]` pair.
     pub(crate) fn is_keyed(&self) -> bool {
         self.has_pair && self.without_key.is_none()
     }
 
-    /// Returns an error if a read asks for a key and another operation has none. As one register of pairs, the history would have
-    /// violations that it does not have.
+    /// Returns an error if one read specifies a key but another operation does not. Checking such a history as a single
+    /// register of pairs would produce false positives.
     pub(crate) fn check(&self, source: Source<'_>) -> Result<(), FormatError> {
         let (Some(line), Some(offset)) = (self.asks_for_key, self.without_key) else { return Ok(()) };
         let message = format!(
-            "the value is no pair [key value], but that of line {line} is; give a key to all or to none"
+            "the value is not a [key value] pair, but the value in line {line} is; give a key to all \
+             operations or to none"
         );
         Err(source.error(offset, message))
     }

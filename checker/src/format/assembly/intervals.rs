@@ -1,7 +1,7 @@
-//! Operations that are recorded whole, with the times of their call and their return.
+//! Operations recorded as a single entry with call and return times.
 //!
-//! Such recordings often give all operations the same client, or none. Operations of one client that overlap get clients of
-//! their own, because the times decide.
+//! Such recordings often use one client for all operations, or none. The times take precedence, so overlapping
+//! operations of the same client are moved to separate clients.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -18,11 +18,11 @@ use crate::history::ProcessId;
 use crate::sort::SharedSort;
 use crate::value::Value;
 
-/// An operation with the stamps of its call and its return.
+/// An operation with its call and return timestamps.
 #[derive(Clone, Debug)]
 pub(crate) struct IntervalOperation<'a> {
     pub(crate) process: Process<'a>,
-    /// The name by which the models know the operation.
+    /// The canonical function name.
     pub(crate) function: Arc<str>,
     pub(crate) key: Option<Cow<'a, str>>,
     pub(crate) input: Option<Value>,
@@ -30,13 +30,13 @@ pub(crate) struct IntervalOperation<'a> {
     pub(crate) ending: Ending,
     pub(crate) failure: Option<Box<FailureDetails>>,
     pub(crate) invoked: u64,
-    /// The stamp of the return. `None` if the operation never returned.
+    /// The return timestamp, or `None` if the operation never returned.
     pub(crate) returned: Option<u64>,
     pub(crate) line: u64,
     pub(crate) offset: usize,
 }
 
-/// Returns the operations in the order of their invocations.
+/// Converts the operations to raw operations, sorted by invocation time.
 pub(crate) fn to_raw(
     source: Source<'_>,
     mut operations: Vec<IntervalOperation<'_>>,
@@ -47,7 +47,7 @@ pub(crate) fn to_raw(
     let mut processes = ProcessList::default();
     operations.iter().for_each(|it| processes.add(&it.process, it.process != Process::UNNAMED));
     let numbers = processes.numbers();
-    // In the order of a history, in which an indeterminate operation never returns.
+    // Sort as `History` does, where an indeterminate operation never returns.
     operations.sort_shared_by_key(|it| {
         (it.invoked, it.returned.filter(|_| it.ending != Ending::Info).unwrap_or(u64::MAX))
     });
@@ -75,14 +75,14 @@ pub(crate) fn to_raw(
     Ok(raw)
 }
 
-/// Gives a client of its own to each operation that has none, or that overlaps an earlier one of its client. The operations are in
-/// the order of their invocations.
+/// Assigns a separate client to each operation that has none or that overlaps an earlier operation of its client.
+/// `operations` must be in invocation order.
 pub(crate) fn separate_overlaps(operations: &mut [RawOperation], has_client: &dyn Fn(usize) -> bool) {
     let with_client = operations.iter().enumerate().filter(|(index, _)| has_client(*index));
     let known: HashSet<u64> = with_client.map(|(_, operation)| operation.process.0).collect();
     let mut free = (0..).filter(|number| !known.contains(number));
     let mut busy_until: HashMap<u64, u64> = HashMap::default();
-    // The clients that overlapping operations have got, the one that is free first in front.
+    // The extra clients assigned so far, ordered by when they become free.
     let mut spare: BinaryHeap<Reverse<(u64, u64)>> = BinaryHeap::new();
     for (index, operation) in operations.iter_mut().enumerate() {
         let (own, invoked) = (operation.process.0, operation.invoked);
@@ -99,7 +99,7 @@ pub(crate) fn separate_overlaps(operations: &mut [RawOperation], has_client: &dy
     }
 }
 
-/// Returns a key. Equal keys share their text.
+/// Interns `name`, so that equal keys share one allocation.
 pub(crate) fn shared(names: &mut HashSet<Arc<str>>, name: &str) -> Arc<str> {
     if let Some(known) = names.get(name) {
         return Arc::clone(known);

@@ -1,5 +1,5 @@
-//! Puts what a reader has found together into a recording: matches completions with invocations, numbers the processes, and
-//! gives every event its stamp.
+//! Assembles a reader's output into a recording: matches completions with invocations, numbers the processes, and
+//! assigns each event a logical timestamp.
 
 pub(crate) mod event_stream;
 pub(crate) mod event_survey;

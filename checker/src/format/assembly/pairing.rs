@@ -1,12 +1,12 @@
-//! Matches completions with invocations, which turns events into operations.
+//! Turns events into operations by matching completions with invocations.
 //!
-//! Event number `i` has the stamp `i`, unless the times contradict that. A process has one outstanding operation at a time, unless
-//! ids tell its operations apart. It may continue after an indeterminate completion; an operation without a completion is
-//! indeterminate too. If both events have a function, it must be the same. A reply for another key is a fault of the system, which
-//! the recording notes.
+//! Event `i` gets logical timestamp `i`, unless the recorded times contradict that. A process has one outstanding
+//! operation at a time, unless its operations have ids. It may continue after an indeterminate completion; an operation
+//! without a completion is also indeterminate. If both events specify a function, the functions must match. A reply for
+//! the wrong key is a bug in the system under test, and is noted in the recording.
 //!
-//! A history may have completions only. Then an operation may have begun as soon as its process had completed the one before,
-//! which is the longest interval that it can have had.
+//! A history may contain only completions. Each operation is then assumed to start when its process completed the
+//! previous one, which gives it the widest possible interval.
 
 use std::sync::Arc;
 
@@ -28,31 +28,31 @@ use crate::history::ProcessId;
 use crate::sort::SharedSort;
 use crate::value::Value;
 
-/// The words by which `--map` knows the operations whose process went on without a completion.
+/// The `--map` value that selects operations whose process moved on without recording a completion.
 pub(crate) const NO_COMPLETION: &str = "no completion";
 
-/// The way in which a completion finds its invocation.
+/// How a completion is matched to its invocation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Matching {
     /// A process has one outstanding operation.
     #[default]
     Process,
-    /// The same, but a process that invokes another operation has given up the one before.
+    /// Like `Process`, but a new invocation abandons the process's outstanding operation.
     Latest,
     /// Both events have the same process and the same id.
     Id,
 }
 
-/// The operations of the events so far.
+/// Incrementally pairs events into operations.
 pub(crate) struct Pairing<'a> {
     source: Source<'a>,
     matching: Matching,
     pub(crate) form: EventForm,
     step_back: StepBack,
     keys: HashSet<Arc<str>>,
-    /// The operations that have not completed, each with its index, by process and id.
+    /// The outstanding operations and their indexes, keyed by process and id.
     open: HashMap<(u64, u64), (usize, RawOperation)>,
-    /// For each process, the stamp after its last completion. Only for a history without invocations.
+    /// The timestamp just after each process's last completion. Used only for histories without invocations.
     free: HashMap<u64, u64>,
     stamp: u64,
     operations: OperationTable,
@@ -89,7 +89,7 @@ impl<'a> Pairing<'a> {
             match event.event_type {
                 EventType::Invoke => self.invoke(self.stamp, process, event)?,
                 EventType::Complete(ending) if self.form.lacks_invocations => {
-                    // Without processes, nothing is known of the order of the operations.
+                    // Without processes, the order of operations is unknown.
                     let process = if event.process == Process::UNNAMED { self.stamp } else { process };
                     let begun = self.free.insert(process, self.stamp + 2).unwrap_or(0);
                     self.invoke(begun, process, &mut event.clone())?;
@@ -103,7 +103,7 @@ impl<'a> Pairing<'a> {
         Ok(())
     }
 
-    /// Returns the recording of all events.
+    /// Finishes pairing and returns the recording.
     pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Refusal> {
         let Self { source, mut operations, mut remarks, step_back, .. } = self;
         let mut open: Vec<(usize, RawOperation)> = self.open.into_values().collect();
@@ -124,7 +124,7 @@ impl<'a> Pairing<'a> {
                     remarks.lacks_invocations,
                 )?);
             }
-            // In the order of a history, in which an indeterminate operation never returns.
+            // Sort as `History` does, where an indeterminate operation never returns.
             all.sort_shared_by_key(|it| (it.invoked, it.ending == Ending::Info, it.completed));
             operations = all.into_iter().collect();
         }
@@ -140,7 +140,7 @@ impl<'a> Pairing<'a> {
         EventPlace::new(event.line, event.offset, time.map(Time::from_ns))
     }
 
-    /// Returns the key and the value of an event, if it has them as a pair.
+    /// Splits the event's value into key and value, if it is such a pair.
     #[inline]
     fn pair(&self, function: &str, event: &RawEvent<'_>) -> Option<(Arc<str>, Value)> {
         let is_pair = self.form.is_keyed && event.key.is_none() && function != TRANSACTION;
@@ -187,7 +187,7 @@ impl<'a> Pairing<'a> {
         Ok(())
     }
 
-    /// Returns the refusal of an invocation by a process whose last operation is still open.
+    /// Builds the error for an invocation by a process whose previous operation is still outstanding.
     #[cold]
     fn overlap(&self, event: &RawEvent<'_>, open: &RawOperation) -> Refusal {
         let (process, line) = (open.process, open.invocation.line());
@@ -218,7 +218,7 @@ impl<'a> Pairing<'a> {
             );
             return Err(self.source.error(event.offset, message));
         };
-        // A failed or indeterminate completion may have an error in place of a pair of key and value.
+        // A failed or indeterminate completion may carry an error instead of a key-value pair.
         let pair = self.pair(&operation.function, event);
         let pair = pair.filter(|(key, _)| ending == Ending::Ok || Some(key) == operation.key.as_ref());
         let key = pair.as_ref().map(|(key, _)| key.as_ref()).or(event.key.as_deref());
@@ -231,7 +231,7 @@ impl<'a> Pairing<'a> {
                 of_key(key),
                 operation.function
             );
-            // A pair whose first item is no key of the history may be a list without its key.
+            // If the first item is not a known key, the pair may really be a list whose key was omitted.
             let is_key =
                 operation.key.is_some() && (pair.is_none() || key.is_some_and(|key| self.keys.contains(key)));
             if ending != Ending::Ok || function != &*operation.function || !is_key {
@@ -249,7 +249,7 @@ impl<'a> Pairing<'a> {
     }
 }
 
-/// Reads a completion whose value only says whether the operation was done, such as `OK`.
+/// Interprets a completion value that only reports success or failure, such as `OK`.
 #[inline]
 fn read_acknowledgement(operation: &mut RawOperation) {
     let Some(output @ (Value::Text(_) | Value::Literal(_))) = &operation.output else { return };

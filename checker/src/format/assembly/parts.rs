@@ -1,8 +1,8 @@
-//! Reads a large source in parts, several at a time, and hands on their events in order. The result does not depend on the number
-//! of parts, and no more than a few parts are in memory.
+//! Reads a large source in parallel chunks and forwards the events in order. The result does not depend on the number
+//! of chunks, and only a few chunks are in memory at once.
 //!
-//! A part may begin in the middle of an event that spans several lines. That is an error in one of the parts. So
-//! after any error the whole source is read again in one piece, which also finds the first error.
+//! A chunk boundary may fall inside a multi-line event, which causes a parse error in one of the chunks. After any
+//! error, the source is therefore reread as a single chunk, which also finds the earliest error.
 
 use std::ops::Range;
 use std::sync::Mutex;
@@ -14,12 +14,12 @@ use crate::format::error::FormatError;
 use crate::format::source::Source;
 use crate::parallel;
 
-/// The least size of a part in bytes. Smaller ones are not worth a thread.
+/// The minimum chunk size in bytes. Smaller chunks are not worth a thread.
 const PART_BYTES_MIN: usize = 1 << 20;
-/// The largest number of parts that are in memory at a time.
+/// The maximum number of chunks in memory at once.
 const PARTS_AT_ONCE_MAX: usize = 8;
 
-/// Splits a text into parts of whole lines, at most `count_max`.
+/// Splits `text` at line boundaries into at most `count_max` chunks.
 pub(crate) fn split_lines(text: &str, count_max: usize) -> Vec<Range<usize>> {
     let count = count_max.min(text.len() / PART_BYTES_MIN).max(1);
     let (mut parts, mut start) = (Vec::with_capacity(count), 0);
@@ -34,15 +34,15 @@ pub(crate) fn split_lines(text: &str, count_max: usize) -> Vec<Range<usize>> {
     parts
 }
 
-/// What a reader has found in a part of a source, apart from its events. Its lines are counted from the beginning of the part.
+/// A reader's output for one chunk, other than its events. Line numbers are relative to the start of the chunk.
 pub(crate) trait Piece: Send {
-    /// Adds the number of lines before the part to every line.
+    /// Shifts all line numbers by `lines`, the number of lines before the chunk.
     fn add_lines(&mut self, lines: u64);
 }
 
-/// Takes events in the order of the file.
+/// Consumes events in file order.
 pub(crate) trait EventSink<'a> {
-    /// Takes the next events, and leaves the list empty.
+    /// Consumes the next batch, leaving `events` empty.
     fn take(&mut self, events: &mut Events<'a>);
 }
 
@@ -54,11 +54,11 @@ impl<'a> EventSink<'a> for Events<'a> {
     }
 }
 
-/// Reads a part of a source, which begins at a line, and gives its events to a sink.
+/// A function that reads one chunk, starting at a line boundary, and passes its events to a sink.
 pub(crate) type PartReader<'r, 'a, P> =
     &'r (dyn Fn(Range<usize>, &mut dyn EventSink<'a>) -> Result<P, FormatError> + Sync);
 
-/// Reads a source part by part into a new sink. If `is_whole` is true, it cannot be split.
+/// Reads a source chunk by chunk into a new sink. If `is_whole` is true, the source is not split.
 pub(crate) fn read<'a, P: Piece, S: EventSink<'a>>(
     source: Source<'_>,
     is_whole: bool,
@@ -83,7 +83,7 @@ fn read_in_parallel<'a, P: Piece>(
     sink: &mut dyn EventSink<'a>,
 ) -> Result<Vec<P>, FormatError> {
     let (mut pieces, mut lines_before) = (Vec::new(), 0);
-    // The lists keep their room from part to part, because the system zeroes fresh memory.
+    // Reuse the buffers across chunks, because the OS has to zero freshly allocated memory.
     let lists: Vec<Mutex<Events<'a>>> = (0..threads).map(|_| Mutex::default()).collect();
     let list = |number: usize| lists[number].lock().expect("a panic of a reader ends the reading");
     for parts in split_lines(text, usize::MAX).chunks(threads) {

@@ -1,26 +1,27 @@
-//! Gives numbers to processes that are recorded with a name, such as `client-3`.
+//! Assigns numbers to processes that are recorded by name, such as `client-3`.
 //!
-//! A process whose events all have the type `info` records faults or observations: an operation begins with `invoke`.
+//! A process with only `info` events is not a client, since operations start with `invoke`. It records faults or
+//! observations.
 
 use super::events::Process;
 use crate::hash::{HashMap, HashSet, IndexMap};
 
-/// The processes of some events.
+/// The set of processes seen so far.
 #[derive(Default)]
 pub(crate) struct ProcessList {
     numbers: HashSet<u64>,
-    /// For each name, true if it is that of a client.
+    /// Maps each process name to whether it is a client.
     names: IndexMap<String, bool>,
 }
 
-/// The numbers of the processes that are recorded with a name.
+/// The numbers assigned to named processes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProcessNumbers {
     by_name: HashMap<String, u64>,
 }
 
 impl ProcessList {
-    /// Adds the process of an event. `is_client` is true if the event can only be that of a client.
+    /// Records an event's process. `is_client` is true if only a client could have produced the event.
     #[inline]
     pub(crate) fn add(&mut self, process: &Process<'_>, is_client: bool) {
         match process {
@@ -32,7 +33,7 @@ impl ProcessList {
         }
     }
 
-    /// Numbers the clients that have a name. A name gets the number at its end, or else the next free one.
+    /// Assigns each named client a number: the numeric suffix of its name, or else the next free number.
     pub(crate) fn numbers(&self) -> ProcessNumbers {
         let taken = &self.numbers;
         let clients =
@@ -52,7 +53,7 @@ impl ProcessList {
 }
 
 impl ProcessNumbers {
-    /// Returns the number of a process, or `None` if its events are no operations.
+    /// Returns the process number, or `None` if the process is not a client.
     #[inline]
     pub(crate) fn get(&self, process: &Process<'_>) -> Option<u64> {
         match process {

@@ -1,7 +1,7 @@
-//! Transactions that are recorded by session, without times: only the order within each session is known.
+//! Transactions recorded per session without timestamps, so only the order within each session is known.
 //!
-//! They get their stamps in rounds: the first transactions of all sessions overlap, then the second ones, and so on. The
-//! order of the rounds means nothing, so such a history is judged without real time.
+//! Logical timestamps are assigned in rounds: the first transactions of all sessions overlap, then the second ones, and
+//! so on. The rounds are artificial, so these histories are checked without real-time order.
 
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
@@ -10,7 +10,7 @@ use crate::format::session_table::{SessionSteps, SessionTable, SessionTransactio
 use crate::format::source::Source;
 use crate::history::ProcessId;
 
-/// Returns the recording of some sessions, each a list of transactions with these steps.
+/// Builds a recording from sessions, each of which is a list of transactions made up of the given steps.
 pub(crate) fn recording<'a>(
     source: Source<'a>,
     format: Format,

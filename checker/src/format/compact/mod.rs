@@ -1,4 +1,4 @@
-//! Holds the rows of the compact TSV without a copy of their values.
+//! Zero-copy storage for the rows of a compact TSV file.
 
 pub(crate) mod rows;
 pub(crate) mod table;

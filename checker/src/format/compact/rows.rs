@@ -1,7 +1,7 @@
-//! The rows of a table of key-value operations. Their values stay in the text of the table.
+//! The rows of a table of key-value operations. Values are borrowed from the source text.
 //!
-//! A row takes 40 bytes, so a million operations are judged without a copy of each value. Rows are sorted by
-//! invocation and well-formed, as in a [`History`]. Operations are built only for keys that need a search or an
+//! A row takes 40 bytes, so a million operations can be checked without copying their values. Rows are well-formed and
+//! sorted by invocation, as in a [`History`]. Full operations are built only for keys that need a search or an
 //! explanation.
 
 use std::borrow::Cow;
@@ -15,7 +15,7 @@ use crate::kv::{KvOp, KvRet, KvSpec};
 use crate::sort::SharedSort;
 use crate::value::Value;
 
-/// The kind of the operation in a row of a table. A letter stands for each.
+/// The kind of operation in a row, written as a single letter in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RowKind {
     /// Reads a list.
@@ -66,12 +66,12 @@ impl RowKind {
     }
 }
 
-/// The number of a key and the kind of a row, in four bytes.
+/// A row's key index and operation kind, encoded in four bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target(u32);
 
 impl Target {
-    /// The largest number of keys of a table.
+    /// The maximum number of keys in a table.
     pub(crate) const KEYS_MAX: usize = 1 << 29;
 
     pub(crate) fn new(key: u32, kind: RowKind) -> Self {
@@ -92,39 +92,39 @@ impl Target {
     }
 }
 
-/// The stamp that stands for the return of an indeterminate operation.
+/// The sentinel return timestamp of an indeterminate operation.
 pub(crate) const NEVER: u64 = u64::MAX;
 
-/// The stamps of an invocation and a return. The return may be [`NEVER`].
+/// An operation's invocation and return timestamps. The return may be [`NEVER`].
 pub(crate) type Stamps = (u64, u64);
 
-/// An operation of a table, without its stamps.
+/// One operation in a table, without its timestamps.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Row {
     /// The byte offset of the value in the text.
     pub(crate) value: usize,
     pub(crate) length: u32,
-    /// The line, from 1. Lines after number `u32::MAX` have that number.
+    /// The 1-based line number, saturating at `u32::MAX`.
     pub(crate) line: u32,
     /// The index of the process in [`Rows::processes`].
     pub(crate) process: u32,
     pub(crate) target: Target,
 }
 
-/// All rows of a table, in the order of their invocations. An [`OpId`] is an index.
+/// All rows of a table, in invocation order and indexed by [`OpId`].
 #[derive(Clone, Debug)]
 pub(crate) struct Rows<'a> {
     pub(crate) source: Source<'a>,
-    /// The stamps of the invocation and the return in each row.
+    /// The invocation and return timestamps of each row.
     pub(crate) stamps: Vec<Stamps>,
     pub(crate) rows: Vec<Row>,
-    /// The keys, in the order in which they are first used.
+    /// The keys, in order of first use.
     pub(crate) keys: Vec<&'a str>,
     pub(crate) processes: Vec<u64>,
     pub(crate) summary: Summary,
 }
 
-/// Facts about all rows of a table.
+/// Summary statistics over all rows of a table.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Summary {
     /// The first row of each kind.
@@ -138,7 +138,7 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// Adds the next row to the facts.
+    /// Updates the summary with the next row.
     pub(crate) fn add(&mut self, index: usize, returned: u64, row: &Row) {
         let kind = row.target.kind();
         self.first[kind as usize].get_or_insert_with(|| op_id(index));
@@ -157,7 +157,7 @@ impl<'a> Rows<'a> {
         u64::from(self.rows[id.index()].line)
     }
 
-    /// Returns the stamps of an operation's invocation and return.
+    /// Returns an operation's invocation and return timestamps.
     pub(crate) fn stamps(&self, index: usize) -> (u64, Option<u64>) {
         let (invoked, returned) = self.stamps[index];
         (invoked, (returned != NEVER).then_some(returned))
@@ -181,8 +181,8 @@ impl<'a> Rows<'a> {
         self.summary.completed
     }
 
-    /// Returns the specification for the table, see [`crate::models::kv::recorded::spec_of`]. Only a put can write an
-    /// empty text, because an empty register is nil.
+    /// Returns the specification for the table; see [`crate::models::kv::recorded::spec_of`]. Only a put can write an
+    /// empty string, because an empty register value is nil.
     pub(crate) fn spec(&self) -> KvSpec {
         let appends = self.summary.first[RowKind::Append as usize].is_some();
         KvSpec { empty_is_absent: appends || !self.summary.puts_empty, ..KvSpec::default() }
@@ -214,7 +214,7 @@ impl<'a> Rows<'a> {
         self.stamps[id.index()].1 != NEVER
     }
 
-    /// Builds the operation of a row.
+    /// Builds the operation for the row at `index`.
     fn build(&self, index: usize, key: Arc<str>) -> Operation<KvOp, KvRet> {
         let row = &self.rows[index];
         let value = value_of(self.source.text, row);
@@ -242,13 +242,13 @@ impl<'a> Rows<'a> {
         Operation { process, op, invoked, returned, completion }
     }
 
-    /// Builds the operation with an id.
+    /// Builds the operation with the given id.
     pub(crate) fn operation(&self, id: OpId) -> Operation<KvOp, KvRet> {
         let key = self.rows[id.index()].target.key();
         self.build(id.index(), self.keys[key as usize].into())
     }
 
-    /// Builds the history of all rows.
+    /// Builds a history from all rows.
     pub(crate) fn history(&self) -> History<KvOp, KvRet> {
         let keys: Vec<Arc<str>> = self.keys.iter().map(|key| Arc::from(*key)).collect();
         let key = |row: &Row| Arc::clone(&keys[row.target.key() as usize]);
@@ -262,7 +262,7 @@ fn value_of<'a>(text: &'a str, row: &Row) -> &'a str {
     &text[row.value..row.value + row.length as usize]
 }
 
-/// Parses the value of a register: nil, a number or a text. `007` is a text, because the number is written `7`.
+/// Parses a register value as nil, a number or a string. Non-canonical numbers such as `007` stay strings.
 pub(crate) fn scalar(text: &str) -> Value {
     match text.parse::<i64>() {
         _ if text.is_empty() => Value::Nil,
@@ -275,8 +275,7 @@ pub(crate) fn scalar(text: &str) -> Value {
 #[derive(Debug)]
 pub(crate) struct RowsByKey<'r, 'a> {
     rows: &'r Rows<'a>,
-    /// The rows of one key after those of another, each in the order of their invocations. Empty if there is a single
-    /// key.
+    /// Row ids grouped by key, in invocation order within each key. Empty if there is only one key.
     ids: Vec<OpId>,
     /// The end of each key's rows in `ids`.
     ends: Vec<u32>,
@@ -293,12 +292,12 @@ impl RowsByKey<'_, '_> {
         start as usize..self.ends[key] as usize
     }
 
-    /// Returns the number of operations of a key.
+    /// Returns the number of operations on a key.
     pub(crate) fn count(&self, key: usize) -> usize {
         self.range(key).len()
     }
 
-    /// Returns the id of one of a key's operations.
+    /// Returns the id of the `index`-th operation on a key.
     pub(crate) fn id(&self, key: usize, index: u32) -> OpId {
         if self.has_single_key() { OpId(index) } else { self.ids[self.range(key)][index as usize] }
     }
@@ -319,7 +318,7 @@ impl RowsByKey<'_, '_> {
         rows
     }
 
-    /// Builds some of the operations of a key.
+    /// Builds a key's operations at the given indices.
     pub(crate) fn operations(&self, key: usize, indices: &[u32]) -> Vec<Operation<KvOp, KvRet>> {
         if indices.is_empty() {
             return Vec::new();
@@ -346,8 +345,8 @@ impl<'a> KeyRows<'a> {
         self.stamps.iter().all(|(_, returned)| *returned == NEVER)
     }
 
-    /// Loads the beginning and the end of each value into the cache. The values of a key are far apart in the text.
-    /// To load them all at once is much faster than one after the other when they are needed.
+    /// Prefetches the start and end of each value into the CPU cache. A key's values are scattered through the source,
+    /// so loading them in one batch is much faster than loading them on demand.
     fn prefetch(&self) {
         let bytes = self.text.as_bytes();
         let load = |at: usize| bytes.get(at).copied().unwrap_or(0);
@@ -373,7 +372,7 @@ impl<'a> KeyOperations<'a> for KeyRows<'a> {
         Cow::Borrowed(&self.stamps)
     }
 
-    /// Compares numbers as texts: two are equal if and only if their texts are.
+    /// Treats numbers as strings, which is safe because two numbers are equal if and only if their strings are.
     #[inline]
     fn access(&self, index: usize) -> KeyAccess<'a> {
         let row = &self.rows[index];

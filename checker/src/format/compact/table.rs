@@ -1,7 +1,7 @@
-//! Builds the rows of a table of key-value operations while it is read.
+//! Incrementally builds a table of key-value operations during parsing.
 //!
-//! Parts of a table are read separately and joined. At the end, the whole table is checked: a key is a register or a
-//! list, and a process has one operation at a time.
+//! Chunks are parsed separately and then merged. Finally, the whole table is validated: each key must be either a
+//! register or a list, and each process must have at most one operation in flight.
 
 use super::rows::{NEVER, Row, RowKind, Rows, Stamps, Summary, Target};
 use crate::format::error::{FormatError, quote};
@@ -9,51 +9,51 @@ use crate::format::source::{Source, SourceLine};
 use crate::hash::HashMap;
 use crate::history::{Malformed, ProcessId};
 
-/// The value that stands for "no row" and "no number" in the columns of a table.
+/// The sentinel for a missing row or index.
 const NONE: u32 = u32::MAX;
-/// The largest number of rows of a table. There may be as many keys.
+/// The maximum number of rows in a table. Every row may have a distinct key.
 const ROWS_MAX: usize = Target::KEYS_MAX / 2 - 1;
-/// Smaller process ids are numbered without hashing.
+/// Process ids below this bound are looked up in an array instead of a hash map.
 const SMALL_PROCESSES: usize = 1 << 10;
 const REGISTER: &str = "register (r w c)";
 const LIST: &str = "list (g p a)";
 
-/// The columns of one line of a table.
+/// The parsed cells of one table line.
 pub(crate) struct Cells<'a> {
     pub(crate) process: u64,
     pub(crate) invoked: u64,
-    /// The stamp of the return, or [`NEVER`].
+    /// The return timestamp, or [`NEVER`].
     pub(crate) returned: u64,
     pub(crate) kind: RowKind,
     pub(crate) key: &'a str,
     pub(crate) value: &'a str,
 }
 
-/// A key, with its first row as a register and its first row as a list.
+/// A key, with the first row that uses it as a register and the first that uses it as a list.
 #[derive(Clone, Copy, Debug)]
 struct KeyUse<'a> {
     name: &'a str,
     first: [u32; 2],
 }
 
-/// The rows of a part of a table, or of the whole.
+/// The rows parsed from one chunk of a table, or from the whole table.
 #[derive(Debug)]
 pub(crate) struct Table<'a> {
     source: Source<'a>,
-    /// The stamps of the invocation and the return in each row.
+    /// The invocation and return timestamps of each row.
     stamps: Vec<Stamps>,
     rows: Vec<Row>,
     keys: Vec<KeyUse<'a>>,
     key_numbers: HashMap<&'a str, u32>,
-    /// The key of the last row. The next row often has the same.
+    /// The previous row's key, cached because consecutive rows often share a key.
     recent_key: u32,
     processes: Vec<u64>,
     process_numbers: HashMap<u64, u32>,
-    /// The numbers of processes with ids below [`SMALL_PROCESSES`], or [`NONE`].
+    /// Maps each process id below [`SMALL_PROCESSES`] to its index, or [`NONE`].
     small_processes: Vec<u32>,
     /// The number of lines that were read.
     pub(crate) lines: u32,
-    /// The error at which reading ended.
+    /// The error that stopped parsing, if any.
     pub(crate) error: Option<FormatError>,
 }
 
@@ -81,7 +81,7 @@ impl<'a> Table<'a> {
         self.rows.reserve(rows);
     }
 
-    /// Returns the number of a process. A new one gets the next number.
+    /// Returns a process's index, assigning the next one if the process is new.
     fn process_number(&mut self, process: u64) -> u32 {
         let next = number(self.processes.len());
         let small = usize::try_from(process).ok().and_then(|small| self.small_processes.get_mut(small));
@@ -93,7 +93,7 @@ impl<'a> Table<'a> {
         *known
     }
 
-    /// Returns the number of a key. A new one gets the next number.
+    /// Returns a key's index, assigning the next one if the key is new.
     fn key_number(&mut self, name: &'a str) -> u32 {
         if self.keys.get(self.recent_key as usize).is_some_and(|recent| recent.name == name) {
             return self.recent_key;
@@ -106,7 +106,7 @@ impl<'a> Table<'a> {
         self.recent_key
     }
 
-    /// Adds the row of a line.
+    /// Adds the row parsed from `line`.
     pub(crate) fn add(&mut self, line: SourceLine<'a>, cells: &Cells<'a>) {
         let (process, key) = (self.process_number(cells.process), self.key_number(cells.key));
         let first = &mut self.keys[key as usize].first[usize::from(cells.kind.is_list())];
@@ -121,7 +121,7 @@ impl<'a> Table<'a> {
         });
     }
 
-    /// Adds the next part, unless reading has ended before it.
+    /// Appends the next chunk, unless parsing has already stopped.
     pub(crate) fn extend(&mut self, part: Table<'a>) {
         if self.error.is_some() || self.is_full() {
             return;
@@ -146,7 +146,7 @@ impl<'a> Table<'a> {
         self.error = part.error;
     }
 
-    /// Returns true if there are too many rows, so that reading can end.
+    /// Returns true if the row limit is exceeded, so parsing can stop.
     pub(crate) fn is_full(&self) -> bool {
         self.rows.len() > self.rows_max()
     }
@@ -155,10 +155,10 @@ impl<'a> Table<'a> {
         self.source.limits.operations_max.min(ROWS_MAX)
     }
 
-    /// Checks the table and returns its rows in the order of a history.
+    /// Validates the table and returns its rows in history order.
     ///
     /// # Errors
-    /// Returns the first error of the table.
+    /// Returns the first error in the table.
     pub(crate) fn finish(mut self) -> Result<Rows<'a>, FormatError> {
         if let Some(error) = self.first_error() {
             return Err(error);
@@ -205,7 +205,7 @@ impl<'a> Table<'a> {
         self.source.error(self.source.line_offset(row.line.into()), message)
     }
 
-    /// Returns the sort key of a row: its stamps, then its place in the text.
+    /// Returns a row's sort key: its timestamps, then its offset in the source.
     fn sort_key(&self, index: usize) -> (Stamps, usize) {
         (self.stamps[index], self.rows[index].value)
     }
@@ -217,7 +217,7 @@ impl<'a> Table<'a> {
         self.rows = indices.iter().map(|index| self.rows[*index as usize]).collect();
     }
 
-    /// Numbers the keys in the order of their first rows.
+    /// Renumbers the keys in order of first use.
     fn renumber_keys(&mut self) {
         let mut numbers = vec![NONE; self.keys.len()];
         let mut keys = Vec::with_capacity(self.keys.len());
@@ -232,7 +232,8 @@ impl<'a> Table<'a> {
         self.keys = keys;
     }
 
-    /// Checks that no two operations of a process overlap. `None` if the rows are not sorted.
+    /// Summarizes the rows and checks that no process has overlapping operations. Returns `None` if the rows are not
+    /// sorted.
     fn summarize(&self) -> Result<Option<Summary>, FormatError> {
         let mut summary = Summary::default();
         let mut busy_until = vec![0; self.processes.len()];

@@ -1,4 +1,5 @@
-//! Finds Porcupine's operations, or its events, in JSON: in an array, in the only array of an object, or one after the other.
+//! Extracts Porcupine operations or events from JSON: a top-level array, an object's only array, or concatenated
+//! objects.
 
 use std::str::FromStr;
 
@@ -9,11 +10,11 @@ use crate::hash::HashMap;
 use crate::json_text::{compact, fields, items, split_value};
 use crate::sort::SharedSort;
 
-/// The fields of operations and events, in lower case and without underscores.
+/// The field names of Porcupine operations and events, lowercased and without underscores.
 const FIELDS: [&str; 10] =
     ["clientid", "client", "input", "call", "output", "return", "kind", "value", "id", "metadata"];
 
-/// An operation of Porcupine.
+/// A Porcupine operation, with its input and output as raw JSON.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Document<'a> {
     pub(super) client: u32,
@@ -24,15 +25,15 @@ pub(super) struct Document<'a> {
     pub(super) returned: Option<u64>,
     pub(super) line: u64,
     pub(super) offset: usize,
-    /// The byte offset of the event of the return, if the operation is recorded as two events.
+    /// The byte offset of the return event, if the operation is recorded as two events.
     return_offset: Option<usize>,
 }
 
 impl Document<'_> {
-    /// Returns the client, and the fields that are neither the input, the output nor a time.
+    /// Returns the client and all fields other than the input, output and timestamps.
     pub(super) fn kept_record(&self, source: Source<'_>) -> KeptRecord {
         let mut kept = KeptRecord { process: Some(self.client.to_string()), ..KeptRecord::default() };
-        // The fields of a return replace those of its call.
+        // Fields of the return event override those of the call event.
         let entries = self.return_offset.into_iter().chain([self.offset]);
         for (name, json) in entries.flat_map(|offset| fields(&source.text[offset..]).unwrap_or_default()) {
             let is_further = position(name).is_none_or(|index| FIELDS[index] == "metadata");
@@ -48,17 +49,17 @@ impl Document<'_> {
     }
 }
 
-/// Returns the place of a field in [`FIELDS`].
+/// Returns the index of a field in [`FIELDS`].
 fn position(name: &str) -> Option<usize> {
     let plain = name.to_ascii_lowercase().replace('_', "");
     FIELDS.iter().position(|known| *known == plain)
 }
 
-/// The fields of an operation or an event, by their place in [`FIELDS`].
+/// The fields of an operation or event, indexed like [`FIELDS`].
 struct EntryFields<'a>([Option<&'a str>; FIELDS.len()]);
 
 impl<'a> EntryFields<'a> {
-    /// Other fields than Porcupine's are an error, unless they are kept for a model program.
+    /// Parses an entry. Fields that Porcupine does not define are rejected, unless they are kept for a model program.
     fn parse(entry: &'a str, keeps_fields: bool) -> Result<Self, String> {
         let mut found = [None; FIELDS.len()];
         for (name, value) in fields(entry).ok_or("expected an object with Input, Call, Output and Return")? {
@@ -82,18 +83,18 @@ impl<'a> EntryFields<'a> {
     fn number<N: FromStr>(&self, name: &str) -> Result<Option<N>, String> {
         let parse = |text: &str| {
             text.parse().map_err(|_| {
-                format!("the field {name} is {}; expected a whole number from 0", shortened(text, 40))
+                format!("the field {name} is {}; expected a non-negative integer", shortened(text, 40))
             })
         };
         self.get(name).filter(|text| *text != "null").map(parse).transpose()
     }
 }
 
-/// The operations that were found so far.
+/// The operations parsed so far.
 #[derive(Default)]
 struct Documents<'a> {
     all: Vec<Document<'a>>,
-    /// For each id of an event, the index of the operation that has not returned.
+    /// Maps each event id to the index of its outstanding operation.
     open: HashMap<u64, usize>,
     events: u64,
     keeps_fields: bool,
@@ -131,7 +132,7 @@ impl<'a> Documents<'a> {
                 self.all[index].return_offset = Some(offset);
             }
             (None, Some(input), Some(invoked)) => {
-                // An operation that never returned has the largest time, or a negative one.
+                // An operation that never returned has a return time that is `i64::MAX` or negative.
                 let returned = entry.number::<i64>("return")?.filter(|returned| *returned < i64::MAX);
                 let returned = returned.and_then(|returned| u64::try_from(returned).ok());
                 if returned.is_some_and(|returned| returned < invoked) {
@@ -152,7 +153,7 @@ impl<'a> Documents<'a> {
     }
 }
 
-/// Returns the operations of a text in the order of their calls.
+/// Parses all operations in the source, sorted by call time.
 pub(super) fn documents(source: Source<'_>) -> Result<Vec<Document<'_>>, FormatError> {
     let offset_of = |part: &str| part.as_ptr() as usize - source.text.as_ptr() as usize;
     let mut documents = Documents { keeps_fields: source.keeps_fields, ..Documents::default() };
@@ -189,7 +190,7 @@ pub(super) fn documents(source: Source<'_>) -> Result<Vec<Document<'_>>, FormatE
     Ok(documents.all)
 }
 
-/// Returns the entries of an object that is no entry itself, if exactly one of its fields is an array of objects.
+/// Returns the entries inside a wrapper object: one that is not itself an entry and holds exactly one array of objects.
 fn wrapped(object: &str) -> Option<Vec<&str>> {
     let fields = fields(object).filter(|_| EntryFields::parse(object, false).is_err())?;
     let arrays = fields.into_iter().filter_map(|(_, value)| items(value));

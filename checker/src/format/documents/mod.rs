@@ -1,6 +1,7 @@
-//! Porcupine's operations with their inputs and outputs as JSON documents, for models that interpret the documents themselves.
+//! Reads Porcupine operations with their inputs and outputs as raw JSON documents, for models that interpret the JSON
+//! themselves.
 //!
-//! These are model programs, etcd's store and the versioned register. Nothing in a document is dropped or renamed here.
+//! This is used for model programs, the etcd model and the versioned register. No fields are dropped or renamed here.
 
 mod entries;
 mod meaning;
@@ -19,28 +20,28 @@ use crate::json_text::fields;
 use entries::{Document, documents};
 use meaning::Meaning;
 
-/// The function of an operation that only a model program interprets.
+/// The function name for operations that only a model program can interpret.
 const DOCUMENT: &str = "document";
-/// The only function of the model `etcd`. A converted report has it too.
+/// The only function of the `etcd` model. It also appears in converted reports.
 pub(crate) const ETCD_REQUEST: &str = "etcd-request";
 
-/// The number of bytes by which documents are recognized.
+/// The number of leading bytes examined for format detection.
 const SAMPLE_BYTES: usize = 1 << 14;
 
-/// Returns the beginning of a text in lower case, if it may be JSON in Porcupine's format.
+/// Returns a lowercased prefix of the source if it looks like Porcupine JSON.
 fn sample(source: Source<'_>, format: Option<Format>) -> Option<String> {
     let text = source.text.trim_start();
     let sample =
         String::from_utf8_lossy(&text.as_bytes()[..text.len().min(SAMPLE_BYTES)]).to_ascii_lowercase();
     let has = |name: &str| sample.contains(name);
     let has_calls = has("\"kind\":false") || has("\"kind\": false");
-    // The values of Jepsen's events may have fields with the same names.
+    // Values in Jepsen events may contain fields with the same names.
     let has_entries = (has_calls || (has("\"input\"") && has("\"call\""))) && !has("\"invoke\"");
     let is_possible = format.is_none_or(|format| format == Format::PORCUPINE) && text.starts_with(['{', '[']);
     (is_possible && has_entries).then_some(sample)
 }
 
-/// Reads a report of etcd's robustness tests, or a history of versioned registers. `None` if the text is neither.
+/// Reads an etcd robustness test report or a versioned-register history. Returns `None` if the source is neither.
 pub(super) fn read_known(
     source: Source<'_>,
     format: Option<Format>,
@@ -63,7 +64,7 @@ pub(super) fn read_known(
         .map(|meanings| recording(source, &documents, meanings, RecordedValues::Parsed)))
 }
 
-/// Reads Porcupine's operations or events, whatever their inputs and outputs are. `None` if the text has another format.
+/// Reads Porcupine operations or events with arbitrary inputs and outputs. Returns `None` for any other format.
 pub(super) fn read_documents(
     source: Source<'_>,
     format: Option<Format>,
@@ -78,8 +79,8 @@ pub(super) fn read_documents(
     Ok(Some(recording))
 }
 
-/// Builds a recording from documents in the order of their calls. An operation that overlaps another one of its client gets a new
-/// client, because the times decide.
+/// Builds a recording from documents sorted by call time. Timestamps take precedence over client ids, so an operation
+/// that overlaps another from the same client is moved to a new client.
 fn recording<'a>(
     source: Source<'a>,
     documents: &[Document<'a>],
@@ -118,7 +119,7 @@ fn recording<'a>(
 }
 
 impl Recording<'_> {
-    /// Returns true if the invocation of an operation sets a flag, as `:final? true` or `"final?": true` does.
+    /// Returns true if the operation's invocation sets the flag `name`, as in `:final? true` or `"final?": true`.
     pub(crate) fn has_flag(&self, id: OpId, name: &str) -> bool {
         let text = self.source.text.get(self.operation(id).invocation.offset..).unwrap_or_default();
         let mut depth = 0;

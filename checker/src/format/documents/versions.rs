@@ -1,4 +1,4 @@
-//! Recognizes the operations of MIT's 6.5840 on versioned registers, and gives them the shape of the model `versioned-register`.
+//! Detects versioned-register operations from the MIT 6.5840 labs and converts them for the `versioned-register` model.
 //!
 //! ```text
 //! "Input": {"Op": 1, "Key": "k", "Value": "a", "Version": 0}, "Output": {"Value": "", "Version": 0, "Err": "ErrMaybe"}
@@ -36,7 +36,7 @@ struct LabOutput {
     err: Option<String>,
 }
 
-/// Returns the meaning of each document. `None` unless all have the fields of the lab and no others.
+/// Interprets each document. Returns `None` unless all documents use the lab's fields and no others.
 pub(super) fn meanings(documents: &[Document<'_>]) -> Option<Vec<Meaning>> {
     let parse = |document: &Document<'_>| {
         let output: Option<LabOutput> = serde_json::from_str(document.output.unwrap_or("null")).ok()?;

@@ -1,4 +1,4 @@
-//! What the user says about the fields of a file and the names of its operations: the value of `--map`.
+//! The `--map` option: user-supplied mappings for a file's field names and operation names.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +12,7 @@ use crate::format::doubt::MapPairs;
 use crate::format::error::UnknownName;
 use crate::format::outcomes::OutcomeReading;
 
-/// A part of an operation or an event that a column may hold. [`Columns`] knows further ones.
+/// A part of an operation or event that a column can be mapped to. [`Columns`] supports additional ones.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -29,35 +29,38 @@ pub enum Column {
     Value,
     /// The value that the operation returned.
     Output,
-    /// The time of the invocation.
+    /// The invocation time.
     Start,
-    /// The time of the return.
+    /// The return time.
     End,
     /// The error message.
     Error,
 }
 
-/// The operations to which `--map` can give the name or the number that they have in a file.
+/// The operations that `--map` can map a recorded name or opcode to.
 const FUNCTIONS: &str = "read write append cas delete enqueue dequeue drain push pop add increment decrement acquire release \
                          generate transfer send poll txn";
-/// The word in `--map` for fields that mean nothing. `ignore=*` says so of all unknown fields.
+/// The `--map` key for fields to ignore. `ignore=*` ignores all unknown fields.
 const IGNORE: &str = "ignore";
-/// The word in `--map` that says whether the strings of JSON are `text`, or are read as `cells`.
+/// The `--map` key that selects whether JSON strings are taken literally (`text`) or parsed like table cells (`cells`).
 const STRINGS: &str = "strings";
-/// The word in `--map` that says whether an expected empty text is a `text`, or means `absent`.
+/// The `--map` key that selects whether a compare-and-set's expected empty string is a value (`text`) or means
+/// `absent`.
 pub(crate) const EMPTY: &str = "empty";
-/// The word in `--map` that says whether lines without invocations are in the order in which operations `ended`, or have `begun`.
+/// The `--map` key that selects whether a file without invocations is in completion order (`ended`) or start order
+/// (`begun`).
 pub(crate) const LINES: &str = "lines";
-/// The words that choose one of two ways, each with what it chooses.
+/// The `--map` keys that take one of two values, each with a description and the allowed values.
 const SWITCHES: [(&str, &str, [&str; 2]); 3] = [
     (STRINGS, "way to read strings", ["text", "cells"]),
-    (EMPTY, "meaning of the empty text", ["text", "absent"]),
+    (EMPTY, "meaning of the empty string", ["text", "absent"]),
     (LINES, "order of the lines", ["ended", "begun"]),
 ];
-/// The beginning of a name in `--map` that stands for the results of an operation, as in `previous=result-of-put`.
+/// The prefix of `--map` values that refer to an operation's result, as in `previous=result-of-put`.
 const RESULT_OF: &str = "result-of-";
 
-/// The fields that hold the parts of an operation, and the names of operations. Others are found by their usual names.
+/// A parsed `--map` value, which assigns meanings to field names and operation names. Anything unmapped is recognized
+/// by its conventional name.
 ///
 /// ```
 /// use squall_checker::format::Columns;
@@ -67,26 +70,26 @@ const RESULT_OF: &str = "result-of-";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Columns(BTreeMap<String, String>);
 
-/// Returns all words that may stand before `=`.
+/// Returns all valid `--map` keys.
 fn words() -> impl Iterator<Item = &'static str> {
     let parts = PARTS.iter().map(|(_, name, _)| *name).chain(["previous"]);
     let outcomes = OutcomeReading::ALL.map(OutcomeReading::name);
     parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, EMPTY, LINES, IGNORE])
 }
 
-/// Returns true if a name of `--map` means a field.
+/// Returns true if the `--map` value `given` refers to this field.
 fn is_named(given: &str, scope: Scope, name: &str) -> bool {
     given.eq_ignore_ascii_case(name)
         || (scope != Scope::Top && given.eq_ignore_ascii_case(&scope.qualified(name)))
 }
 
 impl Columns {
-    /// Returns true if nothing is given.
+    /// Returns true if there are no mappings.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Returns the names that are given for a word. They are stored with commas between them.
+    /// Returns the values mapped to the key `word`. They are stored comma-separated.
     fn given(&self, word: &str) -> impl Iterator<Item = &str> {
         self.0.get(word).into_iter().flat_map(|names| names.split(','))
     }
@@ -107,48 +110,49 @@ impl Columns {
         }
     }
 
-    /// Returns the operation that a recorded name or number is given for.
+    /// Returns the operation that a recorded name or opcode is mapped to.
     pub(crate) fn function(&self, recorded: &str) -> Option<&'static str> {
         let is_given = |word: &&str| self.given(word).any(|given| given.eq_ignore_ascii_case(recorded));
         if self.is_empty() { None } else { FUNCTIONS.split(' ').find(is_given) }
     }
 
-    /// Returns true if a field is given for a part.
+    /// Returns true if a field is explicitly mapped to `part`.
     pub(crate) fn names(&self, part: Part) -> bool {
         self.given(part.name()).any(|given| !given.starts_with(RESULT_OF))
     }
 
-    /// Returns true if a word such as `ignore` or `version` is given for the results of an operation.
+    /// Returns true if the result of `function` is mapped to `word`, such as `ignore` or `version`.
     pub(crate) fn result_means(&self, word: &str, function: &str) -> bool {
         self.given(word).any(|given| given.strip_prefix(RESULT_OF) == Some(function))
     }
 
-    /// Returns the errors and statuses that are given a reading. `*` in them stands for any characters.
+    /// Returns the error and status patterns mapped to an interpretation. In a pattern, `*` matches any characters.
     pub(crate) fn outcomes(&self, reading: OutcomeReading) -> impl Iterator<Item = &str> {
         self.given(reading.name())
     }
 
-    /// Returns true if the strings of JSON are to be read as cells, and false if they are texts. `None` if that is not given.
+    /// Returns whether JSON strings should be parsed like table cells, or `None` if unspecified.
     pub(crate) fn strings_are_cells(&self) -> Option<bool> {
         self.given(STRINGS).last().map(|given| given == "cells")
     }
 
-    /// Returns true if a compare-and-set that expects the empty text expects an absent key. `None` if that is not given.
+    /// Returns whether a compare-and-set that expects the empty string expects an absent key, or `None` if unspecified.
     pub(crate) fn empty_is_absent(&self) -> Option<bool> {
         self.given(EMPTY).last().map(|given| given == "absent")
     }
 
-    /// Returns true if lines without invocations are in the order in which operations began. `None` if that is not given.
+    /// Returns whether a file without invocations lists operations in start order, or `None` if unspecified.
     pub(crate) fn lines_are_beginnings(&self) -> Option<bool> {
         self.given(LINES).last().map(|given| given == "begun")
     }
 
-    /// Returns all that is given.
+    /// Returns all mappings.
     pub(crate) fn pairs(&self) -> MapPairs {
         words().flat_map(|word| self.given(word).map(move |name| (word, name.to_owned()))).collect()
     }
 
-    /// Returns what is given, and more. `None` if a flag cannot say that, as with a comma in a name.
+    /// Returns a copy with `more` added, or `None` if that cannot be written as a flag, for example because a name
+    /// contains a comma.
     pub(crate) fn with(&self, more: &[(&'static str, String)]) -> Option<Self> {
         let mut pairs = self.pairs();
         pairs.extend(more.iter().filter(|pair| !self.given(pair.0).any(|given| given == pair.1)).cloned());
@@ -157,7 +161,7 @@ impl Columns {
         written.join(",").parse().ok().filter(|_| more.iter().all(is_plain))
     }
 
-    /// Returns a part and the name that is given for it, if none of these fields has that name.
+    /// Returns the first mapping, as a part and a field name, that matches none of `fields`.
     pub(crate) fn missing(&self, fields: &[(Scope, &str)]) -> Option<(&'static str, &str)> {
         let mut given =
             PARTS.iter().flat_map(|(_, word, _)| self.given(word).map(move |given| (*word, given)));
@@ -165,12 +169,12 @@ impl Columns {
         given.find(|(_, given)| !given.starts_with(RESULT_OF) && !is_field(given))
     }
 
-    /// Returns the flag that says what is given, as a shell takes it.
+    /// Formats the mappings as a shell-quoted `--map` flag.
     pub(crate) fn flag(&self) -> String {
         flag(&self.to_string())
     }
 
-    /// Returns the flag that says what is given, and more.
+    /// Formats the mappings, followed by `more`, as a `--map` flag.
     pub(crate) fn flag_with(&self, more: &str) -> String {
         if self.is_empty() { flag(more) } else { flag(&format!("{self},{more}")) }
     }

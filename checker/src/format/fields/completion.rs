@@ -1,4 +1,4 @@
-//! Reads what a record says about the end of its operation: the result, the error and the flags.
+//! Extracts an operation's completion from a record: its result, error and flags.
 
 use std::sync::Arc;
 
@@ -19,22 +19,22 @@ use crate::format::syntax::cell;
 use crate::format::syntax::datum::{Datum, is_zero};
 use crate::value::Value;
 
-/// The end of an operation as its record has it.
+/// An operation's completion as recorded.
 #[derive(Debug, Default)]
 pub(crate) struct Completed {
     pub(crate) signals: Signals,
     pub(crate) output: Option<Value>,
-    /// What a write or a delete returned.
+    /// The value returned by a write or delete.
     pub(crate) result: Option<RecordedResult>,
     /// The value that a failed compare-and-set saw.
     pub(crate) actual: Option<Value>,
     pub(crate) error: Option<Arc<str>>,
-    /// The status or the flag as it is written, unless the operation simply completed.
+    /// The status or flag verbatim. `None` if the operation completed normally.
     pub(crate) status: Option<Box<str>>,
 }
 
 impl Completed {
-    /// Decides how the operation ended, and counts that in a log.
+    /// Determines the operation's outcome and records it in the outcome log.
     #[inline]
     pub(crate) fn decide(
         &mut self,
@@ -61,7 +61,7 @@ impl Completed {
         outcome
     }
 
-    /// Takes the details of a failed or indeterminate end.
+    /// Takes the failure details of a failed or indeterminate operation.
     #[inline]
     pub(crate) fn failure(&mut self, outcome: Outcome) -> Option<Box<FailureDetails>> {
         let Outcome { ending, mismatch, .. } = outcome;
@@ -75,10 +75,10 @@ impl Completed {
     }
 }
 
-/// Reads the end of the operation of one record.
+/// Extracts the completion from a single record.
 pub(crate) struct CompletionReader<'c, 'a> {
     pub(crate) view: &'c View<'c, 'a>,
-    /// The name of the operation. A completion may lack it.
+    /// The operation name, which a completion may omit.
     pub(crate) function: Option<&'c Arc<str>>,
     pub(crate) signature: Signature,
     pub(crate) given: &'c Columns,
@@ -89,7 +89,7 @@ pub(crate) struct CompletionReader<'c, 'a> {
 }
 
 impl CompletionReader<'_, '_> {
-    /// Reads an event that completes an operation. The result may be in a field of its own, while `value` repeats the invocation.
+    /// Reads a completion event. The result may be in a separate field, with `value` echoing the invocation.
     #[inline]
     pub(crate) fn event(mut self, mut signals: Signals, value: Option<Value>) -> Result<Completed, String> {
         let (view, is_query) = (self.view, self.signature == Signature::Query);
@@ -125,7 +125,7 @@ impl CompletionReader<'_, '_> {
         Ok(self.finish(completed))
     }
 
-    /// Reads a whole operation with this argument.
+    /// Reads the completion from a record that holds a whole operation. `input` is the operation's argument.
     pub(crate) fn operation(
         mut self,
         mut signals: Signals,
@@ -133,7 +133,7 @@ impl CompletionReader<'_, '_> {
     ) -> Result<Completed, String> {
         let view = self.view;
         let error = view.add_signals(&mut signals, self.signature)?;
-        // Unlike Jepsen, many programs that write rows say `fail` after a timeout too.
+        // Unlike Jepsen, many programs that write one row per operation also report a timeout as `fail`.
         signals.is_vague |= signals.stated == Some(Ending::Fail) && signals.error == ErrorKind::Transient;
         let mut completed = Completed { signals, output: Some(Value::Nil), error, ..Completed::default() };
         // A table may have one column for the argument and the result.
@@ -177,7 +177,7 @@ impl CompletionReader<'_, '_> {
         self.function.is_some_and(|function| self.given.result_means(meaning, function))
     }
 
-    /// Reads the field for results of an operation that changes a key.
+    /// Reads the result field of an operation that modifies a key.
     fn result_of_write(&mut self, argument: Option<&Value>, completed: &mut Completed) {
         let view = self.view;
         let value = view.peek(Part::Output).and_then(Datum::to_value);
@@ -204,7 +204,7 @@ impl CompletionReader<'_, '_> {
         }
     }
 
-    /// Adds what the habits of the recorder mean for the record, and the results in fields of their own.
+    /// Applies the file's conventions to the completion, and adds results from dedicated fields.
     #[inline]
     fn finish(&mut self, mut completed: Completed) -> Completed {
         if let (Signature::Query, Some(Value::Text(text)), true) =
@@ -225,7 +225,7 @@ impl CompletionReader<'_, '_> {
         completed
     }
 
-    /// Reads the text that a read returned, which may be a word for its outcome.
+    /// Interprets a string returned by a read, which may be an outcome keyword rather than a value.
     fn read_text(&mut self, text: &Arc<str>, completed: &mut Completed) {
         let is_removal = self.function.is_some_and(|function| matches!(&**function, "dequeue" | "pop"));
         if text.is_empty() && is_removal && !self.is_nested {
@@ -243,7 +243,7 @@ impl CompletionReader<'_, '_> {
         }
     }
 
-    /// Notes the flag of success of an operation that seems to have completed, or that it lacks the flag.
+    /// Records the success flag, or its absence, for an operation that appears to have completed.
     #[inline]
     fn read_flag(&mut self, completed: &mut Completed) {
         let may_lack_flag = match self.signature {
@@ -255,10 +255,10 @@ impl CompletionReader<'_, '_> {
             .into_iter()
             .find_map(|part| self.view.peek(part).and(self.view.field(part)));
         let flag = field.filter(|_| completed.signals.success.is_some()).map_or("", |field| &field.name);
-        // A read with a value has succeeded, and a result such as OK stands for the flag.
+        // A read that returned a value succeeded, and a result such as OK substitutes for the flag.
         let has_result = match self.signature {
             Signature::Query => completed.output.as_ref().is_some_and(|output| !is_zero(output)),
-            // It may return the value that it has seen, whether it swaps or not.
+            // A compare-and-set may return the observed value whether or not it swapped.
             Signature::Cas if completed.result.is_some() => false,
             _ => field.is_some_and(|field| !field.datum.is_zero()),
         };
@@ -273,7 +273,7 @@ impl CompletionReader<'_, '_> {
         }
     }
 
-    /// Returns the result of a write or a delete that a field of its own has.
+    /// Returns a write or delete result stored in a dedicated field, such as `version`.
     fn named_result(&self) -> Option<RecordedResult> {
         let view = self.view;
         match self.signature {
@@ -281,7 +281,7 @@ impl CompletionReader<'_, '_> {
                 .take_if(Part::Found, Datum::flag)
                 .map(|found| RecordedResult::Named(WriteResult::Existed(found))),
             Signature::Store | Signature::Cas => {
-                // Go writes zero for a version that it does not have.
+                // Go writes zero for an unset version.
                 let version =
                     view.take_if(Part::Version, |datum| datum.scalar()?.parse().ok().filter(|it| *it != 0))?;
                 let field = view.field(Part::Version)?;

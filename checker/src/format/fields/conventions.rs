@@ -1,5 +1,5 @@
-//! Habits of a recorder that no single record shows. The first pass over a file collects the evidence. If it finds a habit, the
-//! file is read again with it.
+//! Recording conventions that cannot be inferred from a single record. The first pass over a file collects evidence. If
+//! it detects a convention, the file is reread with that convention applied.
 //!
 //! ```text
 //! cas rye oat -> {"swapped": true}
@@ -18,13 +18,13 @@ use crate::format::syntax::cell;
 use crate::hash::{IndexMap, IndexSet};
 use crate::value::Value;
 
-/// The largest number of different functions, words or results about which evidence is kept.
+/// The maximum number of distinct functions, words or results to keep evidence for.
 const REMEMBERED_MAX: usize = 256;
-/// The length of the longest text that may be an outcome in the place of a value, in bytes.
+/// The maximum length in bytes of a value that may be treated as an outcome keyword.
 const WORD_BYTES_MAX: usize = 60;
 
-/// Names whose meaning depends on the other operations, as in Java's collections: the name, its meaning, and the names of which the
-/// file must have one. The first row that fits counts.
+/// Operation names whose meaning depends on the file's other operations, as with Java collections. Each row holds the
+/// name, its meaning, and companion names, at least one of which must occur in the file. The first matching row wins.
 const DEPENDENT_NAMES: [(&str, &str, &[&str]); 8] = [
     ("poll", "dequeue", &["enqueue", "add", "put"]),
     ("take", "dequeue", &["enqueue", "add", "put"]),
@@ -36,44 +36,45 @@ const DEPENDENT_NAMES: [(&str, &str, &[&str]); 8] = [
     ("get", "read", &["add", "increment", "inc", "decrement", "dec"]),
 ];
 
-/// The habits with which a file is read.
+/// The recording conventions applied when reading a file.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Conventions {
-    /// Pairs that are added to `--map`, each with the sentence that says so.
+    /// The `--map` entries that were inferred, each with a message that states the assumption.
     pub(crate) assumed: IndexMap<(&'static str, String), String>,
-    /// The functions whose records leave out a flag of success that is false, each with the name of that flag.
+    /// The functions whose records omit the success flag when it is false, each with the flag's name.
     pub(crate) omitted_flags: IndexMap<Arc<str>, String>,
-    /// The texts that reads return and no operation writes, and that are words for outcomes.
+    /// Outcome keywords that reads return but no operation writes.
     pub(crate) outcome_words: IndexSet<Arc<str>>,
-    /// True if the two values of a compare-and-set such as `"1:2"` are texts, because writes have such texts.
+    /// True if the operands of a compare-and-set such as `"1:2"` stay strings, because writes also use numeric strings.
     pub(crate) swaps_texts: bool,
-    /// True if completions leave out the function or the process of their invocation. The file is then read in one part.
+    /// True if completions omit their invocation's function or process. The file must then be read as a single chunk.
     pub(crate) has_short_completions: bool,
 }
 
-/// What some records show of the habits of their recorder.
+/// Evidence about a file's recording conventions, collected from its records.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
     pub(crate) functions: IndexSet<Arc<str>>,
     /// The unknown functions whose records have an expected value.
     pub(crate) expecting: IndexSet<Arc<str>>,
-    /// For each function, the names of its flags that were true. The empty name stands for a record without one.
+    /// For each function, the names of its success flags that were true. An empty name represents a record without a
+    /// flag.
     flags: IndexMap<Arc<str>, IndexSet<String>>,
     read_words: IndexSet<Arc<str>>,
     writes_words: bool,
-    /// True if a write has a text that a cell would have as a number.
+    /// True if some write stores a string that a table cell would parse as a number.
     writes_digits: bool,
     pub(crate) splits_swaps: bool,
-    /// True if a compare-and-set may expect the empty text.
+    /// True if a compare-and-set may expect the empty string.
     pub(crate) expects_empty: bool,
     pub(crate) has_short_completions: bool,
-    /// The name and the byte offset of the first field with a result that stands beside another value of its read.
+    /// The name and byte offset of the first result field in a read that also has a different value in its value field.
     beside_value: Option<(String, usize)>,
-    /// The results of such reads, and those of writes.
+    /// The results of reads that have a separate value, and the results of writes.
     results: [IndexSet<Value>; 2],
 }
 
-/// Returns true for a text that may stand for an outcome or for an absent value.
+/// Returns true if `text` could denote an outcome or an absent value.
 fn is_outcome_word(text: &str) -> bool {
     let may_be_word =
         (1..=WORD_BYTES_MAX).contains(&text.len()) && !text.bytes().any(|byte| byte.is_ascii_digit());
@@ -91,7 +92,7 @@ fn remember<T: std::hash::Hash + Eq>(set: &mut IndexSet<T>, item: T) {
 }
 
 impl Evidence {
-    /// Adds the name of a function.
+    /// Records a function name.
     pub(crate) fn add_function(&mut self, function: &Arc<str>) {
         remember(&mut self.functions, Arc::clone(function));
     }
@@ -101,7 +102,7 @@ impl Evidence {
         remember(&mut self.expecting, function.into());
     }
 
-    /// Adds a completion without an error: the name of its flag of success, or the empty text if it has none.
+    /// Records a completion without an error. `name` is the name of its success flag, or empty if it has none.
     pub(crate) fn add_flag(&mut self, function: &Arc<str>, name: &str) {
         match self.flags.get_mut(function) {
             Some(names) if names.contains(name) => {}
@@ -110,7 +111,7 @@ impl Evidence {
         }
     }
 
-    /// Adds the argument of an operation that stores something.
+    /// Records the argument of an operation that stores a value.
     #[inline]
     pub(crate) fn add_written(&mut self, value: &Value) {
         match value {
@@ -127,25 +128,25 @@ impl Evidence {
         }
     }
 
-    /// Adds a text that a read has returned.
+    /// Records a string returned by a read.
     pub(crate) fn add_read(&mut self, text: &Arc<str>) {
         if !self.writes_words && !self.read_words.contains(text) && is_outcome_word(text) {
             remember(&mut self.read_words, Arc::clone(text));
         }
     }
 
-    /// Adds the result of a read that has another value in its field for values.
+    /// Records the result field of a read whose value field holds something different.
     pub(crate) fn add_result_beside_value(&mut self, result: &Field<'_>, offset: usize) {
         self.beside_value.get_or_insert_with(|| (result.name.to_string(), offset));
         remember(&mut self.results[0], result.datum.to_value().unwrap_or_default());
     }
 
-    /// Adds a result of a write that is not its argument.
+    /// Records a write result that differs from the write's argument.
     pub(crate) fn add_result_of_write(&mut self, result: Value) {
         remember(&mut self.results[1], result);
     }
 
-    /// Adds the evidence of a later part of the file.
+    /// Merges in the evidence from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: Self) {
         self.functions.extend(later.functions);
         self.expecting.extend(later.expecting);
@@ -162,13 +163,14 @@ impl Evidence {
         self.results.iter_mut().zip(later.results).for_each(|(results, later)| results.extend(later));
     }
 
-    /// Adds the habits that the evidence shows. Returns a doubt if it also allows the opposite of one.
+    /// Updates `conventions` from the evidence. Returns an ambiguity if the evidence also supports the opposite
+    /// conclusion.
     pub(crate) fn conclude(&self, conventions: &mut Conventions, given: &Columns) -> Option<Doubt> {
         self.add_dependent_names(conventions, given);
         // Transactions have no function in either event.
         conventions.has_short_completions |= self.has_short_completions && !self.functions.is_empty();
         for (function, names) in self.flags.iter().filter(|(_, names)| names.len() > 1) {
-            // Of `swapped` and `ok`, the first is the flag, and the second says that there was a reply.
+            // If both `swapped` and `ok` are present, `swapped` is the flag and `ok` only means that a reply arrived.
             let rank = |name: &&String| match given.role(Scope::Top, name) {
                 Role::Holds { rank, .. } => rank,
                 Role::Harmless | Role::Unknown => u8::MAX,
@@ -189,7 +191,8 @@ impl Evidence {
         self.writes_words.then(|| Doubt::new(*offset, question, choices.into()))
     }
 
-    /// Returns the field for results if it holds statuses: words for outcomes, flags, or what writes return too.
+    /// Returns the result field if it really holds statuses: outcome keywords, flags, or values that writes also
+    /// return.
     fn status_field(&self, given: &Columns) -> Option<&(String, usize)> {
         let [of_reads, of_writes] = &self.results;
         let is_status = |result: &Value| match result {
@@ -218,7 +221,7 @@ impl Evidence {
 }
 
 impl Conventions {
-    /// Returns the pairs that are added to `--map`.
+    /// Returns the inferred `--map` entries.
     pub(crate) fn pairs(&self) -> MapPairs {
         self.assumed.keys().cloned().collect()
     }

@@ -1,6 +1,7 @@
-//! Operations that are recorded whole, one per record, with the times of their call and their return.
+//! Handles files with one record per operation, which includes the call and return times.
 //!
-//! Go writes every field of a struct, so a zero may be a value or an unused field. Only all operations together show which.
+//! Go serializes every struct field, so a zero may be a real value or an unused field. Telling them apart requires
+//! looking at all operations.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -24,23 +25,23 @@ use crate::format::syntax::times::{Moment, Notation, TimeSpan};
 use crate::hash::HashMap;
 use crate::value::Value;
 
-/// The date that Go has for a time that was never set.
+/// The date of Go's zero `time.Time`, which means the time was never set.
 const ZERO_DATE: &str = "0001-01-01";
-/// The words for the outcome of an operation whose record has no end, and says nothing else.
+/// The outcome label for an operation whose record has no end time and no other outcome information.
 const NO_END: &str = "no end";
 
-/// The kind of field that holds the flag of success.
+/// The kind of field that holds the success flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SuccessFlag {
-    /// One that every operation uses, or none.
+    /// A field used by all operations, or no field at all.
     General,
-    /// A field of an output that only some functions may use, such as `Applied`.
+    /// An output field that only some functions may use, such as `Applied`.
     Special,
-    /// The field `Ok` of an output, which Go also uses for "found".
+    /// The `Ok` output field, which Go programs also use to mean "found".
     Ok,
 }
 
-/// An operation as its own record has it.
+/// An operation as parsed from a single record, before file-wide adjustments.
 #[derive(Debug)]
 pub(crate) struct Draft<'a> {
     pub(crate) line: u64,
@@ -48,18 +49,18 @@ pub(crate) struct Draft<'a> {
     pub(crate) process: Process<'a>,
     pub(crate) function: Arc<str>,
     pub(crate) signature: Signature,
-    /// The number or the boolean that stands for the function, if its meaning was assumed.
+    /// The numeric or boolean opcode, if its meaning was assumed.
     pub(crate) number: Option<Cow<'a, str>>,
     pub(crate) key: Option<Cow<'a, str>>,
     pub(crate) input: Option<Value>,
     pub(crate) completed: Completed,
     pub(crate) flag: SuccessFlag,
     pub(crate) start: Moment,
-    /// The time of the return. `None` if the operation never returned.
+    /// The return time, or `None` if the operation never returned.
     pub(crate) end: Option<Moment>,
 }
 
-/// Returns the times of an operation's call and return.
+/// Returns an operation's call and return times.
 pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, Option<Moment>), String> {
     let first = if view.has(Part::Start) || !view.has(Part::End) { Part::Start } else { Part::Time };
     let second = if view.has(Part::End) || !view.has(Part::Duration) { Part::End } else { Part::Duration };
@@ -84,7 +85,7 @@ pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, 
     };
     let mut start = parse(first, view.take(first).ok_or_else(no_start)?)?;
     let mut end = view.take(second).filter(|end| !is_never(end)).map(|end| parse(second, end)).transpose()?;
-    // Go leaves a time that it never sets at zero.
+    // Go leaves an unset time at zero.
     let is_unset = |end: &Moment| second == Part::End && end.exact() == 0 && start.exact() > 0;
     end = end.filter(|end| !end.is_never() && !is_unset(end));
     let unit_ns =
@@ -123,7 +124,7 @@ pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, 
     }
 }
 
-/// The fields that some operation of a function has filled.
+/// Tracks which fields are non-zero in at least one operation of a function.
 #[derive(Clone, Copy, Default)]
 struct Filled {
     input: bool,
@@ -138,7 +139,7 @@ fn is_unfilled(result: &RecordedResult) -> bool {
         || matches!(result, RecordedResult::Unnamed(value) if is_zero(value))
 }
 
-/// Clears the zeros that stand for unused fields of an input or an output.
+/// Clears zero values in input and output fields that the function does not use.
 pub(crate) fn clear_unused(drafts: &mut [Draft<'_>]) {
     let is_filled = |value: &Option<Value>| !value.as_ref().is_some_and(is_zero);
     let mut filled: HashMap<Arc<str>, Filled> = HashMap::default();
@@ -184,7 +185,7 @@ pub(crate) fn clear_unused(drafts: &mut [Draft<'_>]) {
     }
 }
 
-/// Returns the operations with their stamps and outcomes. Adds the outcomes to a log, and the results of writes to a list.
+/// Resolves each draft's timestamps and outcome. Also records the outcomes in the log and collects write results.
 pub(crate) fn to_intervals<'a>(
     source: Source<'_>,
     drafts: Vec<Draft<'a>>,

@@ -1,10 +1,11 @@
-//! A compare-and-set that expects the empty text, in a file in which no operation writes one.
+//! Handles a compare-and-set that expects the empty string when no operation in the file writes one.
 //!
 //! ```text
 //! cas x "" oak      In one store this creates x, because Go has "" for an absent value. In another it always fails.
 //! ```
 //!
-//! The models take an empty text for absent if there are appends. For the other reading, the operations are rewritten.
+//! The models treat an empty string as absent if the history contains appends. The other interpretation is applied by
+//! rewriting the operations.
 
 use super::columns::{Columns, EMPTY};
 use crate::format::doubt::{Choice, Doubt};
@@ -13,7 +14,7 @@ use crate::format::raw::{Ending, RawOperation};
 use crate::format::recording::Recording;
 use crate::value::Value;
 
-/// Returns the new value of a compare-and-set that expects the empty text.
+/// Returns the new value of a compare-and-set that expects the empty string.
 fn new_after_empty(raw: &RawOperation) -> Option<Value> {
     let (expected, new) = raw.input.as_ref().and_then(pair)?;
     (&*raw.function == "cas" && *expected == Value::text("")).then(|| new.clone())
@@ -24,7 +25,7 @@ fn writes_empty(raw: &RawOperation) -> bool {
     matches!(&*raw.function, "write" | "put" | "w" | "cas") && written == Some(&Value::text(""))
 }
 
-/// Gives such operations the meaning that `--map` names. Without one, it raises a doubt.
+/// Interprets expected empty strings as `--map` specifies, or records an ambiguity if it does not.
 pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
     if recording.operations().any(|raw| writes_empty(&raw)) {
         return;
@@ -44,7 +45,7 @@ pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
             raw.input = Some(Value::List([Value::Nil, new].into()));
             true
         }),
-        // Its mismatch is then right in every state.
+        // The compare-and-set then mismatches in every state.
         Some(false) => recording
             .change_operations(&mut |raw| new_after_empty(raw).is_some() && raw.failure.take().is_some()),
     }
@@ -55,7 +56,7 @@ fn doubt(recording: &Recording<'_>, is_usually_absent: bool) -> Option<Doubt> {
     let offset = swaps().next()?.invocation.offset;
     let meanings = if is_usually_absent { ["absent", "text"] } else { ["text", "absent"] };
     let choices = meanings.map(|meaning| Choice::new(vec![(EMPTY, meaning.to_owned())]));
-    let question = "a cas expects the empty text, which may stand for an absent key".to_owned();
+    let question = "a cas expects the empty string, which may stand for an absent key".to_owned();
     let is_likely_absent = swaps().any(|raw| raw.ending == Ending::Ok);
     Some(Doubt {
         likely: usize::from(is_likely_absent != is_usually_absent),

@@ -1,7 +1,7 @@
-//! Reads records for a model program, which gets every field and decides what it means.
+//! Reads records for a model program, which receives every field and interprets it itself.
 //!
-//! The records are read twice. The mapping gets only the fields that say which operation ran, when, and whether it ended, so no rule
-//! about results or unknown fields applies. The second pass keeps all fields as they are.
+//! Records are read twice. The first pass maps only the fields that say which operation ran, when, and whether it
+//! completed, so the rules for results and unknown fields do not apply. The second pass keeps all fields verbatim.
 
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ use crate::format::syntax::datum::Datum;
 use crate::hash::HashMap;
 use crate::json_text::{compact, fields};
 
-/// Returns the records of a part of a source.
+/// A function that returns the records in a byte range of the source.
 type Open<'o, 'a> = &'o (dyn Fn(Range<usize>) -> Box<dyn Records<'a> + 'a> + Sync);
 
 /// Reads the records that `open` returns. `map` turns records into operations.
@@ -47,13 +47,13 @@ pub(crate) fn read<'a>(
     Ok(recording)
 }
 
-/// The roles of the fields that the records have had so far.
+/// A cache of the roles of the fields seen so far.
 struct Roles {
     given: Columns,
     known: HashMap<(Scope, String), Role>,
 }
 
-/// For each part, the position of the field that holds it.
+/// Maps each `Part` to the index of the field that holds it.
 struct PartPositions([Option<usize>; PARTS.len()]);
 
 impl Roles {
@@ -87,13 +87,13 @@ impl PartPositions {
         self.get(part).is_some()
     }
 
-    /// Returns the part that the field at a position holds.
+    /// Returns the `Part` held by the field at `position`.
     fn part(&self, position: usize) -> Option<Part> {
         PARTS.iter().map(|(part, ..)| *part).find(|part| self.get(*part) == Some(position))
     }
 }
 
-/// Records without what only a model may interpret.
+/// A record stream that blanks out the fields that only the model may interpret.
 struct OutlinedRecords<'a> {
     records: Box<dyn Records<'a> + 'a>,
     roles: Roles,
@@ -115,7 +115,7 @@ impl<'a> Records<'a> for OutlinedRecords<'a> {
             let part = positions.part(position);
             position += 1;
             let status = status_word(&field.datum);
-            // The protocol promises `mismatch` for a compare-and-set whose result is false.
+            // The protocol guarantees `mismatch` for a compare-and-set whose result is false.
             let is_ending = status
                 .is_some_and(|word| signature == Signature::Cas || !matches!(word, StatusWord::Flag(_)));
             match part {
@@ -154,7 +154,7 @@ fn status_word(datum: &Datum<'_>) -> Option<StatusWord> {
     StatusWord::parse(&datum.scalar()?)
 }
 
-/// Keeps all fields of a record. `written` has the fields of its object if the record is JSON.
+/// Captures all fields of a record. For JSON records, `written` holds the object's raw fields.
 fn keep(record: &Record<'_>, roles: &mut Roles, written: &[(&str, &str)], format: Format) -> KeptRecord {
     let positions = roles.positions(record);
     let mut contents = Vec::with_capacity(record.fields.len());
@@ -195,7 +195,7 @@ fn keep(record: &Record<'_>, roles: &mut Roles, written: &[(&str, &str)], format
     }
     for (position, (field, json)) in record.fields.iter().zip(contents).enumerate() {
         let is_placing = match positions.part(position) {
-            // Programs have always got the further fields of JSON events, whatever their names are.
+            // For compatibility, model programs receive the extra fields of JSON events regardless of their names.
             _ if format == Format::JSON_LINES => ["process", "type", "time", "index"].contains(&&*field.name),
             Some(Part::Process | Part::Start | Part::End) => true,
             Some(Part::Type) => has_type,
@@ -211,7 +211,7 @@ fn keep(record: &Record<'_>, roles: &mut Roles, written: &[(&str, &str)], format
     kept
 }
 
-/// Returns the half of a whole operation to which a field belongs. `part` is the one that the field holds.
+/// Returns whether a field belongs to an operation's input, its output or both. `part` is what the field holds.
 fn side(scope: Scope, part: Option<Part>) -> FieldSide {
     match (scope, part) {
         (Scope::Input, _) | (Scope::Top, Some(Part::F | Part::Type | Part::Key | Part::Value)) => {
@@ -225,7 +225,7 @@ fn side(scope: Scope, part: Option<Part>) -> FieldSide {
     }
 }
 
-/// Finds the text of a field among the fields of a JSON object, or in the object that is its input or its output.
+/// Finds a field's raw JSON in the top-level object or in its nested input or output object.
 fn as_written<'t>(
     field: &Field<'_>,
     record: &Record<'_>,
@@ -246,7 +246,7 @@ fn as_written<'t>(
     find(&fields(object)?)
 }
 
-/// Converts the content of a field to JSON. What no value can hold, such as an object of Java, becomes its text.
+/// Converts a field to JSON. Unrepresentable content, such as a Java object, becomes a string of its source text.
 fn converted(field: &Field<'_>) -> String {
     field.datum.to_value().map_or_else(|| json!(field.written), |value| json!(value)).to_string()
 }

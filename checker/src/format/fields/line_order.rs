@@ -1,7 +1,7 @@
-//! The order of the lines of a file that has neither invocations nor times.
+//! Interprets line order in files that have neither invocations nor timestamps.
 //!
-//! Most recorders write a line when its operation ends. Some keep their operations in the order in which they began, and a read may
-//! then stand far before the write that it has seen. A violation must hold in both cases.
+//! Most recorders write a line when an operation completes. Some list operations in start order, so a read may appear
+//! long before the write it observed. A violation must hold under both interpretations.
 
 use super::columns::{Columns, LINES};
 use crate::format::doubt::{Choice, Doubt, Strictness};
@@ -10,7 +10,7 @@ use crate::format::recording::Recording;
 use crate::hash::HashMap;
 use crate::sort::SharedSort;
 
-/// Gives the lines the meaning that `--map` names. Without one, it raises a doubt.
+/// Interprets line order as `--map` specifies, or records an ambiguity if it does not.
 pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
     match given.lines_are_beginnings() {
         Some(true) => begin_at_lines(recording),
@@ -25,7 +25,7 @@ pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
     }
 }
 
-/// Lets each operation last from its line until the next one of its process.
+/// Makes each operation span from its own line to its process's next line.
 fn begin_at_lines(recording: &mut Recording<'_>) {
     let mut all: Vec<RawOperation> = recording.operations().map(std::borrow::Cow::into_owned).collect();
     all.sort_shared_by_key(|raw| raw.invocation.offset);

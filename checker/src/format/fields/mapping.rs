@@ -1,6 +1,7 @@
 //! Builds events and operations from records.
 //!
-//! A record is a whole operation if the file has times for calls and returns, and no invocations. Otherwise it is an event.
+//! Each record is a whole operation if the file has call and return times and no invocations. Otherwise each record is
+//! an event.
 
 use std::borrow::Cow;
 use std::hash::BuildHasher;
@@ -28,30 +29,30 @@ use crate::format::raw::TRANSACTION;
 use crate::format::syntax::datum::Datum;
 use crate::value::Value;
 
-/// The number of names of operations that are remembered.
+/// The maximum number of operation names to cache.
 const FUNCTIONS_MAX: usize = 16;
 
-/// The form of a file's records.
+/// Describes how a file's records are structured.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout<'g> {
     pub(crate) given: &'g Columns,
     pub(crate) conventions: &'g Conventions,
-    /// True if a record is a whole operation.
+    /// True if each record holds a whole operation rather than one event.
     pub(crate) has_intervals: bool,
     /// True if some of the first records are invocations.
     pub(crate) has_invocations: bool,
-    /// True if a record has an object for its input, as in Porcupine's JSON.
+    /// True if the input is a nested object, as in Porcupine's JSON.
     pub(crate) is_nested: bool,
-    /// True if the contents of fields have no types, as in a table.
+    /// True if field values are untyped, as in a CSV table.
     pub(crate) has_cells: bool,
     pub(crate) is_json: bool,
 }
 
-/// What the records of a part of a file hold, apart from events.
+/// Everything other than events that was collected from one chunk of a file.
 #[derive(Default)]
 pub(crate) struct Findings<'a> {
     pub(crate) drafts: Vec<Draft<'a>>,
-    /// The number of records of faults among whole operations.
+    /// The number of fault records in a file with one record per operation.
     pub(crate) fault_events: usize,
     pub(crate) usage: FieldUsage,
     pub(crate) evidence: Evidence,
@@ -60,7 +61,7 @@ pub(crate) struct Findings<'a> {
 }
 
 impl Findings<'_> {
-    /// Adds the findings of the next part.
+    /// Merges in the findings from the next chunk.
     pub(crate) fn merged(mut self, later: Self) -> Self {
         self.drafts.extend(later.drafts);
         self.fault_events += later.fault_events;
@@ -78,20 +79,20 @@ impl Piece for Findings<'_> {
     }
 }
 
-/// Maps the records of a part of a file.
+/// Converts the records in one chunk of a file to events or operations.
 pub(crate) struct Mapper<'g, 'a> {
     names: FieldNames<'a>,
     mapped: Mapped<'g, 'a>,
 }
 
-/// The events or operations of a part of a file.
+/// The events or operations built from one chunk of a file.
 struct Mapped<'g, 'a> {
     layout: Layout<'g>,
     events: Events<'a>,
     findings: Findings<'a>,
-    /// The profile of each field, by its number.
+    /// The profile of each field, indexed by field number.
     profiles: Vec<Profile>,
-    /// Recorded names of operations, with their known names and signatures.
+    /// A cache from recorded operation names to canonical names and signatures.
     functions: Vec<(String, Arc<str>, Signature)>,
     invocations: OpenInvocations<'a>,
 }
@@ -110,7 +111,7 @@ impl<'g, 'a> Mapper<'g, 'a> {
         Self { names: FieldNames::default(), mapped }
     }
 
-    /// Adds the event or the operation of a record.
+    /// Converts a record to an event or operation and adds it.
     pub(crate) fn add(&mut self, record: &Record<'a>) -> Result<(), String> {
         let Layout { given, has_intervals, .. } = self.mapped.layout;
         let view = self.names.view(record, given)?;
@@ -126,12 +127,12 @@ impl<'g, 'a> Mapper<'g, 'a> {
         }
     }
 
-    /// Returns the events that have not been handed on.
+    /// Returns the buffered events that have not been flushed yet.
     pub(crate) fn events(&mut self) -> &mut Events<'a> {
         &mut self.mapped.events
     }
 
-    /// Returns what has been read from the fields.
+    /// Consumes the mapper and returns what it collected from the fields.
     pub(crate) fn into_findings(self) -> Findings<'a> {
         let Mapped { mut findings, profiles, events, .. } = self.mapped;
         let profiles = profiles.into_iter().chain(std::iter::repeat_with(Profile::default));
@@ -143,7 +144,7 @@ impl<'g, 'a> Mapper<'g, 'a> {
 }
 
 impl<'a> Mapped<'_, 'a> {
-    /// Returns the known name and the signature of a recorded operation.
+    /// Returns the canonical name and signature for a recorded operation name.
     #[inline]
     fn function(&mut self, recorded: &str) -> (Arc<str>, Signature) {
         match self.functions.iter().find(|(known, ..)| known == recorded) {
@@ -186,7 +187,7 @@ impl<'a> Mapped<'_, 'a> {
         Some(split_swap(text, self.layout.conventions.swaps_texts).unwrap_or(value))
     }
 
-    /// Returns the tally of a record that begins an operation.
+    /// Notes the argument of a record that starts an operation, and returns the record's tally.
     #[inline]
     fn begin(&mut self, view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
         if let Some(argument) = argument.filter(|_| signature != Signature::Query) {
@@ -211,7 +212,7 @@ impl<'a> Mapped<'_, 'a> {
         let (Phase { is_invocation, signals, mut function }, key) = match (view.phase(), view.key()) {
             (Ok(phase), Ok(key)) => (phase, key),
             (Err(error), _) | (_, Err(error)) => {
-                // The event of a fault may have anything in its fields.
+                // A fault event may contain arbitrary fields.
                 let is_info = view.peek(Part::Type).and_then(Datum::word) == Some("info");
                 return (is_info && process.is_named()).then(|| self.events.add(None)).ok_or(error);
             }
@@ -276,7 +277,7 @@ impl<'a> Mapped<'_, 'a> {
                     .into(),
             );
         }
-        let recorded = function.ok_or("the row has no name of an operation; expected for example read")?;
+        let recorded = function.ok_or("the row has no operation name; expected for example read")?;
         let usual = numbered::usual_function(&recorded, view.has(Part::Expected))
             .filter(|_| is_nested && given.function(&recorded).is_none());
         let (function, signature) = self.function(usual.unwrap_or(&recorded));
@@ -313,7 +314,7 @@ impl<'a> Mapped<'_, 'a> {
         Ok(())
     }
 
-    /// Adds the facts about a record, and the fields that it has left over.
+    /// Updates the field usage statistics with a record and its unused fields.
     #[inline]
     fn account(&mut self, view: &View<'_, '_>, context: &Context<'_>) {
         self.findings.usage.tally.add(context.tally);

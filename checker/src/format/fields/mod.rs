@@ -1,8 +1,9 @@
-//! The one way from named fields to operations. Tables, JSON, EDN and Porcupine's JSON all go through it.
+//! Maps named fields to operations. Shared by the table, JSON, EDN and Porcupine JSON readers.
 //!
-//! A reader delivers [`record::Record`]s. [`names`] says which part of an operation a field holds, [`mapping`] builds events
-//! and operations from the parts, and [`unused`] accounts for every field that was left over: it is harmless, or it is named in
-//! the result, or it might change the verdict, and then it is a doubt. So is every outcome and result with several meanings.
+//! A reader produces [`record::Record`]s. [`names`] determines which part of an operation each field holds, [`mapping`]
+//! builds events and operations from those parts, and [`unused`] accounts for the remaining fields. An unused field is
+//! either harmless, listed in the result, or treated as an ambiguity if it could change the verdict. Outcomes and
+//! results with several possible meanings are ambiguities too.
 
 pub(crate) mod columns;
 pub(crate) mod completion;

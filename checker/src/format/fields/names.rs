@@ -1,4 +1,5 @@
-//! The parts of an operation, and the names of the fields that hold them. Case, blanks and marks in a name do not count.
+//! The parts of an operation and the field names recognized for each. Matching ignores case, whitespace and
+//! punctuation.
 
 use std::sync::LazyLock;
 
@@ -30,8 +31,7 @@ pub(crate) enum Part {
     Duration,
 }
 
-/// Each part with its name in `--map` and the names of fields that mean it. Of two fields, the one that is named first here
-/// is used.
+/// Each part with its `--map` key and its recognized field names. If two fields match, the name listed first wins.
 pub(crate) const PARTS: [(Part, &str, &str); 20] = [
     (
         Part::Process,
@@ -59,7 +59,8 @@ pub(crate) const PARTS: [(Part, &str, &str); 20] = [
     (Part::Duration, "duration", "duration latency elapsed"),
 ];
 
-/// The part that each name means, and the position of the name in its list. Trying remedies looks names up very often.
+/// Maps each field name to its part and its rank in `PARTS`. Precomputed because trying candidate fixes performs many
+/// lookups.
 static MEANINGS: LazyLock<HashMap<&str, (Part, usize)>> = LazyLock::new(|| {
     let meanings = |(part, _, names): (Part, &str, &'static str)| {
         names.split(' ').enumerate().map(move |(rank, name)| (name, (part, rank)))
@@ -67,11 +68,11 @@ static MEANINGS: LazyLock<HashMap<&str, (Part, usize)>> = LazyLock::new(|| {
     PARTS.into_iter().flat_map(meanings).collect()
 });
 
-/// The fields that say where and how an operation was recorded, not what it did.
+/// Metadata fields, which describe where and how an operation was recorded rather than what it did.
 const HARMLESS: &str = "index idx row line node nodeid server serverid host endpoint metadata note notes comment description \
                         requestid reqid opid operationid traceid seq seqno seqnum unnamed0 final seektobeginning";
 
-/// The endings of a name that give the unit of a time, with its nanoseconds.
+/// Field name suffixes that denote a time unit, each with the unit in nanoseconds.
 const UNITS: [(&[&str], u32); 4] = [
     (&["ns", "nano", "nanos", "nanoseconds"], 1),
     (&["us", "µs", "micro", "micros", "microseconds"], 1_000),
@@ -80,25 +81,26 @@ const UNITS: [(&[&str], u32); 4] = [
 ];
 
 impl Part {
-    /// Returns the name of the part in `--map`.
+    /// Returns the `--map` key for this part.
     pub(crate) fn name(self) -> &'static str {
         PARTS[self as usize].1
     }
 
-    /// Returns the part as a set with one member.
+    /// Returns the bit for this part in a bit set.
     pub(crate) const fn bit(self) -> u32 {
         1 << self as u32
     }
 }
 
-/// The meaning of a field's name.
+/// The role of a field, as determined by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// The field holds a part, unless its record has one of a lower rank for it. A time may have a unit in nanoseconds.
+    /// The field holds `part`, unless another field in the record has a lower `rank`. `unit_ns` is a time field's unit
+    /// in nanoseconds.
     Holds { part: Part, rank: u8, unit_ns: Option<u32> },
     /// The field cannot change a verdict.
     Harmless,
-    /// The name means nothing here.
+    /// The field name is not recognized in this scope.
     Unknown,
 }
 
@@ -108,7 +110,7 @@ impl Role {
         if let Self::Holds { part, .. } = self { Some(part) } else { None }
     }
 
-    /// Returns the usual meaning of a name.
+    /// Returns the default role for a field name.
     pub(crate) fn from_name(scope: Scope, name: &str) -> Self {
         let name = normalized(name);
         let (stem, unit_ns) = without_unit(&name);
@@ -131,7 +133,8 @@ impl Role {
         }
     }
 
-    /// Returns the role of a field whose name means a part. The value of an output is the output.
+    /// Returns the role of a field named after `part` in `scope`. For example, `Value` inside an output object is the
+    /// output.
     pub(crate) fn within(scope: Scope, part: Part, rank: u8, unit_ns: Option<u32>) -> Self {
         use Part::{
             Actual, Error, Expected, F, Found, Key, New, Output, Process, Status, Success, Type, Unknown,
@@ -144,7 +147,7 @@ impl Role {
             | (Scope::Input, F | Key | Value | Expected | New)
             | (Scope::Output, Output | Actual | Status | Error | Success | Found | Unknown | Version) => part,
             _ if rank == 0 => part,
-            // They repeat what the record or its input says.
+            // These fields duplicate information from the record or its input.
             (Scope::Input | Scope::Output, Process) | (Scope::Output, F | Key) => return Self::Harmless,
             _ => return Self::Unknown,
         };
@@ -152,7 +155,7 @@ impl Role {
     }
 }
 
-/// Returns the part of which an unknown name speaks, as `cas_applied` does of the success. This only orders guesses.
+/// Guesses a part from an unknown field name: `cas_applied` suggests the success flag. Used only to rank suggestions.
 pub(crate) fn hinted_part(name: &str) -> Option<Part> {
     let mut spaced = String::new();
     for letter in name.rsplit('.').next()?.chars() {
@@ -166,14 +169,14 @@ pub(crate) fn hinted_part(name: &str) -> Option<Part> {
         "written" | "in" => Some(Part::Value),
         word => Some(MEANINGS.get(word)?.0),
     };
-    // The last word says what a name means, unless it is as general as `value`.
+    // The last word determines the meaning, unless it is generic, like `value`.
     spaced
         .split(|letter: char| !letter.is_alphabetic())
         .filter_map(part)
         .max_by_key(|part| *part != Part::Value)
 }
 
-/// Returns a name in lower case, without blanks and marks.
+/// Lowercases a name and strips whitespace and punctuation.
 pub(crate) fn normalized(name: &str) -> String {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }

@@ -1,7 +1,8 @@
-//! Operations that have a number for a name, as in Porcupine's examples and the labs that use them.
+//! Handles operations identified by a numeric opcode, as in Porcupine's examples and the labs based on them.
 //!
-//! There, 0 and true read, 1 and false write, and 2 appends or, with an expected value, swaps. Other programs number their
-//! operations otherwise, so this meaning is taken only if the arguments and results of the file agree with it.
+//! In those, 0 or true is a read, 1 or false is a write, and 2 is an append, or a compare-and-set if it has an expected
+//! value. Other programs use different opcodes, so this mapping is assumed only if it matches the file's arguments and
+//! results.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +14,10 @@ use crate::format::syntax::datum::is_zero;
 use crate::hash::{HashMap, HashSet};
 use crate::value::Value;
 
-/// The number of reads, and of bytes at the end of each, in which appended texts are looked for.
+/// Limits the search for appended strings: both the number of reads and the number of trailing bytes per read.
 const SEARCHED_MAX: usize = 256;
 
-/// Returns the function that a number has in Porcupine's examples.
+/// Returns the function that an opcode denotes in Porcupine's examples.
 pub(crate) fn usual_function(number: &str, has_expected: bool) -> Option<&'static str> {
     match number {
         "0" | "true" => Some("read"),
@@ -26,21 +27,22 @@ pub(crate) fn usual_function(number: &str, has_expected: bool) -> Option<&'stati
     }
 }
 
-/// The facts about all operations that share a number.
+/// Evidence collected from all operations with the same opcode.
 #[derive(Default)]
 struct Evidence<'d> {
     offset: usize,
     function: &'d str,
     is_mixed: bool,
     has_argument: bool,
-    /// True if an operation that was taken for a compare-and-set has a new value.
+    /// True if an operation assumed to be a compare-and-set has a new value.
     has_new_value: bool,
     has_result: bool,
-    /// The texts among the arguments.
+    /// The string arguments.
     texts: HashSet<&'d str>,
 }
 
-/// Checks that the usual meaning of each number fits its operations. Returns that meaning in words, if there are numbers.
+/// Checks that each opcode's default meaning matches its operations. Returns a description of the mapping if the file
+/// uses opcodes.
 pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<String>, Refusal> {
     let mut numbers: BTreeMap<&str, Evidence<'_>> = BTreeMap::new();
     for (number, draft) in drafts.iter().filter_map(|draft| Some((draft.number.as_deref()?, draft))) {
@@ -94,7 +96,7 @@ pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<S
         let meanings: Vec<_> =
             numbers.iter().map(|(number, it)| format!("{number} is {}", it.function)).collect();
         let words =
-            format!("operation {}, as in Porcupine's examples; --map decides otherwise", meanings.join(", "));
+            format!("operation {}, as in Porcupine's examples; override with --map", meanings.join(", "));
         return Ok((!meanings.is_empty()).then_some(words));
     };
     let cause = format!("the operation is named {number}, and the file does not show what that means");
@@ -108,9 +110,10 @@ pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<S
         .with_advice("name each number, as in --map read=NUMBER,write=NUMBER".to_owned()))
 }
 
-/// Returns the meanings that fit the arguments and results of each number. Only one of two numbers that store something writes.
+/// Returns the mappings that fit each opcode's arguments and results. If two opcodes store values, only one of them is
+/// a write.
 fn likely_meanings(numbers: &BTreeMap<&str, Evidence<'_>>) -> [MapPairs; 2] {
-    // The result of an operation that was taken for a write may have been read as its version.
+    // If an operation was assumed to be a write, its result may have been parsed as a version.
     let has_reads = numbers.values().any(|it| it.function == "read" || (it.has_result && !it.has_argument));
     let likely = |evidence: &Evidence<'_>, [write, append]: [&'static str; 2]| match (
         evidence.has_argument,
@@ -129,8 +132,8 @@ fn likely_meanings(numbers: &BTreeMap<&str, Evidence<'_>>) -> [MapPairs; 2] {
         .map(|stores| numbers.iter().map(|(number, it)| (likely(it, stores), (*number).to_owned())).collect())
 }
 
-/// Returns true if a read returned just one of these texts, although its key was given another one too. Only then does it matter
-/// whether they were appended or written.
+/// Returns true if a read returned just one of the opcode's string arguments although its key was stored to more than
+/// once. Only then does it matter whether the opcode appends or overwrites.
 fn may_overwrite(drafts: &[Draft<'_>], evidence: &Evidence<'_>) -> bool {
     let mut stores: HashMap<Option<&str>, usize> = HashMap::default();
     for draft in drafts.iter().filter(|draft| &*draft.function != "read") {
@@ -143,7 +146,7 @@ fn may_overwrite(drafts: &[Draft<'_>], evidence: &Evidence<'_>) -> bool {
     })
 }
 
-/// Splits a text into two that are not empty, with ever longer endings.
+/// Yields splits of `text` into a non-empty prefix and suffix, shortest suffix first.
 fn endings(text: &str) -> impl Iterator<Item = (&str, &str)> {
     (1..text.len()).rev().take(SEARCHED_MAX).filter_map(|at| text.split_at_checked(at))
 }

@@ -1,4 +1,5 @@
-//! Gives a completion the function and the process that only its invocation has. An outcome means nothing without its function:
+//! Copies the function and process from an invocation to a completion that omits them. An outcome cannot be interpreted
+//! without its function:
 //!
 //! ```text
 //! {"id": 7, "type": "invoke", "worker": 1, "op": "get", "key": "x"}
@@ -10,15 +11,15 @@ use std::borrow::Cow;
 use crate::format::assembly::events::Process;
 use crate::hash::HashMap;
 
-/// The name of an operation as it is recorded.
+/// An operation name as recorded.
 type Function<'a> = Option<Cow<'a, str>>;
 
-/// The functions of the invocations without a completion, by the hash of their id and by their process.
+/// The functions of outstanding invocations, keyed by id hash and then by process.
 #[derive(Default)]
 pub(crate) struct OpenInvocations<'a>(HashMap<u64, HashMap<Process<'a>, Function<'a>>>);
 
 impl<'a> OpenInvocations<'a> {
-    /// Remembers an invocation, or adds to a completion what it lacks.
+    /// Records an invocation, or fills in a completion's missing function and process.
     pub(crate) fn fill_in(
         &mut self,
         is_invocation: bool,

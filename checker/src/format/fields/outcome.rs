@@ -1,12 +1,12 @@
-//! Decides how an operation ended, from its status, its error and its flags, and says what else these may mean.
+//! Determines an operation's outcome from its status, error and flags, along with other plausible interpretations.
 //!
 //! ```text
 //! put x oak
 //! get x -> error "redis: nil"      indeterminate: the history is valid; absent: the write is lost
 //! ```
 //!
-//! Readings are ordered by what they demand of the system: indeterminate, then failed, then absent or mismatch. So the laxest and
-//! the strictest plausible reading stand for all between them.
+//! Interpretations are ordered by strictness: indeterminate, then failed, then absent or mismatch. Checking the most
+//! lenient and the strictest plausible interpretation therefore covers all those in between.
 
 use super::words::{ErrorKind, StatusWord, first_word};
 use crate::format::assembly::events::is_mismatch;
@@ -15,60 +15,60 @@ use crate::format::outcomes::OutcomeReading::{self, Absent, Completed, Failed, I
 use crate::format::raw::Ending;
 use crate::format::syntax::datum::Datum;
 
-/// The signs in a record that tell how its operation ended.
+/// The status, error and flags in a record that indicate the operation's outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Signals {
-    /// The ending that the type or the status names. It counts more than an error.
+    /// The outcome stated by the type or status field. Takes precedence over the error.
     pub(crate) stated: Option<Ending>,
     /// True if a stated failure may also be a timeout.
     pub(crate) is_vague: bool,
-    /// True if the status is a word that is not known.
+    /// True if the status is not recognized.
     pub(crate) has_unknown_status: bool,
     pub(crate) error: ErrorKind,
-    /// True if the error is one by which Jepsen's tests say that a compare-and-set saw another value.
+    /// True if the error is one that Jepsen tests use for a compare-and-set mismatch.
     pub(crate) names_mismatch: bool,
     pub(crate) success: Option<bool>,
-    /// True if the record lacks the flag of success that others of its function have.
+    /// True if the record omits the success flag that other records of the same function have.
     pub(crate) lacks_flag: bool,
     pub(crate) found: Option<bool>,
     pub(crate) is_unknown: bool,
 }
 
-/// The end of an operation.
+/// The resolved outcome of an operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Outcome {
     pub(crate) ending: Ending,
     /// True if the operation failed because its condition did not hold.
     pub(crate) mismatch: bool,
-    /// True if the operation found nothing, whatever value its record has.
+    /// True if the operation found nothing, regardless of the value in its record.
     pub(crate) is_absent: bool,
 }
 
-/// The plausible readings of some signals.
+/// The range of plausible interpretations of an operation's status, error and flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Plausible {
-    /// The reading that is taken unless `--map` gives another one.
+    /// The default interpretation, used unless `--map` overrides it.
     pub(crate) usual: OutcomeReading,
     pub(crate) laxest: OutcomeReading,
     pub(crate) strictest: OutcomeReading,
     pub(crate) ground: Ground,
 }
 
-/// The reason why several readings are plausible.
+/// Why an outcome has several plausible interpretations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Ground {
-    /// The record suggests them.
+    /// The record hints at the alternative interpretations.
     Hint,
-    /// Nothing speaks for the strictest reading, and the rest of the file may speak against it.
+    /// There is no evidence for the strictest interpretation, and the rest of the file may rule it out.
     Ignorance,
     /// The record says that the operation did not succeed, but not whether it may have taken effect.
     Denial,
-    /// The status is a word that is not known, so it may also mean success.
+    /// The status is not recognized, so it could also mean success.
     UnknownStatus,
 }
 
 impl Plausible {
-    /// Returns the only plausible reading.
+    /// Creates a range with a single plausible interpretation.
     pub(crate) fn only(reading: OutcomeReading) -> Self {
         Self { usual: reading, laxest: reading, strictest: reading, ground: Ground::Hint }
     }
@@ -84,7 +84,7 @@ impl Plausible {
 }
 
 impl Outcome {
-    /// Returns the end of an operation with this signature under a reading.
+    /// Returns the outcome that an interpretation implies for an operation with this signature.
     #[inline]
     pub(crate) fn new(reading: OutcomeReading, signature: Signature) -> Self {
         let is_absent = reading == Absent && observes_absence(signature);
@@ -99,7 +99,7 @@ impl Outcome {
 }
 
 impl Signals {
-    /// Adds what a type or a status says.
+    /// Updates the signals from a type or status field.
     #[inline]
     pub(crate) fn add_status(&mut self, word: StatusWord) {
         match word {
@@ -111,7 +111,7 @@ impl Signals {
         }
     }
 
-    /// Adds what a field for errors says. Returns false if it says that there was none.
+    /// Updates the signals from an error field. Returns false if the field indicates no error.
     pub(crate) fn add_error(&mut self, datum: &Datum<'_>) -> bool {
         self.names_mismatch = first_word(datum).is_some_and(is_mismatch);
         let kind = ErrorKind::from_datum(datum);
@@ -123,7 +123,7 @@ impl Signals {
         kind != ErrorKind::None
     }
 
-    /// Returns true if nothing says that the operation ended otherwise than well.
+    /// Returns true if all signals are consistent with a normal, successful completion.
     #[inline]
     pub(crate) fn is_plain(self) -> bool {
         let is_well =
@@ -135,13 +135,13 @@ impl Signals {
             && !self.is_unknown
     }
 
-    /// Returns the usual end of an operation with this signature.
+    /// Returns the outcome under the default interpretation.
     #[inline]
     pub(crate) fn outcome(self, signature: Signature) -> Outcome {
         Outcome::new(if self.is_plain() { Completed } else { self.plausible(signature).usual }, signature)
     }
 
-    /// Returns the plausible readings for an operation with this signature.
+    /// Returns the plausible interpretations for an operation with this signature.
     pub(crate) fn plausible(self, signature: Signature) -> Plausible {
         match self.stated {
             Some(Ending::Info) => Plausible::only(Indeterminate),
@@ -219,12 +219,12 @@ impl Signals {
     }
 }
 
-/// Returns true if an operation that has found nothing shows that its key was absent.
+/// Returns true if a "not found" outcome for this kind of operation shows that the key was absent.
 pub(crate) fn observes_absence(signature: Signature) -> bool {
     matches!(signature, Signature::Query | Signature::Delete)
 }
 
-/// Returns the reading under which an operation that did not succeed says most about the state.
+/// Returns the interpretation of an unsuccessful operation that constrains the state the most.
 fn strictest(signature: Signature) -> OutcomeReading {
     match signature {
         Signature::Query | Signature::Delete => Absent,

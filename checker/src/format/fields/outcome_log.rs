@@ -1,5 +1,5 @@
-//! Counts the errors, statuses and flags of a file with the way in which each was read, and raises a doubt about those that have
-//! several plausible readings.
+//! Counts a file's errors, statuses and flags and how each was interpreted. Records an ambiguity for those with several
+//! plausible interpretations.
 
 use std::borrow::Cow;
 
@@ -15,24 +15,24 @@ use crate::format::recording::Remarks;
 use crate::hash::{HashSet, IndexMap, IndexSet};
 use crate::sort::SharedSort;
 
-/// The largest number of different texts. Beyond it, texts with the same beginning are counted together.
+/// The maximum number of distinct outcome strings. Beyond this, strings are grouped by prefix.
 const TEXTS_MAX: usize = 100;
-/// The lengths of these beginnings, in characters.
+/// The prefix lengths, in characters, tried when grouping outcome strings.
 const BEGINNINGS: [usize; 4] = [24, 8, 1, 0];
 
-/// An operation that did not simply complete.
+/// An operation that did not complete normally.
 pub(crate) struct Ended<'e> {
     pub(crate) signals: Signals,
     pub(crate) signature: Signature,
     pub(crate) function: &'e str,
     pub(crate) key: Option<&'e str>,
     pub(crate) error: Option<&'e str>,
-    /// The status or the flag as it is written, such as `failed` or `swapped=false`.
+    /// The status or flag verbatim, such as `failed` or `swapped=false`.
     pub(crate) status: &'e str,
     pub(crate) offset: usize,
 }
 
-/// The words with which some operations ended, and their readings.
+/// A distinct error or status string and its plausible interpretations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Wording {
     text: String,
@@ -40,24 +40,24 @@ struct Wording {
     plausible: Plausible,
 }
 
-/// The outcomes of some operations.
+/// Counts operations by their recorded error or status.
 #[derive(Debug, Default)]
 pub(crate) struct OutcomeLog {
-    /// The number of operations with each wording, and the byte offset of the first.
+    /// For each outcome string, the number of operations and the byte offset of the first one.
     counts: IndexMap<Wording, (usize, usize)>,
-    /// True if an operation has simply completed.
+    /// True if any operation completed normally.
     pub(crate) has_completed: bool,
-    /// True if a read or a compare-and-set is among those.
+    /// True if any read or compare-and-set completed normally.
     pub(crate) has_certain_result: bool,
     /// True if a read has completed with nil.
     pub(crate) has_nil_reads: bool,
 }
 
 impl OutcomeLog {
-    /// Decides how an operation ended, and counts it.
+    /// Determines an operation's outcome and counts it.
     pub(crate) fn read(&mut self, ended: &Ended<'_>, given: &Columns) -> Outcome {
         let Ended { signals, signature, .. } = *ended;
-        // A false flag or a failure means something else for each function.
+        // A false flag or a failure means something different for each function.
         let is_denial = signals.error == ErrorKind::None
             && (signals.is_vague || signals.lacks_flag || signals.success == Some(false));
         let written = match ended.error {
@@ -66,7 +66,7 @@ impl OutcomeLog {
             None => Cow::Borrowed(ended.status),
         };
         let text = pattern(&written, ended.key.filter(|_| ended.error.is_some()));
-        // A text may be given several meanings, each for the operations that can have it.
+        // A string may be mapped to several meanings, each applying to the operations it makes sense for.
         let meanings = match signature {
             Signature::Query => [Absent, Completed, Indeterminate, Failed, Mismatch],
             Signature::Cas => [Mismatch, Completed, Indeterminate, Failed, Absent],
@@ -81,7 +81,7 @@ impl OutcomeLog {
         Outcome::new(plausible.usual, signature)
     }
 
-    /// Counts operations that have no completion, so that they are indeterminate.
+    /// Counts operations that are indeterminate because they have no completion.
     pub(crate) fn add_uncompleted(&mut self, text: &str, count: usize) {
         let (signature, plausible) = (Signature::Other, Plausible::only(Indeterminate));
         if count > 0 {
@@ -93,7 +93,7 @@ impl OutcomeLog {
         self.counts.entry(wording).or_insert((0, offset)).0 += count;
     }
 
-    /// Adds the log of a later part of the file.
+    /// Merges in the log from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: Self) {
         self.has_completed |= later.has_completed;
         self.has_certain_result |= later.has_certain_result;
@@ -101,7 +101,7 @@ impl OutcomeLog {
         later.counts.into_iter().for_each(|(wording, count)| self.add(wording, count));
     }
 
-    /// Puts the counts and the doubts into the notes of a recording.
+    /// Adds the counts and ambiguities to a recording's notes.
     pub(crate) fn finish(mut self, remarks: &mut Remarks) {
         remarks.has_certain_result = self.has_certain_result;
         self.rule_out();
@@ -130,7 +130,7 @@ impl OutcomeLog {
         remarks.doubts.extend(self.doubts_about_statuses().into_iter().chain(self.doubt_about_errors()));
     }
 
-    /// Drops the readings against which the rest of the file speaks.
+    /// Discards interpretations that the rest of the file contradicts.
     fn rule_out(&mut self) {
         let has = |is: &dyn Fn(&Wording) -> bool| self.counts.keys().any(is);
         let shows_absence = self.has_nil_reads
@@ -141,7 +141,8 @@ impl OutcomeLog {
             has(&|it| it.signature != Signature::Cas && it.plausible.ground == Ground::Denial);
         let stores_fail =
             has(&|it| it.signature == Signature::Store && it.plausible.ground == Ground::Denial);
-        // A write finds no key absent. An error without words, such as Go's `{}`, may be another one each time.
+        // A write cannot fail because its key is absent. An error without text, such as Go's `{}`, may differ each
+        // time.
         let is_of_write =
             |it: &&Wording| it.signature == Signature::Store && it.text.contains(char::is_alphabetic);
         let of_writes: HashSet<String> =
@@ -155,7 +156,7 @@ impl OutcomeLog {
                 (Ground::Denial, Signature::Cas) => wording.plausible.usual == Mismatch && !denies_writes,
                 _ => false,
             };
-            // If plain writes are denied too, the denial of a delete is not its result.
+            // If plain writes also report failure, a delete's failure flag is not its result.
             if stores_fail
                 && (wording.signature, wording.plausible.ground) == (Signature::Delete, Ground::Denial)
             {
@@ -168,14 +169,15 @@ impl OutcomeLog {
         }
     }
 
-    /// Returns the pairs that give each of these texts the reading that `choose` picks, for all operations that have it.
+    /// Returns `--map` entries that map each of `texts` to the interpretation picked by `choose`, for all operations
+    /// that use it.
     fn pairs(&self, texts: &IndexSet<&str>, choose: &dyn Fn(Plausible) -> OutcomeReading) -> MapPairs {
         let wordings = self.counts.keys().filter(|wording| texts.contains(wording.text.as_str()));
         let pairs: IndexSet<_> = wordings.map(|it| (choose(it.plausible).name(), it.text.clone())).collect();
         pairs.into_iter().collect()
     }
 
-    /// Returns a doubt for each status that is not known.
+    /// Returns an ambiguity for each unrecognized status.
     fn doubts_about_statuses(&self) -> Vec<Doubt> {
         let mut offsets: IndexMap<&str, usize> = IndexMap::default();
         for (wording, (_, offset)) in
@@ -193,7 +195,7 @@ impl OutcomeLog {
                 Choice { pairs: pairs(&|it| it.strictest), strictness: Strictness::Stricter },
             ];
             let question = format!("the status `{text}` is not known");
-            // Something must mean success, and the first operations of a test usually succeed.
+            // Some status must mean success, and the first operations of a test usually succeed.
             Doubt {
                 likely: usize::from(!self.has_completed && index == 0),
                 ..Doubt::new(offset, question, choices)
@@ -202,7 +204,7 @@ impl OutcomeLog {
         offsets.into_iter().enumerate().map(doubt).collect()
     }
 
-    /// Returns one doubt for all other wordings with several readings.
+    /// Returns a single ambiguity covering all ambiguous outcomes other than unrecognized statuses.
     fn doubt_about_errors(&self) -> Option<Doubt> {
         let is_open = |it: &Plausible| it.laxest != it.strictest && it.ground != Ground::UnknownStatus;
         let open: Vec<_> = self.counts.iter().filter(|(wording, _)| is_open(&wording.plausible)).collect();
@@ -217,12 +219,12 @@ impl OutcomeLog {
         }
         let others = match texts.len() - 1 {
             0 => String::new(),
-            1 => ", and another outcome is as unclear".to_owned(),
-            others => format!(", and {others} other outcomes are as unclear"),
+            1 => ", and one other outcome is also ambiguous".to_owned(),
+            others => format!(", and {others} other outcomes are also ambiguous"),
         };
         let Plausible { laxest, strictest, .. } = first.plausible;
         let question = format!("`{}` may mean {strictest} or {laxest}{others}", shortened(&first.text, 100));
-        // A write that is said to have failed, and is then read, has most likely timed out.
+        // A write that reportedly failed but is later read most likely timed out.
         let is_denial = open.iter().all(|(wording, _)| wording.plausible.ground == Ground::Denial);
         // But if no plain write has failed, the flag of a delete or a compare-and-set is its result.
         let is_conditional =

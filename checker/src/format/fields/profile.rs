@@ -1,4 +1,4 @@
-//! Collects facts about the records of a file and about its unknown fields. The facts of several parts can be merged.
+//! Collects statistics about a file's records and unknown fields. Statistics from several chunks can be merged.
 
 use super::names::Part;
 use super::outcome::Outcome;
@@ -15,83 +15,83 @@ use crate::value::Value;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts(u32);
 
-/// A fact about a record.
+/// A property of a record or of one of its field values, used to guess what unknown fields mean.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Fact {
     /// The record is an invocation.
     Invokes,
-    /// It begins an operation that stores or adds one value.
+    /// The record starts an operation that stores or adds a single value.
     TakesValue,
-    /// It has the argument of an operation that stores or adds something.
+    /// The record contains the argument of a store or add operation.
     HasArgument,
-    /// It lacks such an argument, or has zero for it.
+    /// The argument of a store or add operation is missing or zero.
     LacksArgument,
-    /// It is a compare-and-set without a field for the expected or for the new value.
+    /// The record is a compare-and-set that is missing its expected-value or new-value field.
     LacksSwap,
-    /// It begins an operation that is no transaction, and whose value is no pair of a key and a value.
+    /// The record starts a non-transactional operation whose value is not a key-value pair.
     LacksKey,
-    /// It completes a write or another operation that is pointless without a value.
+    /// The record completes a write or another operation that requires a value.
     Stores,
-    /// It has the result of a query.
+    /// The record contains a query result.
     HasResult,
-    /// It completes a query without a result, or with zero.
+    /// The record completes a query whose result is missing or zero.
     LacksResult,
-    /// It completes an operation, and no type or status says how.
+    /// The record completes an operation but has no type or status giving the outcome.
     LacksStatus,
-    /// It is not that of a failure with a mismatch.
+    /// The record is not a mismatch failure.
     IsNoMismatch,
-    /// It does not complete a compare-and-set.
+    /// The record does not complete a compare-and-set.
     CompletesNoCas,
-    /// The content of the field is a collection.
+    /// The field value is a collection.
     Collection,
-    /// It is neither a word nor zero.
+    /// The field value is neither a word nor zero.
     Quantity,
-    /// It has several words.
+    /// The field value contains several words.
     Sentence,
-    /// It is no time.
+    /// The field value is not a timestamp.
     NoTime,
-    /// It is neither true nor false, neither 1 nor 0.
+    /// The field value is not a boolean (true, false, 1 or 0).
     NoFlag,
-    /// It is false where that may mean a failure or an absent key.
+    /// The field is false in a record where that could mean failure or an absent key.
     Denial,
-    /// It is false in a write or a read with a result, whose status says that it succeeded.
+    /// The field is false although the status reports success, in a write or in a read with a result.
     DeniesSuccess,
-    /// It is a word for a failure, in a record without a status.
+    /// The field value is a failure keyword, and the record has no status.
     FailureWord,
-    /// It is a word for a success, in a record without a status.
+    /// The field value is a success keyword, and the record has no status.
     SuccessWord,
-    /// It is a negative `errno`, in a record without a status.
+    /// The field value is a negative `errno`, and the record has no status.
     ErrorNumber,
-    /// It is another word, or true, in a record without a status.
+    /// The field value is true or some other word, and the record has no status.
     OtherWord,
-    /// It says that a compare-and-set saw another value, which its record does not say otherwise.
+    /// The field reports a compare-and-set mismatch that the rest of the record does not.
     MismatchWord,
-    /// It differs from the first content.
+    /// The field value differs from the first value seen.
     Varies,
-    /// It begins an operation, and an earlier one began with the same content.
+    /// The record starts an operation with the same field value as an earlier operation.
     Repeats,
-    /// It is less than the content of an earlier record.
+    /// The field value is less than in an earlier record.
     GoesBack,
-    /// It is less than the last content of the same process.
+    /// The field value is less than the previous value from the same process.
     FallsInProcess,
-    /// It differs between an invocation and its completion.
+    /// The field value differs between an invocation and its completion.
     ChangesInOperation,
 }
 
 impl Facts {
-    /// Adds a fact if it is true.
+    /// Adds `fact` to the set if `is_true`.
     #[inline]
     pub(crate) fn note(&mut self, fact: Fact, is_true: bool) {
         self.0 |= u32::from(is_true) << fact as u32;
     }
 
-    /// Returns true if a fact was noted.
+    /// Returns true if the set contains `fact`.
     pub(crate) fn has(self, fact: Fact) -> bool {
         self.0 & (1 << fact as u32) != 0
     }
 }
 
-/// The number of some records, and the facts about them.
+/// A count of records and the facts observed in them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tally {
     pub(crate) records: usize,
@@ -101,7 +101,7 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Adds other records.
+    /// Merges another tally into this one.
     #[inline]
     pub(crate) fn add(&mut self, other: Self) {
         self.records += other.records;
@@ -110,18 +110,18 @@ impl Tally {
     }
 }
 
-/// A record as it was understood.
+/// The interpreted record in which a field value appears.
 pub(crate) struct Context<'c> {
-    /// The tally of this one record.
+    /// The tally for this record alone.
     pub(crate) tally: Tally,
     pub(crate) offset: usize,
     pub(crate) process: &'c Process<'c>,
     pub(crate) signature: Signature,
-    /// The end of the operation. `None` for an invocation.
+    /// The operation's outcome, or `None` for an invocation.
     pub(crate) outcome: Option<Outcome>,
 }
 
-/// The first contents of a field in some records, each with the byte offset of its record.
+/// The first values seen in a field, each with the byte offset of its record.
 #[derive(Debug, Default)]
 pub(crate) struct Sample(Vec<(usize, Value)>);
 
@@ -135,7 +135,7 @@ impl Sample {
         }
     }
 
-    /// Adds the sample of a later part of the file.
+    /// Merges in the sample from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: &Self) {
         later.0.iter().for_each(|(offset, value)| self.add(*offset, value));
     }
@@ -144,39 +144,40 @@ impl Sample {
         self.0.is_empty()
     }
 
-    /// Returns true if a record is in both samples.
+    /// Returns true if the two samples share a record.
     pub(crate) fn meets(&self, other: &Self) -> bool {
         self.0.iter().any(|(offset, _)| other.0.binary_search_by_key(offset, |(own, _)| *own).is_ok())
     }
 
-    /// Returns the contents, with the elements of a list in its place.
+    /// Iterates over the sampled values, flattening lists.
     pub(crate) fn values(&self) -> impl Iterator<Item = &Value> {
         self.0.iter().flat_map(|(_, value)| value.as_list().unwrap_or(std::slice::from_ref(value)))
     }
 }
 
-/// The facts about a field that the reader does not use.
+/// Statistics about a field that the reader does not use.
 #[derive(Debug, Default)]
 pub(crate) struct Profile {
-    /// The byte offset of the first record in which the field has a content that is not used.
+    /// The byte offset of the first record with an unused value in this field.
     pub(crate) offset: Option<usize>,
-    /// The records in which the field is filled. Empty if its name is known.
+    /// The tally of records in which the field is set. Empty if the field name is recognized.
     pub(crate) tally: Tally,
-    /// The contents in the records that lack an argument, a result, and a value of a compare-and-set.
+    /// Values from records missing an argument. `results` and `swaps` cover missing results and compare-and-set
+    /// operands.
     arguments: Sample,
     results: Sample,
     swaps: Sample,
     first: Option<Option<Value>>,
-    /// The first and the latest time.
+    /// The first and the latest timestamp seen in the field.
     times: Option<(Moment, Moment)>,
-    /// The contents in the records that begin an operation, until one repeats.
+    /// The values seen in records that start an operation, collected until the first duplicate.
     begun: HashSet<Option<Value>>,
-    /// The last content of each process.
+    /// The most recent value for each process.
     last: HashMap<Process<'static>, (Option<Value>, Option<Moment>)>,
 }
 
 impl Profile {
-    /// Returns the contents in the records that lack a part, which is an argument or a result.
+    /// Returns the values sampled from records that are missing `part`, an argument or a result.
     pub(crate) fn where_lacking(&self, part: Part) -> &Sample {
         match part {
             Part::Value => &self.arguments,
@@ -198,7 +199,7 @@ impl Profile {
         }
     }
 
-    /// Adds the content of the field in a record.
+    /// Updates the profile with the field's value in one record.
     pub(crate) fn add(&mut self, datum: &Datum<'_>, context: &Context<'_>) {
         if datum.is_nil() || datum.word() == Some("") {
             return;
@@ -234,7 +235,7 @@ impl Profile {
         }
     }
 
-    /// Adds the profile of the same field in a later part of the file.
+    /// Merges in the same field's profile from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: Self) {
         self.offset = self.offset.or(later.offset);
         self.tally.add(later.tally);
@@ -255,7 +256,7 @@ impl Profile {
     }
 }
 
-/// Notes whether a content may tell the end of an operation.
+/// Records whether a field value could indicate the operation's outcome.
 fn note_words(facts: &mut Facts, datum: &Datum<'_>, context: &Context<'_>) {
     let flag = datum.flag();
     facts.note(Fact::NoFlag, flag.is_none());

@@ -1,23 +1,23 @@
-//! A row of a table, or an object of JSON or EDN: fields with names, before it is known what they mean.
+//! Uninterpreted records: the named fields of a table row or a JSON or EDN object.
 
 use std::borrow::Cow;
 
 use crate::format::error::FormatError;
 use crate::format::syntax::datum::{Datum, PlainDatum};
 
-/// The place of a field in its record.
+/// Where a field is nested within its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Scope {
-    /// In the record itself.
+    /// At the top level of the record.
     Top,
-    /// In the object that is the input of the operation, as in Porcupine's JSON.
+    /// In the operation's input object, as in Porcupine's JSON.
     Input,
-    /// In the object that is its output.
+    /// In the operation's output object.
     Output,
 }
 
 impl Scope {
-    /// Returns the name by which messages and `--map` know a field of this scope, such as `Input.Key`.
+    /// Returns the qualified field name used in messages and `--map`, such as `Input.Key`.
     pub(crate) fn qualified(self, name: &str) -> String {
         match self {
             Self::Top => name.to_owned(),
@@ -33,9 +33,9 @@ pub(crate) struct Field<'a> {
     pub(crate) scope: Scope,
     pub(crate) name: Cow<'a, str>,
     pub(crate) datum: Datum<'a>,
-    /// The content as it is written, if the reader knows it. Otherwise empty.
+    /// The value's source text, or empty if the reader does not provide it.
     pub(crate) written: &'a str,
-    /// True for an empty cell of a table, which has every field in every row.
+    /// True for an empty table cell. Table rows cannot omit a field.
     pub(crate) is_blank: bool,
 }
 
@@ -43,7 +43,7 @@ impl Field<'_> {
     const NIL: Self =
         Self { scope: Scope::Top, name: Cow::Borrowed(""), datum: Datum::NIL, written: "", is_blank: false };
 
-    /// Returns the content as a text for people. `None` if it is nil.
+    /// Returns the value as human-readable text, or `None` if it is nil.
     pub(crate) fn text(&self) -> Option<String> {
         Some(match (self.datum.scalar(), self.datum.to_value()) {
             _ if self.datum.is_nil() => return None,
@@ -54,10 +54,10 @@ impl Field<'_> {
     }
 }
 
-/// An event or an operation as its format has it.
+/// An event or operation as parsed from the file, before its fields are interpreted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record<'a> {
-    /// The line at which the record begins, counted from the beginning of the part that is read.
+    /// The line on which the record starts, relative to the current chunk.
     pub(crate) line: u64,
     /// The byte offset of the record in the whole text.
     pub(crate) offset: usize,
@@ -65,7 +65,7 @@ pub(crate) struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    /// Empties the record for the one that begins at a line and a byte offset.
+    /// Clears the record so it can be reused for the one starting at `line` and `offset`.
     pub(crate) fn begin(&mut self, line: u64, offset: usize) {
         (self.line, self.offset) = (line, offset);
         self.fields.clear();
@@ -77,7 +77,7 @@ impl<'a> Record<'a> {
         self.fields.push(Field { scope, name, datum, written: "", is_blank: false });
     }
 
-    /// Adds a field of the record itself. It is built in its place, because copying what was just built stalls the CPU.
+    /// Adds a top-level field. The field is built in place, because copying freshly written data stalls the CPU.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the arguments stay in registers")]
     pub(crate) fn push_plain(&mut self, name: &'a str, datum: PlainDatum<'a>, written: &'a str) {
@@ -95,7 +95,7 @@ impl<'a> Record<'a> {
     }
 }
 
-/// The records of a part of a source.
+/// A stream of records from one chunk of a source.
 pub(crate) trait Records<'a> {
     /// Reads the next record into `record`. Returns false after the last.
     fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError>;

@@ -1,5 +1,5 @@
-//! Reads a history from the records of any format: finds their layout and the habits of their recorder, maps them in parallel
-//! parts, and joins the parts.
+//! Reads a history from records in any format: detects their layout and conventions, maps chunks in parallel, and
+//! merges the results.
 
 use std::ops::Range;
 
@@ -21,13 +21,13 @@ use crate::format::outcomes::OutcomeReading;
 use crate::format::recording::Recording;
 use crate::format::source::Source;
 
-/// The largest number of passes over a file. One habit may uncover another one.
+/// The maximum number of passes over a file. Applying one convention may reveal another.
 const PASSES_MAX: usize = 5;
-/// The names of fields by which an invocation and its completion may find each other.
+/// Field names that may hold an id linking an invocation to its completion.
 const ID_NAMES: [&str; 8] =
     ["id", "opid", "operationid", "requestid", "reqid", "callid", "seq", "correlationid"];
 
-/// Returns the records of a part of a source.
+/// A function that returns the records in a byte range of the source.
 pub(crate) type Opener<'o, 'a> = &'o (dyn Fn(Range<usize>) -> Box<dyn Records<'a> + 'a> + Sync);
 
 /// A file whose records have named fields.
@@ -35,9 +35,9 @@ pub(crate) type Opener<'o, 'a> = &'o (dyn Fn(Range<usize>) -> Box<dyn Records<'a
 pub(crate) struct RecordFile<'o, 'a> {
     pub(crate) source: Source<'a>,
     pub(crate) format: Format,
-    /// True if the records cannot be read in parts.
+    /// True if the file cannot be split into chunks.
     pub(crate) is_whole: bool,
-    /// True if the contents of fields have no types, as in a table.
+    /// True if field values are untyped, as in a CSV table.
     pub(crate) has_cells: bool,
     pub(crate) open: Opener<'o, 'a>,
 }
@@ -61,7 +61,8 @@ impl<'a> RecordFile<'_, 'a> {
             Ok(recording) => return Ok(recording),
             Err(refusal) => refusal,
         };
-        // If processes do not pair the events, an id may. It does only if each completion finds its invocation.
+        // If events cannot be paired by process, try an id field. Accept it only if every completion matches an
+        // invocation.
         let survey = Survey::new(&mut *(self.open)(0..self.source.text.len()), given);
         let is_id =
             |(scope, name): &(Scope, &str)| *scope == Scope::Top && ID_NAMES.contains(&&*normalized(name));
@@ -79,7 +80,7 @@ impl<'a> RecordFile<'_, 'a> {
         Err(refusal)
     }
 
-    /// Reads the history with some habits, and with those that it shows.
+    /// Reads the history, starting with `conventions` and adding any that are detected.
     fn read_with(self, given: &Columns, mut conventions: Conventions) -> Result<Recording<'a>, Refusal> {
         let (mut doubts, mut passes) = (Vec::new(), 0);
         loop {
@@ -87,7 +88,7 @@ impl<'a> RecordFile<'_, 'a> {
             let pass = self.pass(&columns, &conventions)?;
             let mut shown = conventions.clone();
             if let Some(name) = pass.survey.end_among_results().filter(|_| !given.names(Part::Output)) {
-                let sentence = format!("the field {} holds the time of the return", quote(&name));
+                let sentence = format!("the field {} holds the return time", quote(&name));
                 shown.assumed.insert((Part::End.name(), name), sentence);
             } else if !self.source.keeps_fields {
                 doubts.extend(pass.findings.evidence.conclude(&mut shown, &columns));
@@ -103,7 +104,7 @@ impl<'a> RecordFile<'_, 'a> {
         }
     }
 
-    /// Maps all records.
+    /// Runs one mapping pass over all records.
     fn pass(self, given: &Columns, conventions: &Conventions) -> Result<Pass<'a>, Refusal> {
         let Self { source, open, .. } = self;
         let survey = Survey::new(&mut *open(0..source.text.len()), given);
@@ -147,7 +148,7 @@ impl<'a> RecordFile<'_, 'a> {
         Ok(Pass { survey, findings, events })
     }
 
-    /// Builds the recording of a pass with this map. `given` is the part of the map that the user gave.
+    /// Builds the recording from a pass that used the mappings in `columns`. `given` is the user-specified subset.
     fn assemble(self, pass: Pass<'a>, columns: &Columns, given: &Columns) -> Result<Recording<'a>, Refusal> {
         let (source, Pass { survey, mut findings, events }) = (self.source, pass);
         let usage = std::mem::take(&mut findings.usage);
@@ -184,7 +185,7 @@ impl<'a> RecordFile<'_, 'a> {
             let doubt = texts::doubt_about_strings(&recording);
             recording.remarks.doubts.extend(doubt);
         }
-        // A model program gets results as they are.
+        // A model program receives results unchanged.
         if !source.keeps_fields {
             write_results::interpret(&mut recording, findings.results, columns)?;
             if findings.evidence.expects_empty {

@@ -1,4 +1,4 @@
-//! Notes which arguments and results a record has and lacks, and recognizes results that only acknowledge an operation.
+//! Tracks which arguments and results a record contains or omits, and detects results that are mere acknowledgements.
 
 use super::names::Part;
 use super::outcome::{Outcome, Signals};
@@ -37,7 +37,7 @@ pub(crate) fn beginning_tally(view: &View<'_, '_>, signature: Signature, argumen
     tally
 }
 
-/// Notes the facts about a record that completes an operation.
+/// Adds the facts about a completion record to `tally`.
 #[inline]
 pub(crate) fn note_completion(
     tally: &mut Tally,
@@ -46,7 +46,7 @@ pub(crate) fn note_completion(
     signals: &Signals,
     outcome: Outcome,
 ) {
-    // The flag of success may turn out to be an unused field.
+    // The success flag may turn out to be an unused field.
     let may_be_ok =
         outcome.ending == Ending::Ok || (signals.stated.is_none() && signals.success == Some(false));
     let has_result = may_be_ok && matches!(signature, Signature::Query | Signature::Other);
@@ -58,7 +58,8 @@ pub(crate) fn note_completion(
     tally.facts.note(Fact::IsNoMismatch, !outcome.mismatch);
 }
 
-/// Returns true for a value that may only repeat a request: `[key nil]`, or steps of a transaction that have read nil or written.
+/// Returns true if `value` could just be an echo of the request: `[key nil]`, or transaction steps that only write or
+/// read nil.
 pub(crate) fn is_unanswered(value: &Value) -> bool {
     let is_request = |step: &Value| match step.as_list() {
         Some([Value::Text(function), _, value]) => !matches!(&**function, "r" | ":r") || *value == Value::Nil,
@@ -67,7 +68,8 @@ pub(crate) fn is_unanswered(value: &Value) -> bool {
     matches!(value, Value::List(items) if matches!(**items, [_, Value::Nil]) || items.iter().all(is_request))
 }
 
-/// Uses the result of an operation that returns nothing, if it only says how the operation ended or repeats its argument.
+/// Consumes the result field of an operation with no return value, if the field only reports the outcome or echoes the
+/// argument.
 pub(crate) fn take_acknowledgement(
     view: &View<'_, '_>,
     argument: Option<&Value>,

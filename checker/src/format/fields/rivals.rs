@@ -6,7 +6,7 @@
 //! get,,west,oak        `region` and `got` are both filled for reads, but only `got` repeats what was written
 //! ```
 //!
-//! The choice only orders remedies. No file is judged with it unless the user gives the flag.
+//! The choice only ranks suggested fixes. It never affects a check unless the user passes the suggested flag.
 
 use super::names::{Part, hinted_part};
 use super::profile::{Fact, Profile, Sample, Tally};
@@ -14,29 +14,30 @@ use crate::format::doubt::MapPairs;
 use crate::hash::HashSet;
 use crate::value::Value;
 
-/// The unknown fields of a file, with what the known ones hold.
+/// The unknown fields that are candidates for a missing argument or result, plus data from the known fields.
 pub(crate) struct Rivals<'r> {
     pub(crate) fields: Vec<(&'r str, &'r Profile)>,
-    /// The first arguments of writes.
+    /// A sample of the first write arguments.
     pub(crate) written: &'r Sample,
     pub(crate) file: Tally,
 }
 
-/// The signs that a field holds a part, the strongest first.
+/// A score for how likely a field is to hold an argument or result. Criteria are listed strongest first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Fit {
-    /// True if it has results that were written before.
+    /// True if the field holds results that match earlier writes.
     repeats_writes: bool,
     has_fitting_name: bool,
     names_no_other_part: bool,
     is_no_flag: bool,
     is_sometimes_empty: bool,
-    /// The number of different contents that are both written and read.
+    /// The number of distinct values that are both written and read.
     shared: usize,
 }
 
 impl Rivals<'_> {
-    /// Returns the pairs for the fields that hold a part most likely. No record fills two of them.
+    /// Returns `--map` entries for the fields most likely to hold `part`. No two chosen fields are set in the same
+    /// record.
     pub(crate) fn choose(&self, part: Part) -> MapPairs {
         let mut left = self.fields.clone();
         left.retain(|(_, field)| !field.where_lacking(part).is_empty());
@@ -45,7 +46,8 @@ impl Rivals<'_> {
             left.iter().rev().max_by_key(|(name, field)| self.fit(name, field, part))
         {
             pairs.push((part.name(), name.to_owned()));
-            // Appends may have another field than writes. A field of the reads without a result says why they have none.
+            // Appends may use a different field than writes. A field set only in reads without a result explains why
+            // they have none.
             left.retain(|(_, other)| {
                 part == Part::Value && !other.where_lacking(part).meets(best.where_lacking(part))
             });

@@ -1,4 +1,4 @@
-//! Looks at the first records of a file: how they are laid out, and which fields may hold a part that no name shows.
+//! Samples the first records of a file to detect its layout and find candidate fields for parts not recognized by name.
 
 use super::columns::Columns;
 use super::names::{Part, Role};
@@ -12,28 +12,28 @@ use crate::format::source::Source;
 use crate::format::syntax::times::Moment;
 use crate::sort::SharedSort;
 
-/// The number of records, and of bytes, from which the layout is found.
+/// The maximum number of records and bytes sampled to detect the layout.
 const SAMPLE_MAX: (usize, usize) = (200, 1 << 16);
-/// The number of fields whose contents are looked at.
+/// The maximum number of fields whose values are inspected.
 const FIELDS_MAX: usize = 32;
 
 /// A summary of the first records of a file.
 #[derive(Default)]
 pub(crate) struct Survey<'a> {
     pub(crate) names: FieldNames<'a>,
-    /// The set of the parts that have a field.
+    /// A bit set of the parts that have a field.
     parts: u32,
     pub(crate) has_invocations: bool,
     /// The byte offset of the first record. `None` if there is none.
     pub(crate) offset: Option<usize>,
-    /// The contents of each field, by its number.
+    /// The sampled values of each field, indexed by field number.
     contents: Vec<Contents>,
 }
 
-/// What a field holds in the first records.
+/// A summary of one field's values in the sampled records.
 #[derive(Default)]
 struct Contents {
-    /// Its time in each record, in billionths.
+    /// The field's value in each record, parsed as a time in billionths of its unit.
     times: Vec<Option<u128>>,
     has_function: bool,
     has_status: bool,
@@ -41,7 +41,7 @@ struct Contents {
 }
 
 impl<'a> Survey<'a> {
-    /// Surveys the first records. It ends at an error, which the mapping reports.
+    /// Samples the first records. Stops at the first error, leaving the mapping pass to report it.
     pub(crate) fn new(records: &mut dyn Records<'a>, given: &Columns) -> Self {
         let (mut survey, mut record) = (Self::default(), Record::default());
         for index in 0..SAMPLE_MAX.0 {
@@ -72,17 +72,17 @@ impl<'a> Survey<'a> {
         survey
     }
 
-    /// Returns true if a record has an object for its input.
+    /// Returns true if any record has a nested input object.
     pub(crate) fn is_nested(&self) -> bool {
         self.names.all().iter().any(|(scope, _)| *scope == Scope::Input)
     }
 
-    /// Returns true if a field holds a part.
+    /// Returns true if some field holds `part`.
     pub(crate) fn has(&self, part: Part) -> bool {
         self.parts & part.bit() != 0
     }
 
-    /// Returns true if a record is a whole operation.
+    /// Returns true if each record holds a whole operation rather than one event.
     pub(crate) fn has_intervals(&self) -> bool {
         let is_timed = [Part::Start, Part::End].into_iter().any(|part| self.has(part));
         !self.has_invocations && (is_timed || self.has(Part::Duration))
@@ -98,7 +98,7 @@ impl<'a> Survey<'a> {
         self.names.all().contains(&(Scope::Top, name))
     }
 
-    /// Returns the refusal for a part that every history needs, if it has no field.
+    /// Returns an error if a required part, such as the operation name, has no field.
     pub(crate) fn missing_part(
         &self,
         source: Source<'_>,
@@ -134,7 +134,7 @@ impl<'a> Survey<'a> {
         )
     }
 
-    /// Returns the refusal for a part without a field. `flag` shows how to name one.
+    /// Builds the error for a missing field. `flag` shows the user how to map one.
     pub(crate) fn no_field(&self, source: Source<'_>, what: &str, flag: &str) -> Refusal {
         let cause = format!("no field is known for {what}; the fields are {}", listed(&self.names.all()));
         Refusal::from(source.error(self.offset.unwrap_or(0), cause)).with_advice(format!("name it: {flag}"))
@@ -150,12 +150,13 @@ impl<'a> Survey<'a> {
         numbers.map(|number| vec![(part, self.name(number))]).collect()
     }
 
-    /// Returns true for the names that some recorders give to a result, and others to its time.
+    /// Returns true if the field's name could denote either a result or a return time.
     fn is_named_like_an_end(&self, number: usize) -> bool {
         ["returned", "ret", "response"].iter().any(|name| self.name(number).eq_ignore_ascii_case(name))
     }
 
-    /// Returns such a field if it is a time: events have either it or a start, and it does not precede the first start.
+    /// Returns a result-like field that is really the return time: each event has either it or a start time, and it
+    /// never precedes the first start.
     pub(crate) fn end_among_results(&self) -> Option<String> {
         if !self.has_invocations || self.has(Part::End) || self.has(Part::Time) {
             return None;
@@ -179,8 +180,8 @@ impl<'a> Survey<'a> {
             .map(|number| self.name(number))
     }
 
-    /// Returns the pairs for the two fields that are most like a start and an end: the second is never before the first, and
-    /// close behind it. Only these are proposed, because wider intervals would make more histories valid.
+    /// Returns `--map` entries for the two fields that look most like start and end times: the second closely follows
+    /// the first and never precedes it. Only this pair is suggested, because wider intervals could hide violations.
     pub(crate) fn times(&self) -> Vec<MapPairs> {
         let may_be = |part: Part| {
             let fits = move |number: &usize| match self.names.roles[*number] {
@@ -222,7 +223,7 @@ fn listed(fields: &[(Scope, &str)]) -> String {
     shortened(&names.join(", "), 200)
 }
 
-/// Returns the error for a name in `--map` that no field has.
+/// Returns an error if `--map` refers to a field that does not exist.
 pub(crate) fn misnamed(source: Source<'_>, given: &Columns, fields: &[(Scope, &str)]) -> Option<FormatError> {
     let (part, name) = given.missing(fields).filter(|_| !fields.is_empty())?;
     let message = format!(

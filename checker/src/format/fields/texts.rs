@@ -1,4 +1,4 @@
-//! Keeps texts and numbers apart where a file does not: in cells, which have no types, and in JSON that mixes the two.
+//! Distinguishes strings from numbers where the file does not: in untyped table cells, and in JSON that mixes the two.
 
 use crate::format::doubt::{Choice, Doubt};
 use crate::format::functions::Signature;
@@ -8,7 +8,8 @@ use crate::format::syntax::cell;
 use crate::hash::HashSet;
 use crate::value::Value;
 
-/// Turns numbers into texts if the cells of a table append digits: after `append 4` and `append 7`, the read `47` is no number.
+/// Converts numbers to strings if a table appends digits: after `append 4` and `append 7`, the read value `47` is a
+/// string.
 pub(crate) fn keep_appended_digits(recording: &mut Recording<'_>) {
     let appends = recording.table().is_some_and(|table| table.function_names().contains("append"));
     let reads = || recording.operations().filter(|raw| is_completed_read(raw));
@@ -40,7 +41,7 @@ fn is_completed_read(raw: &RawOperation) -> bool {
     raw.ending == Ending::Ok && Signature::from_name(&raw.function) == Signature::Query
 }
 
-/// Returns a doubt if a read returns a string that was only written as a number, as from Redis, or the other way round.
+/// Returns an ambiguity if a value is written only as a number but read as a string, as with Redis, or vice versa.
 pub(crate) fn doubt_about_strings(recording: &Recording<'_>) -> Option<Doubt> {
     let as_cell = |value: &Value| match value {
         Value::Text(text) => cell::parse(text.as_ref().into()).to_value().unwrap_or_default(),

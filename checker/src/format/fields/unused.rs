@@ -1,12 +1,12 @@
-//! Accounts for the fields that were not used: names them, and raises a doubt about each that may decide the verdict.
+//! Reports unused fields, and records an ambiguity for each one that could affect the verdict.
 //!
 //! ```text
 //! op,key,write_value,read_value,start,end      no field holds the value, and `write_value` is filled for writes:
-//! write,x,1,,0,5                               refuse, and suggest --map value=write_value,output=read_value
+//! write,x,1,,0,5                               reject, and suggest --map value=write_value,output=read_value
 //! ```
 //!
-//! A field is in doubt if the file lacks a part, and the content of the field fits that part. Without its values a history means
-//! nothing, so a field that may hold them is a reason to refuse the file at once.
+//! A field is ambiguous if its values fit a part that the file is missing. A history is meaningless without arguments
+//! and results, so the file is rejected immediately if an unused field might hold them.
 
 use super::columns::Columns;
 use super::names::{Part, hinted_part, normalized};
@@ -19,26 +19,27 @@ use crate::format::source::Source;
 use crate::hash::{IndexMap, IndexSet};
 use crate::sort::SharedSort;
 
-/// The largest number of fields that a message names.
+/// The maximum number of fields listed in a message.
 const NAMED_MAX: usize = 4;
-/// A field that differs in at least this many operations, and in all, names them: no test uses each key only once.
+/// A field that is unique across at least this many operations is an id rather than a key: no test uses each key only
+/// once.
 const IDENTIFIERS_MIN: usize = 12;
 
-/// The fields of a file, and what has been read from them.
+/// Tracks a file's fields and how they were used.
 #[derive(Debug, Default)]
 pub(crate) struct FieldUsage {
     /// The profile of every field, in the order of their first appearance.
     pub(crate) fields: IndexMap<(Scope, String), Profile>,
-    /// The set of the parts that have a field in some record.
+    /// A bit set of the parts that have a field in some record.
     pub(crate) parts: u32,
-    /// All records of clients.
+    /// The tally of all client records.
     pub(crate) tally: Tally,
-    /// The first arguments of writes.
+    /// A sample of the first write arguments.
     pub(crate) written: Sample,
 }
 
 impl FieldUsage {
-    /// Adds the usage of a later part of the file.
+    /// Merges in the usage from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: Self) {
         self.parts |= later.parts;
         self.tally.add(later.tally);
@@ -48,22 +49,22 @@ impl FieldUsage {
         }
     }
 
-    /// Returns true if no record has a field for a part.
+    /// Returns true if no record has a field for `part`.
     pub(crate) fn lacks(&self, part: Part) -> bool {
         self.parts & part.bit() == 0
     }
 
-    /// Returns the names of the fields with a content that was not used.
+    /// Returns the names of the fields that had unused values.
     pub(crate) fn unused(&self) -> Vec<String> {
         let unused = self.fields.iter().filter(|(_, profile)| profile.offset.is_some());
         unused.map(|((scope, name), _)| shortened(&scope.qualified(name), 40)).collect()
     }
 
-    /// Returns a doubt for each unused field that may hold a part which the file lacks. `has_intervals` is true if a record is
-    /// an operation.
+    /// Returns an ambiguity for each unused field that may hold a missing part. `has_intervals` is true if each record
+    /// is a whole operation.
     ///
     /// # Errors
-    /// Refuses the file if such a field may hold an argument or a result.
+    /// Rejects the file if such a field may hold an argument or a result.
     pub(crate) fn doubts(
         &self,
         source: Source<'_>,
@@ -74,7 +75,7 @@ impl FieldUsage {
         for ((scope, short_name), profile) in &self.fields {
             let Some(offset) = profile.offset.filter(|_| profile.tally.records > 0) else { continue };
             let (field, name) = (profile.tally, scope.qualified(short_name));
-            // Beside `swapped`, an `ok` that is never false only says that there was a reply.
+            // Alongside `swapped`, an `ok` that is never false only means that a reply arrived.
             let is_flag = given.role(*scope, short_name).part() == Some(Part::Success)
                 && !field.facts.has(Fact::NoFlag);
             let is_counter = normalized(short_name) == "id" && !field.facts.has(Fact::Repeats);
@@ -83,13 +84,13 @@ impl FieldUsage {
             }
             let (outcome, value) = (self.outcome(field), self.value(*scope, field));
             let others = [outcome, self.label(field, has_intervals), self.detail(*scope, field)];
-            // The input of an operation cannot say how it ends.
+            // An operation's input cannot indicate its outcome.
             let flags = self.flags(field).into_iter().filter(|_| *scope != Scope::Input);
             let parts: IndexSet<Part> = others.into_iter().flatten().chain(flags).collect();
             let mut parts: Vec<Part> = parts.into_iter().collect();
             let hint = hinted_part(short_name).or(is_flag_of_swaps(field).then_some(Part::Success));
             parts.sort_shared_by_key(|part| Some(*part) != hint);
-            // A number or a flag in the input or the output of an operation is a part of it that no model would see.
+            // A number or flag inside the input or output belongs to the operation, but no model would see it.
             let is_quantity = *scope != Scope::Top && field.facts.has(Fact::Quantity);
             if let Some(part) = value {
                 parts.splice(
@@ -118,7 +119,8 @@ impl FieldUsage {
         Ok(doubts)
     }
 
-    /// Returns the pairs for the first missing part. Reading the file with them shows which of the other fields are still needed.
+    /// Returns `--map` entries for the first missing part. Rereading the file with them shows which other fields are
+    /// still needed.
     fn likeliest(&self, needed: &[NeededField<'_>]) -> Option<MapPairs> {
         let choose = |(part, is_present): (Part, bool)| {
             let may_hold = |field: &&NeededField<'_>| match part {
@@ -142,7 +144,7 @@ impl FieldUsage {
         parts.into_iter().map(choose).find(|pairs| !pairs.is_empty()).filter(|_| needed.len() > 1)
     }
 
-    /// Returns the part if a field has words that say how operations ended.
+    /// Returns the part that a field may hold if it contains outcome keywords.
     fn outcome(&self, field: Tally) -> Option<Part> {
         let is = |fact| field.facts.has(fact);
         if is(Fact::MismatchWord) {
@@ -154,7 +156,7 @@ impl FieldUsage {
         (has_words || has_codes).then_some(if is_error { Part::Error } else { Part::Status })
     }
 
-    /// Returns the part if a field is filled where an argument or a result is missing.
+    /// Returns the part that a field may hold if it is set wherever an argument or result is missing.
     fn value(&self, scope: Scope, field: Tally) -> Option<Part> {
         let (is, file_has) = (|fact| field.facts.has(fact), |fact| self.tally.facts.has(fact));
         let has_inputs = self.fields.keys().any(|(scope, _)| *scope == Scope::Input);
@@ -176,7 +178,7 @@ impl FieldUsage {
         is(Fact::LacksSwap).then_some(if self.lacks(Part::Expected) { Part::Expected } else { Part::New })
     }
 
-    /// Returns the part if a field behaves as a time, a process or a key does, and the file has none.
+    /// Returns the part that a field may hold if it looks like a timestamp, process or key that the file is missing.
     fn label(&self, field: Tally, has_intervals: bool) -> Option<Part> {
         let (is, file_has) = (|fact| field.facts.has(fact), |fact| self.tally.facts.has(fact));
         let is_label = !is(Fact::Collection) && is(Fact::Varies) && !is(Fact::ChangesInOperation);
@@ -210,7 +212,7 @@ impl FieldUsage {
         }
     }
 
-    /// Returns the part if a field is filled only for some completions.
+    /// Returns the part that a field may hold if it is set in only some completions.
     fn detail(&self, scope: Scope, field: Tally) -> Option<Part> {
         let is = |fact| field.facts.has(fact);
         let is_sparse = is(Fact::OtherWord) && field.records < self.tally.records;
@@ -222,14 +224,14 @@ impl FieldUsage {
     }
 }
 
-/// Returns true for a flag that only the completions of compare-and-sets have.
+/// Returns true if the field is a flag that appears only in compare-and-set completions.
 fn is_flag_of_swaps(field: Tally) -> bool {
     !field.facts.has(Fact::NoFlag)
         && !field.facts.has(Fact::CompletesNoCas)
         && field.facts.has(Fact::IsNoMismatch)
 }
 
-/// Returns the answer that an unknown field holds a part.
+/// Returns the interpretation in which the unknown field `name` holds `part`.
 fn read_as(part: Part, name: &str) -> Choice {
     let strictness = match part {
         Part::Error | Part::Status => Strictness::OtherOutcomes,
@@ -238,16 +240,16 @@ fn read_as(part: Part, name: &str) -> Choice {
     Choice { pairs: vec![(part.name(), name.to_owned())], strictness }
 }
 
-/// An unknown field without which the file is not read.
+/// An unknown field that must be mapped or ignored before the file can be read.
 struct NeededField<'p> {
     profile: &'p Profile,
     offset: usize,
     name: String,
-    /// The parts that it may hold, the most likely first.
+    /// The parts that the field may hold, most likely first.
     parts: Vec<Part>,
 }
 
-/// Returns the parts that a field may hold which looks like this part.
+/// Returns the candidate parts for a field whose values look like `part`.
 fn value_parts(part: Part, name: &str, field: Tally) -> Vec<Part> {
     let is_new =
         ["new", "next", "set", "put", "swap", "update"].iter().any(|word| normalized(name).contains(word));
@@ -261,17 +263,17 @@ fn value_parts(part: Part, name: &str, field: Tally) -> Vec<Part> {
     }
 }
 
-/// Returns the refusal of a file with fields that may hold arguments or results.
+/// Builds the error for a file whose unknown fields may hold arguments or results.
 fn refusal_of_needed(source: Source<'_>, fields: &[NeededField<'_>], likeliest: Option<MapPairs>) -> Refusal {
     let ignored = fields.iter().map(|field| ("ignore", field.name.clone())).collect();
     let fields = &fields[..fields.len().min(NAMED_MAX)];
     let names = fields.iter().map(|field| quote(&field.name)).collect::<Vec<_>>().join(", ");
     let (subject, it, purposes) = match fields.len() {
-        1 => (format!("field {names} is"), "it", ["to use it", "to judge without it"]),
-        _ => (format!("fields {names} are"), "them", ["to use them", "to judge without them"]),
+        1 => (format!("field {names} is"), "it", ["to use it", "to check without it"]),
+        _ => (format!("fields {names} are"), "them", ["to use them", "to check without them"]),
     };
     let mut cause = format!("the {subject} not known, and may change the verdict");
-    // Every way to give each field one of its parts. Those that name no part twice come first.
+    // Enumerate all assignments of parts to fields. Assignments that use no part twice come first.
     let mut uses: Vec<MapPairs> = vec![Vec::new()];
     for field in fields.iter().filter(|field| !field.parts.is_empty()) {
         let with =

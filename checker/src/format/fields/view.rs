@@ -1,4 +1,4 @@
-//! A record with the part that each of its fields holds. It notes which parts are used, so that no field is lost silently.
+//! Gives access to a record's fields by role, and tracks which were used so that no field is silently dropped.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -19,26 +19,26 @@ use crate::format::syntax::times::Moment;
 use crate::hash::IndexMap;
 use crate::value::Value;
 
-/// The largest number of different fields in a file.
+/// The maximum number of distinct fields in a file.
 const FIELDS_MAX: usize = 1_000;
-/// The number of different lists of fields that are remembered.
+/// The maximum number of record shapes to cache.
 const SHAPES_MAX: usize = 16;
 
-/// The fields of a record in their order, and the parts that they hold. Most records of a file have one of a few shapes.
+/// A record's ordered field names and the parts they hold. Most records in a file share one of a few shapes.
 #[derive(Debug, Default)]
 pub(crate) struct Shape<'a> {
     names: Vec<(Scope, Cow<'a, str>)>,
-    /// The number of each field in [`FieldNames::roles`].
+    /// The index of each field in [`FieldNames::roles`].
     pub(crate) numbers: Vec<usize>,
     /// For each part, the position of its field, and its unit if it is a time.
     positions: [Option<(usize, Option<u32>)>; PARTS.len()],
-    /// The set of the parts that have a field.
+    /// A bit set of the parts that have a field.
     pub(crate) parts: u32,
-    /// The positions of the fields that hold no part and are not harmless.
+    /// The positions of fields that are neither mapped to a part nor known to be harmless.
     pub(crate) unknown: Vec<usize>,
 }
 
-/// The fields that the records of a file have had so far.
+/// The field names seen so far in a file.
 #[derive(Debug, Default)]
 pub(crate) struct FieldNames<'a> {
     pub(crate) roles: IndexMap<(Scope, Cow<'a, str>), Role>,
@@ -46,7 +46,7 @@ pub(crate) struct FieldNames<'a> {
 }
 
 impl<'a> FieldNames<'a> {
-    /// Returns a record with its parts.
+    /// Resolves the roles of a record's fields and returns a view of it.
     pub(crate) fn view<'r>(
         &'r mut self,
         record: &'r Record<'a>,
@@ -78,13 +78,14 @@ impl<'a> FieldNames<'a> {
             let role = *entry.or_insert_with(|| given.role(field.scope, &field.name));
             if number >= FIELDS_MAX {
                 return Err(format!(
-                    "the history has more than {FIELDS_MAX} different fields (columns or JSON keys); remove those that are no part of operations"
+                    "the history has more than {FIELDS_MAX} different fields (columns or JSON keys); \
+                     remove those that do not describe operations"
                 ));
             }
             match role {
                 Role::Holds { .. } if shape.numbers.contains(&number) => {
                     return Err(format!(
-                        "the field {} is there twice; remove one of them",
+                        "the field {} appears twice; remove one of them",
                         quote(&field.name)
                     ));
                 }
@@ -109,56 +110,56 @@ impl<'a> FieldNames<'a> {
     }
 }
 
-/// A record with its parts.
+/// A record whose fields can be looked up by `Part`.
 pub(crate) struct View<'r, 'a> {
     pub(crate) record: &'r Record<'a>,
     pub(crate) shape: &'r Shape<'a>,
-    /// The set of the parts that have been used.
+    /// A bit set of the parts marked as used.
     used: Cell<u32>,
 }
 
-/// The meaning of the type and the status of a record.
+/// The parsed type and status of a record.
 #[derive(Default)]
 pub(crate) struct Phase<'a> {
     /// True for an invocation, false for a completion. `None` if the record has neither a type nor a status.
     pub(crate) is_invocation: Option<bool>,
     pub(crate) signals: Signals,
-    /// The name or the number of the operation. A record without a field for it may have it as its type.
+    /// The operation name or opcode. If there is no dedicated field, it may come from the type field.
     pub(crate) function: Option<Cow<'a, str>>,
 }
 
 impl<'r, 'a> View<'r, 'a> {
-    /// Returns true if a field holds a part, even an empty field.
+    /// Returns true if the record has a field for `part`, even an empty one.
     pub(crate) fn has(&self, part: Part) -> bool {
         self.shape.parts & part.bit() != 0
     }
 
-    /// Returns the field of a part, without using it.
+    /// Returns the field for `part` without marking it as used.
     #[inline]
     pub(crate) fn field(&self, part: Part) -> Option<&'r Field<'a>> {
         self.shape.positions[part as usize].map(|(position, _)| &self.record.fields[position])
     }
 
-    /// Returns the content of a part unless it is nil, without using it.
+    /// Returns the non-nil value of `part` without marking it as used.
     #[inline]
     pub(crate) fn peek(&self, part: Part) -> Option<&'r Datum<'a>> {
         self.field(part).map(|field| &field.datum).filter(|datum| !datum.is_nil())
     }
 
-    /// Uses a part, and returns its content unless it is nil.
+    /// Marks `part` as used, and returns its value unless it is nil.
     #[inline]
     pub(crate) fn take(&self, part: Part) -> Option<&'r Datum<'a>> {
         self.used.set(self.used.get() | part.bit());
         self.peek(part)
     }
 
-    /// Uses a part if `parse` understands it.
+    /// Parses the value of `part`, and marks it as used if `parse` succeeds.
     #[inline]
     pub(crate) fn take_if<T>(&self, part: Part, parse: impl FnOnce(&Datum<'a>) -> Option<T>) -> Option<T> {
         parse(self.peek(part)?).inspect(|_| self.used.set(self.used.get() | part.bit()))
     }
 
-    /// Returns the positions of the fields that hold a part with a content which was not used.
+    /// Returns the positions of recognized fields whose values were not used.
     pub(crate) fn left_over(&self) -> impl Iterator<Item = usize> {
         let mut left = self.shape.parts & !self.used.get();
         let parts = std::iter::from_fn(move || {
@@ -170,7 +171,7 @@ impl<'r, 'a> View<'r, 'a> {
         positions.filter(|position| !self.record.fields[*position].datum.is_zero())
     }
 
-    /// Returns the unit of a time in nanoseconds, if the name of its field has one.
+    /// Returns a time field's unit in nanoseconds, if the field name specifies one.
     pub(crate) fn unit_ns(&self, part: Part) -> Option<u32> {
         self.shape.positions[part as usize]?.1
     }
@@ -186,8 +187,8 @@ impl<'r, 'a> View<'r, 'a> {
         })
     }
 
-    /// Returns the value that a failed compare-and-set saw. A field with nil says that it saw an absent key, but an empty cell says
-    /// nothing.
+    /// Returns the value observed by a failed compare-and-set. An explicit nil means the key was absent; an empty cell
+    /// means unknown.
     pub(crate) fn actual(&self) -> Option<Value> {
         let is_given = self.field(Part::Actual).is_some_and(|field| !field.is_blank);
         self.take(Part::Actual).map_or(is_given.then_some(Value::Nil), Datum::to_value)
@@ -207,7 +208,7 @@ impl<'r, 'a> View<'r, 'a> {
         })
     }
 
-    /// Returns the key, from its own field or from a pair with the value.
+    /// Returns the key, from the key field or from a key-value pair in the value field.
     pub(crate) fn key(&self) -> Result<Option<Cow<'a, str>>, String> {
         let key = match (self.take(Part::Key), self.peek(Part::Value)) {
             (Some(key), _) => key.scalar(),
@@ -240,7 +241,7 @@ impl<'r, 'a> View<'r, 'a> {
                 Part::Status if datum.word() == Some("") => {}
                 Part::Status if !text.is_empty() && !self.is_type_of_events(&phase) => {
                     phase.is_invocation = Some(false);
-                    // These are the codes of success in HTTP, and in C and gRPC.
+                    // These are the success codes of HTTP, C and gRPC.
                     match ["200", "201", "204", "0"].contains(&&*text) {
                         true => phase.signals.stated = Some(Ending::Ok),
                         false => {
@@ -257,13 +258,13 @@ impl<'r, 'a> View<'r, 'a> {
         Ok(phase)
     }
 
-    /// Returns true if the status of a record must also say whether it is an invocation.
+    /// Returns true if the status field also serves as the event type, distinguishing invocations from completions.
     fn is_type_of_events(&self, phase: &Phase<'_>) -> bool {
         phase.is_invocation.is_none()
             && ![Part::Start, Part::End, Part::Duration].iter().any(|part| self.has(*part))
     }
 
-    /// Returns the status or the flag by which a record says that its operation did not simply complete.
+    /// Returns the status or flag text showing that the operation did not complete normally.
     pub(crate) fn status_text(&self, signals: Signals) -> String {
         let is_telling =
             |part: &Part| match self.peek(*part).and_then(Datum::scalar).map(|it| StatusWord::parse(&it)) {
@@ -285,7 +286,7 @@ impl<'r, 'a> View<'r, 'a> {
         flag.and_then(|part| Some(format!("{}={}", self.field(*part)?.name, text(*part)))).unwrap_or_default()
     }
 
-    /// Adds what the error and the flags of a completion say. Returns the text of the error.
+    /// Updates `signals` from a completion's error and flags. Returns the error text.
     pub(crate) fn add_signals(
         &self,
         signals: &mut Signals,
@@ -313,7 +314,7 @@ impl<'r, 'a> View<'r, 'a> {
         let Some(error) = self.peek(Part::Error) else { return Ok(None) };
         let is_error = signals.add_error(error);
         if signals.stated == Some(Ending::Ok) || !is_error {
-            // The status counts, so an error that contradicts it is left over.
+            // The status takes precedence, so a contradicting error is left unused.
             self.take_if(Part::Error, |_| (!is_error).then_some(()));
             return Ok(None);
         }
@@ -321,7 +322,8 @@ impl<'r, 'a> View<'r, 'a> {
         Ok(self.field(Part::Error).and_then(Field::text).map(Arc::from))
     }
 
-    /// Returns the argument of an operation. A program may write all fields for every operation, so a filled one is preferred.
+    /// Returns an operation's argument. A program may write all fields for every operation, so non-empty fields are
+    /// preferred.
     pub(crate) fn argument(&self, function: &str, signature: Signature) -> Option<Value> {
         let value = |part: Part| self.take(part).map_or(Some(Value::Nil), Datum::to_value);
         if !self.has(Part::Expected) && !self.has(Part::New) {
@@ -339,7 +341,7 @@ impl<'r, 'a> View<'r, 'a> {
             Signature::Cas if !is_pair => {
                 Some(Value::List([value(Part::Expected)?, first(&[Part::New, Part::Value])?].into()))
             }
-            // Porcupine's example has the value of a write in the first of two arguments.
+            // Porcupine's example puts the written value in the first of two arguments.
             Signature::Store if !self.has(Part::Value) && self.has(Part::New) => {
                 first(&[Part::New, Part::Expected])
             }
@@ -354,7 +356,8 @@ impl<'r, 'a> View<'r, 'a> {
     }
 }
 
-/// Converts the value of a compare-and-set that is written `1:2` or `1->2` to a pair. If `keeps_texts` is true, digits stay texts.
+/// Parses compare-and-set operands written as `1:2` or `1->2` into a pair. If `keeps_texts` is true, digits stay
+/// strings.
 pub(crate) fn split_swap(text: &str, keeps_texts: bool) -> Option<Value> {
     let parse = |text: &str| match cell::parse(text.trim().into()).to_value().unwrap_or_default() {
         Value::Int(_) | Value::Literal(_) if keeps_texts => Value::text(text.trim()),

@@ -1,36 +1,36 @@
-//! The words by which files say how an operation ended.
+//! Keywords that history files use to report an operation's outcome.
 //!
-//! No list of words is complete. So only a text that is a known word as a whole is definite. A word inside a text is a hint, and a
-//! text without one is unknown. Neither decides a verdict by itself: see `outcome`.
+//! No keyword list is complete, so only a whole-string match is definitive. A substring match is a hint, and a string
+//! with no match is unknown. Neither decides a verdict by itself; see `outcome`.
 
 use super::names::normalized;
 use crate::format::raw::Ending;
 use crate::format::syntax::datum::Datum;
 use crate::value::Value;
 
-/// Parts of the errors of networks and clusters. They say nothing about a key.
+/// Substrings of network and cluster errors, which reveal nothing about the key.
 const TRANSIENT: &str = "timeout timedout deadline maybe indeterminate ambiguous unavailable unreachable connect refused \
                          reset brokenpipe socket network transport lead quorum cancel interrupt closed shutdown shuttingdown \
                          stopped crash partition overload busy retry tryagain notready noanswer noreply noresponse dropped nosuchhost";
-/// Parts of the errors that may say that a key is absent.
+/// Substrings of errors that may mean the key is absent.
 const ABSENT: &str = "notfound nosuch notexist nonexist nokey novalue norows nodata noentry nonode enoent missing absent \
                       unknownkey keyerror notset notpresent cachemiss";
-/// Parts of the errors that may say that a condition did not hold.
+/// Substrings of errors that may mean a precondition failed.
 const MISMATCH: &str =
     "precondition didnotsucceed mismatch comparefailed casfail conditionalcheck badversion";
-/// Parts of the texts that speak of some failure.
+/// Substrings that indicate a generic failure.
 const FAILURE: &str = "error fail exception denied abort reject unknown";
 
-/// The meaning of the type of an event, or of the status of an operation.
+/// A parsed event type or operation status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StatusWord {
     /// The event is an invocation.
     Invoke,
     /// The event is a completion, and other fields say how the operation ended.
     Return,
-    /// The operation ended in this way.
+    /// The operation ended with the given status.
     Ended(Ending),
-    /// The operation failed, in a word that many programs also use after a timeout.
+    /// A failure keyword that many programs also use for timeouts.
     Unsuccessful,
     /// The status is true or false.
     Flag(bool),
@@ -39,7 +39,7 @@ pub(crate) enum StatusWord {
 }
 
 impl StatusWord {
-    /// Parses a word in any case.
+    /// Parses a keyword, ignoring case.
     #[inline]
     pub(crate) fn parse(word: &str) -> Option<Self> {
         Self::exact(word).or_else(|| Self::exact(&normalized(word))).or_else(|| {
@@ -66,7 +66,7 @@ impl StatusWord {
     }
 }
 
-/// The meaning of an error.
+/// The classification of a recorded error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ErrorKind {
     /// There was no error.
@@ -74,30 +74,30 @@ pub(crate) enum ErrorKind {
     None,
     /// The key does not exist, or the queue is empty.
     Absent,
-    /// The condition of the operation did not hold.
+    /// The operation's precondition did not hold.
     Mismatch,
     /// The operation did not take effect.
     Rejected,
-    /// The text is about the network or the cluster.
+    /// A network or cluster error.
     Transient,
-    /// A part of the text speaks of something absent.
+    /// The error contains a substring suggesting that something was absent.
     HintsAtAbsence,
-    /// A part of the text speaks of a condition.
+    /// The error contains a substring suggesting a failed precondition.
     HintsAtMismatch,
-    /// There was an error, and no text says which.
+    /// There was an error, but it has no message.
     Unspecified,
-    /// The text speaks of a failure, and of nothing else that is known.
+    /// The message indicates a failure, but nothing more specific.
     SomeFailure,
-    /// Any other text.
+    /// Any other error message.
     Unrecognized,
 }
 
 impl ErrorKind {
-    /// Classifies the text of an error.
+    /// Classifies an error message.
     pub(crate) fn from_text(written: &str) -> Self {
         let text = normalized(written);
         let has = |parts: &str| parts.split(' ').any(|part| text.contains(part));
-        // These are too short to be looked for inside other words.
+        // These keywords are too short for substring matching.
         let has_word = |known: &[&str]| {
             let mut words = written.split(|c: char| !c.is_alphanumeric());
             words.any(|word| known.iter().any(|known| word.eq_ignore_ascii_case(known)))
@@ -123,14 +123,14 @@ impl ErrorKind {
         }
     }
 
-    /// Classifies the content of a field for errors. Go writes most errors as `{}`.
+    /// Classifies the value of an error field. Go serializes most errors as `{}`.
     pub(crate) fn from_datum(datum: &Datum<'_>) -> Self {
         match (first_word(datum), datum) {
             (Some(word), _) => Self::from_text(word),
             (None, Datum::Value(Value::Literal(flag))) if &**flag == "true" => Self::Unspecified,
             (None, Datum::Map(Value::List(entries))) if entries.is_empty() => Self::Unrecognized,
             (None, _) if datum.is_zero() => Self::None,
-            // A code, or an object with a message. Nothing in it is definite.
+            // An error code or an object with a message. Matches are only hints.
             (None, _) => match datum.to_value().map(|value| Self::from_text(&value.to_string())) {
                 Some(Self::Absent) => Self::HintsAtAbsence,
                 Some(Self::Mismatch) => Self::HintsAtMismatch,
@@ -141,7 +141,7 @@ impl ErrorKind {
     }
 }
 
-/// Returns a word, or the one with which a list begins, as in `[:precondition "saw 3"]`.
+/// Returns the datum's word, or the first word of a list such as `[:precondition "saw 3"]`.
 pub(crate) fn first_word<'d>(datum: &'d Datum<'_>) -> Option<&'d str> {
     match datum {
         Datum::Value(Value::List(items)) => match items.first() {
@@ -152,10 +152,10 @@ pub(crate) fn first_word<'d>(datum: &'d Datum<'_>) -> Option<&'d str> {
     }
 }
 
-/// Returns an error with `*` for what differs between operations, which is its key and most numbers, and for marks that cannot
-/// stand in a flag. [`matches`] is true of the result and the error.
+/// Generalizes an error into a pattern that [`matches`] it. The key, most numbers, and characters not allowed in a flag
+/// become `*`.
 pub(crate) fn pattern(error: &str, key: Option<&str>) -> String {
-    /// The number of bytes after which the rest of an error is left out.
+    /// The length in bytes at which an error pattern is truncated.
     const BYTES_MAX: usize = 80;
     let key = key.filter(|key| !key.is_empty());
     let (mut pattern, mut rest, mut follows_code) = (String::new(), error.trim(), true);
@@ -189,7 +189,7 @@ pub(crate) fn pattern(error: &str, key: Option<&str>) -> String {
     if rest.is_empty() || pattern.ends_with('*') { pattern } else { pattern + "*" }
 }
 
-/// Returns true if a text is what a pattern says, in which `*` stands for any characters.
+/// Returns true if `text` matches `pattern`, where `*` matches any characters.
 pub(crate) fn matches(pattern: &str, text: &str) -> bool {
     let mut pieces = pattern.split('*');
     let Some(mut rest) = pieces.next().and_then(|first| text.trim().strip_prefix(first)) else {

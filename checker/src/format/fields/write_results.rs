@@ -1,11 +1,12 @@
-//! Finds out what the results of writes and deletes mean, and keeps them for the models that check them.
+//! Infers the meaning of write and delete results, and keeps them for the models that check them.
 //!
 //! ```text
 //! put x oak -> 7       the version of x            delete x -> true     x existed, or the delete succeeded
 //! put x elm -> oak     the value before
 //! ```
 //!
-//! The name of a field may settle that. Otherwise the meaning is a doubt, and a verdict must also hold without it.
+//! The field name may determine the meaning. Otherwise it is an ambiguity, and the verdict must also hold with the
+//! result ignored.
 
 use std::sync::Arc;
 
@@ -23,23 +24,23 @@ use crate::kv::access::ValueRef;
 use crate::sort::SharedSort;
 use crate::value::Value;
 
-/// The functions of the models that check such results.
+/// The functions of the models that check write results.
 const KEY_VALUE: [&str; 9] = ["read", "get", "r", "write", "put", "w", "cas", "append", "delete"];
 
-/// A result of a write or a delete, as its record has it.
+/// A write or delete result as recorded.
 #[derive(Clone, Debug)]
 pub(crate) enum RecordedResult {
-    /// The content of the field for results.
+    /// The value of the generic result field.
     Unnamed(Value),
-    /// The content of a field whose name says what it is.
+    /// The value of a field whose name determines its meaning.
     Named(WriteResult),
-    /// A version in the field with this name, which may also be one that the client chose.
+    /// A version and the name of its field. The client, rather than the store, may have chosen the version.
     Version(i64, Arc<str>),
-    /// The error or the flag of a delete that has failed because its key was absent.
+    /// An error or flag showing that a delete failed because its key was absent.
     NothingToDelete,
 }
 
-/// The results of a file, by the byte offsets of their records.
+/// A file's write results, keyed by the byte offset of their records.
 pub(crate) type RecordedResults = HashMap<usize, RecordedResult>;
 
 /// The completed operations of one function, each with its offset, and its result or nil.
@@ -53,7 +54,7 @@ pub(crate) fn interpret(
 ) -> Result<(), Refusal> {
     let table = Arc::clone(recording.table().expect("records become a table"));
     let names = table.function_names().clone();
-    // A versioned put names the version that it replaces, and its model reads the result.
+    // A versioned put specifies the version it replaces, and its model interprets the result.
     let is_versioned = |raw: RawOperation| {
         matches!(&*raw.function, "put" | "write")
             && matches!(raw.input.as_ref().and_then(pair), Some((_, Value::Int(_))))
@@ -92,7 +93,7 @@ pub(crate) fn interpret(
     Ok(())
 }
 
-/// Turns each delete that has found nothing into a read of an absent key, which every level and every format has.
+/// Rewrites each delete that found nothing as a read of an absent key, which all levels and formats support.
 fn read_in_place_of_deletes(recording: &mut Recording<'_>, recorded: &RecordedResults) {
     let is_empty_handed = |result: &RecordedResult| matches!(result, RecordedResult::NothingToDelete);
     if !recorded.values().any(is_empty_handed) {
@@ -124,8 +125,8 @@ fn completed_writes<'r>(recording: &'r Recording<'_>) -> impl Iterator<Item = (u
     completed.filter_map(|raw| Some((raw.completion?.offset, raw.into_owned())))
 }
 
-/// Takes the results out of the values of completions, for the functions of which most have one. A single write that completes
-/// with another value has got a wrong reply.
+/// Moves results out of completion values, for functions where most completions carry a result. An isolated write that
+/// completes with a different value counts as a wrong reply instead.
 fn move_from_values(recording: &mut Recording<'_>, recorded: &mut RecordedResults, given: &Columns) {
     let has_result = |raw: &RawOperation| {
         raw.output.as_ref().is_some_and(|it| *it != Value::Nil) && raw.output != raw.input
@@ -154,7 +155,7 @@ fn move_from_values(recording: &mut Recording<'_>, recorded: &mut RecordedResult
     });
 }
 
-/// Returns the results in fields with a name that says what they are.
+/// Interprets the results whose field name determines their meaning.
 fn interpret_named(
     recording: &mut Recording<'_>,
     recorded: &RecordedResults,
@@ -201,7 +202,7 @@ fn is_news(raw: &RawOperation, result: &Value) -> bool {
     *result != Value::Nil && Some(result) != raw.input.as_ref()
 }
 
-/// Returns the results of one function under the meaning that is given, or under the first that fits them.
+/// Interprets one function's results as `--map` specifies, or else with the first meaning that fits.
 fn interpret_unnamed(
     recording: &mut Recording<'_>,
     function: &str,
@@ -217,7 +218,7 @@ fn interpret_unnamed(
     let meanings = is_given.map_or_else(|| fitting_meanings(recording, function, completions), |it| vec![it]);
     let Some(meaning) = meanings.first().copied().filter(|_| has_model) else {
         let error = recording.source.error(*offset, format!("{returns}, which no built-in model checks"));
-        return Err(Refusal::from(error).with_remedies("to judge without it", [pairs("ignore")]));
+        return Err(Refusal::from(error).with_remedies("to check without it", [pairs("ignore")]));
     };
     if is_given.is_none() {
         let words = |meaning: &&str| match *meaning {
@@ -250,7 +251,7 @@ fn interpret_unnamed(
     Ok(completions.iter().filter_map(result).collect())
 }
 
-/// Returns the words of `--map` for what the results of a function may be.
+/// Returns the `--map` keys for the meanings that fit a function's results.
 fn fitting_meanings(
     recording: &Recording<'_>,
     function: &str,
@@ -272,7 +273,7 @@ fn fitting_meanings(
         *result == Value::Nil || written.contains(&(raw.key.clone(), Some(result.clone())))
     };
     let are_versions = function != "delete" && results().all(|result| matches!(result, Value::Int(_)));
-    // The first write of a key finds nothing there, so it has no number to return.
+    // The first write to a key has no previous value, so it would not return a number.
     let are_values = !are_versions && 2 * completions.iter().filter(was_written).count() > completions.len();
     [("version", are_versions), ("previous", are_values)]
         .into_iter()

@@ -1,25 +1,25 @@
-//! Reads the binary logs of Cobra: one for each client. Together they become the text format of PolySI.
+//! Converts Cobra's binary logs, one per client, to a single history in PolySI's text format.
 //!
-//! Every record begins with a letter, and numbers have eight bytes, the largest first: `S` and `C` with the transaction that begins
-//! or commits, `W` with the number of the write, the key and the value, `R` with the transaction and the write that were read, the key
-//! and the value. Writes have unique numbers, so these serve as values. Behind `S` and `C`, some logs have the time. It is left out,
-//! because the clocks of several clients prove no order.
+//! Each record is a letter followed by 8-byte big-endian integers. `S` (start) and `C` (commit) carry the transaction
+//! id. `W` carries the write id, key and value. `R` carries the transaction id and write id that were read, then the
+//! key and value. Write ids are unique, so they serve as values. Some logs add a timestamp to `S` and `C`. It is
+//! ignored, because clocks on different clients do not establish an order.
 
 use std::fmt::Write as _;
 
 use crate::hash::HashSet;
 
-/// The numbers that stand for the initial value in place of a transaction or a write.
+/// The sentinel transaction and write ids that denote the initial value.
 const INITIAL: [u64; 2] = [0xbebe_ebee, 0xdead_beef];
 
-/// The reason why a log of Cobra cannot be read.
+/// An error reading a Cobra log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{cause}")]
 #[non_exhaustive]
 pub struct CobraError {
     /// The index of the log.
     pub log: usize,
-    /// The cause of the error, with its place in the log.
+    /// The cause of the error and its position in the log.
     pub cause: String,
 }
 
@@ -31,24 +31,24 @@ struct CobraStep {
     transaction: u64,
 }
 
-/// Returns true if the first 18 bytes of a file are those of a log of Cobra: it begins with a transaction, and is not text.
+/// Returns true if the first 18 bytes look like a Cobra log: binary data that starts with a transaction.
 pub fn is_cobra_log(bytes: &[u8]) -> bool {
     let is_record = |at: usize| matches!(bytes[at], b'R' | b'W' | b'C');
     bytes.len() >= 18 && bytes[0] == b'S' && bytes[1..8].contains(&0) && (is_record(9) || is_record(17))
 }
 
-/// Converts the logs of Cobra's clients to one history in the format [`SESSION_TEXT`](crate::format::Format::SESSION_TEXT).
+/// Merges Cobra's per-client logs into one history in the [`SESSION_TEXT`](crate::format::Format::SESSION_TEXT) format.
 ///
 /// # Errors
-/// Returns an error for the first log that is incomplete, or is none of Cobra.
+/// Returns an error for the first log that is truncated or is not a Cobra log.
 pub fn cobra_to_text(logs: &[Vec<u8>]) -> Result<String, CobraError> {
     let mut clients = Vec::new();
     for (log, bytes) in logs.iter().enumerate() {
-        // The error of a log without times says more.
+        // The error from parsing without timestamps is more informative.
         let steps = read_log(bytes, false).or_else(|cause| read_log(bytes, true).map_err(|_| cause));
         clients.push(steps.map_err(|cause| CobraError { log, cause })?);
     }
-    // Stored certificates name a key by its first 63 bits, so these are used if they tell all keys apart.
+    // Stored certificates identify a key by its top 63 bits, so use those whenever they are unique.
     let keys: HashSet<u64> = clients.iter().flatten().map(|step| step.key).collect();
     let shift = u8::from(keys.iter().all(|key| !keys.contains(&(key ^ 1))));
     let mut text = String::new();
@@ -69,7 +69,7 @@ fn read_log(bytes: &[u8], has_times: bool) -> Result<Vec<CobraStep>, String> {
             b'R' => 4,
             _ => return Err(format!("unknown record {letter} at byte {}", bytes.len() - rest.len())),
         };
-        let (record, after) = after.split_at_checked(count * 8).ok_or("the last record is cut off")?;
+        let (record, after) = after.split_at_checked(count * 8).ok_or("the last record is truncated")?;
         let number =
             |index: usize| u64::from_be_bytes(record[index * 8..][..8].try_into().expect("eight bytes"));
         match letter {

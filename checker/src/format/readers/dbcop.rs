@@ -1,4 +1,4 @@
-//! Reads the JSON histories of dbcop: sessions of transactions, which read and write versions of variables.
+//! Reads dbcop's JSON histories: sessions of transactions that read and write versioned variables.
 
 use serde::Deserialize;
 
@@ -11,7 +11,7 @@ use crate::format::source::{LineCounter, Source};
 use crate::format::syntax::json;
 use crate::value::Value;
 
-/// Returns true if the first characters of a text are those of dbcop's histories.
+/// Returns true if the input starts like a dbcop history.
 pub(crate) fn recognizes(beginning: &str) -> bool {
     let text: String = beginning.split_whitespace().collect();
     text.starts_with(r#"[[{"events""#)
@@ -38,7 +38,7 @@ fn yes() -> bool {
     true
 }
 
-/// An event in one of the three ways in which dbcop has written it.
+/// An event in any of dbcop's three serialization formats.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum StoredEvent {
@@ -74,7 +74,7 @@ impl StoredEvent {
     }
 }
 
-/// Reads a history of dbcop.
+/// Reads a dbcop history.
 pub(crate) fn read(source: Source<'_>) -> Result<Recording<'_>, FormatError> {
     let is_bare = source.text.trim_start().starts_with('[');
     let parsed = match is_bare {

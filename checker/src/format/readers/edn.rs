@@ -1,6 +1,6 @@
 //! Reads Jepsen's operation maps from EDN: one per line, or all in one vector or list.
 //!
-//! Also reads records, comments, and the vectors `[process type f value]` of old histories of Knossos.
+//! Also handles Clojure records, comments, and the `[process type f value]` vectors in old Knossos histories.
 
 use std::ops::Range;
 
@@ -18,11 +18,11 @@ const EXPECTED: &str = "expected an operation map like {:process 1, :type :invok
 /// The fields of an operation that is written as a vector.
 const TUPLE: [&str; 4] = ["process", "type", "f", "value"];
 
-/// Returns true if a text begins like a history in EDN.
+/// Returns true if the input starts like an EDN history.
 pub(crate) fn recognizes(text: &str) -> bool {
     let inside = text.trim_start_matches(|c: char| c.is_whitespace() || matches!(c, '[' | '('));
     let map = inside.strip_prefix('{').map(str::trim_start);
-    // A row of a table may begin with a semicolon, too.
+    // A table row may also start with a semicolon.
     let is_comment = text.starts_with(';') && text.contains(['{', '[']);
     is_comment
         || is_tag(inside)
@@ -30,7 +30,8 @@ pub(crate) fn recognizes(text: &str) -> bool {
         || (text.starts_with(['[', '(']) && is_tuple(inside))
 }
 
-/// Returns true if a line begins with a tag such as `#jepsen.history.Op{`, not with a comment of another format.
+/// Returns true if a line starts with an EDN tag such as `#jepsen.history.Op{`, rather than another format's `#`
+/// comment.
 pub(crate) fn is_tag(line: &str) -> bool {
     let Some(rest) = line.strip_prefix('#') else { return false };
     let name = rest.split(['{', ' ', '[']).next().unwrap_or_default();
@@ -53,7 +54,7 @@ pub(crate) fn collection(source: Source<'_>) -> Option<usize> {
     (!is_tuple(inside)).then_some(parser.offset)
 }
 
-/// Reads the faults and nodes of an EDN text whose events have been read without an error.
+/// Extracts faults and node names from an EDN source that has already been parsed successfully.
 pub(crate) fn read_surroundings(source: Source<'_>) -> Surroundings {
     let (mut found, mut record) = (Surroundings::default(), Record::default());
     let mut records = EdnRecords::new(source, 0..source.text.len());
@@ -63,19 +64,19 @@ pub(crate) fn read_surroundings(source: Source<'_>) -> Surroundings {
     found
 }
 
-/// The operation maps of a part of a source.
+/// A stream of EDN operation maps from one chunk of a source.
 pub(crate) struct EdnRecords<'a> {
     source: Source<'a>,
     parser: EdnParser<'a>,
     lines: LineCounter,
-    /// The offset of the bracket around all events, until it is closed.
+    /// The offset of the opening bracket that encloses all events, while it is still open.
     around: Option<usize>,
-    /// True after the closing bracket of that collection.
+    /// True once the collection that encloses all events has been closed.
     is_closed: bool,
 }
 
 impl<'a> EdnRecords<'a> {
-    /// Returns the records of a part of a source. A collection must be read in one part.
+    /// Creates a reader for one chunk. If a collection encloses all events, the source must be read as a single chunk.
     pub(crate) fn new(source: Source<'a>, part: Range<usize>) -> Self {
         let (around, lines) = (collection(source), LineCounter::new(part.start));
         let parser = EdnParser::new(source.text, around.map_or(part.start, |bracket| bracket + 1)..part.end);
@@ -115,7 +116,7 @@ impl<'a> EdnRecords<'a> {
         if self.parser.offset - offset > bytes_max {
             return error(
                 offset,
-                format!("the event has more than {bytes_max} bytes, the largest size (line_bytes_max)"),
+                format!("the event has more than {bytes_max} bytes, the maximum size (line_bytes_max)"),
             );
         }
         Ok(true)

@@ -1,8 +1,8 @@
-//! Reads events from Jepsen's text logs and from `history.txt`: process, `:invoke`, `:read`, value, and perhaps an
-//! error, separated by tabs or spaces.
+//! Reads events from Jepsen text logs and `history.txt`. Each line holds a process, a type such as `:invoke`, a
+//! function such as `:read`, a value and an optional error, separated by tabs or spaces.
 //!
-//! A line without an operation is left out if it has the header of a log message, continues such a message or an error, or belongs
-//! to a stack trace. Any other line is an error.
+//! A line without an operation is skipped if it has a log header, continues a log message or error, or is part of a
+//! stack trace. Any other line is an error.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use crate::hash::HashMap;
 
 const LEVELS: [&str; 6] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
 
-/// Returns true if a line may belong to a log.
+/// Returns true if a line looks like part of a Jepsen log.
 pub(crate) fn recognizes(line: &str) -> bool {
     has_operation(line) || header_end(line).is_some()
 }
@@ -48,8 +48,7 @@ fn has_operation(line: &str) -> bool {
     false
 }
 
-/// Returns the offset of a log message after its header, for example `INFO jepsen.util - `, perhaps with a date and a
-/// thread.
+/// Returns the offset just past a log header such as `INFO jepsen.util - `, which may include a date and thread name.
 fn header_end(line: &str) -> Option<usize> {
     let mut level_seen = false;
     let mut offset = 0;
@@ -83,7 +82,7 @@ impl Piece for OutcomeLog {
     fn add_lines(&mut self, _: u64) {}
 }
 
-/// Reads a text log.
+/// Reads a Jepsen text log.
 pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, Refusal> {
     let gives_up = given.outcomes(OutcomeReading::Indeterminate).any(|text| text == NO_COMPLETION);
     let matching = if gives_up { Matching::Latest } else { Matching::Process };
@@ -96,7 +95,7 @@ pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<
     Ok(recording)
 }
 
-/// Reads the events of a part of a text log, and returns their outcomes.
+/// Reads the events in one chunk of a text log and returns their outcomes.
 fn read_events<'a>(
     source: Source<'a>,
     given: &Columns,
@@ -118,7 +117,7 @@ fn read_events<'a>(
     Ok(reader.outcomes)
 }
 
-/// Reads the faults of a text log. A log names no nodes.
+/// Extracts the faults from a text log. Text logs do not record nodes.
 pub(crate) fn read_surroundings(source: Source<'_>) -> Surroundings {
     let (mut found, mut lines) = (Surroundings::default(), source.lines_within(0..source.text.len()));
     while let Ok(Some(line)) = lines.next() {
@@ -139,14 +138,15 @@ struct LogReader<'g, 'a> {
     given: &'g Columns,
     outcomes: OutcomeLog,
     events: Events<'a>,
-    /// For each recorded function, the name by which the models know it.
+    /// Maps each recorded function name to its canonical name.
     functions: HashMap<&'a str, Arc<str>>,
-    /// True if the next line may belong to the last one, which is a log message, a fault, or an operation with an error.
+    /// True if the previous line may continue on the next: it was a log message, a fault, or an operation with an
+    /// error.
     may_continue: bool,
 }
 
 impl<'a> LogReader<'_, 'a> {
-    /// Adds the event of a line, or counts the line if it is a fault or a log message.
+    /// Adds the event on a line, or counts the line as a fault or log message.
     fn read_line(&mut self, line: SourceLine<'a>) -> Result<(), FormatError> {
         let mut before = None;
         let mut words = line.text.split_whitespace();
@@ -171,7 +171,7 @@ impl<'a> LogReader<'_, 'a> {
             return Ok(());
         }
         let Some(process) = process else {
-            // The message of another logger may contain such a word.
+            // A message from another logger may happen to contain an event type keyword.
             if function.is_none() && !line.text.contains("jepsen.util") {
                 return self.other_line(line);
             }
@@ -199,14 +199,14 @@ impl<'a> LogReader<'_, 'a> {
         Ok(())
     }
 
-    /// Returns true if a line belongs to the message that the last one began. Such a line has no header.
+    /// Returns true if a line has no header and continues the previous message.
     fn continues_message(&self, line: SourceLine<'_>) -> bool {
-        // In `history.txt`, this is the beginning of an operation, even of a corrupt one.
+        // In `history.txt`, this prefix starts an operation, even a corrupt one.
         let is_row = line.text.split_once('\t').is_some_and(|(first, _)| first.parse::<u64>().is_ok());
         self.may_continue && header_end(line.text).is_none() && !is_row
     }
 
-    /// Counts a log message, or returns an error if a line is neither that nor an operation.
+    /// Handles a line without an operation: counts it if it is a log message, and returns an error otherwise.
     fn other_line(&mut self, line: SourceLine<'_>) -> Result<(), FormatError> {
         let message = header_end(line.text).map(|end| &line.text[end..]);
         let looks_like_operation = message.is_some_and(|message| {
@@ -226,8 +226,8 @@ impl<'a> LogReader<'_, 'a> {
     }
 }
 
-/// Returns the event whose function is this word of a line, without that function. The value and the error message come after it.
-/// Returns also what the line says about the end of the operation.
+/// Parses the value and error message that follow the function name on a line. Returns the event, with its function
+/// unset, and the outcome information on the line.
 fn event<'a>(
     source: Source<'a>,
     line: SourceLine<'a>,

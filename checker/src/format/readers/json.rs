@@ -1,5 +1,5 @@
-//! Reads histories in JSON: events as Jepsen has them, objects that are the rows of a table, and Porcupine's operations and
-//! events. The first objects show which it is; all go through the same mapping of fields.
+//! Reads JSON histories: Jepsen-style events, table rows as objects, and Porcupine operations and events. The variant
+//! is detected from the first objects, and all variants share the same field mapping.
 
 use std::ops::Range;
 
@@ -23,28 +23,28 @@ use crate::format::syntax::datum::Datum;
 use crate::hash::IndexMap;
 use crate::value::Value;
 
-/// The names of the objects that are the input and the output of an operation.
+/// The field names recognized for an operation's nested input and output objects.
 const NESTED: [(Scope, &[&str]); 2] = [
     (Scope::Input, &["input", "request", "args", "in"]),
     (Scope::Output, &["output", "response", "result", "reply", "out"]),
 ];
-/// The number of objects, and of bytes, in which these are looked for.
+/// The maximum number of objects and bytes scanned for nested inputs and outputs.
 const SEARCHED_MAX: (usize, usize) = (50, 1 << 16);
-/// The number of objects in which results of Rust are looked for.
+/// The maximum number of objects scanned for serialized Rust `Result` values.
 const RESULTS_SEARCHED_MAX: usize = 1_000;
 
-/// Returns true if a text begins with an object of JSON, perhaps in an array.
+/// Returns true if the input starts with a JSON object, possibly inside an array.
 pub(crate) fn recognizes(text: &str) -> bool {
     let inside = text.trim_start_matches(|c: char| c.is_whitespace() || c == '[');
     inside.strip_prefix('{').is_some_and(|object| object.trim_start().starts_with('"'))
 }
 
-/// Returns the records of a JSON text, as they are written.
+/// Returns the records of a JSON source without flattening or converting any fields.
 fn plain_records<'a>(source: Source<'a>, arrangement: &Arrangement) -> JsonRecords<'a> {
     JsonRecords::new(source, JsonObjects::new(source, arrangement, 0..source.text.len()), Dialect::default())
 }
 
-/// Returns the place of the records in a text, and the names of the fields of an object around them.
+/// Returns how the records are arranged in the source, and the field names of the wrapper object, if any.
 fn arrangement(source: Source<'_>, given: &Columns) -> Result<(Arrangement, Vec<String>), FormatError> {
     let plain = (Arrangement::from_text(source.text), Vec::new());
     let Some(fields) = wrapper_fields(source.text) else { return Ok(plain) };
@@ -73,8 +73,8 @@ fn arrangement(source: Source<'_>, given: &Columns) -> Result<(Arrangement, Vec<
     }
 }
 
-/// Returns the scope of the fields in a field of a record, if it is an object that describes an input or an output. Any other
-/// object is a value.
+/// Returns the scope for a field's members if it is a nested input or output object. Any other object is treated as a
+/// value.
 fn inner_scope(field: &Field<'_>, given: &Columns) -> Option<Scope> {
     let scope = match given.role(Scope::Top, &field.name) {
         Role::Holds { part: Part::Value, rank: 0, .. } => Scope::Input,
@@ -94,14 +94,14 @@ fn inner_scope(field: &Field<'_>, given: &Columns) -> Option<Scope> {
     entries.iter().any(is_known).then_some(scope)
 }
 
-/// Returns the fields whose objects are the input and the output of an operation, and true if records are Porcupine's events.
+/// Returns the fields that hold nested input and output objects, and whether the records are Porcupine events.
 fn nested_fields(mut records: JsonRecords<'_>, given: &Columns) -> (Vec<(String, Scope)>, bool) {
     let (mut record, mut scopes, mut has_map_values) = (Record::default(), IndexMap::default(), false);
     for _ in 0..SEARCHED_MAX.0 {
         if record.offset > SEARCHED_MAX.1 || records.next(&mut record) != Ok(true) {
             break;
         }
-        // Beside a value, a request only describes the operation.
+        // If there is a value field, a request field is only descriptive.
         let has_value = record.fields.iter().any(|field| normalized(&field.name) == "value");
         for field in &record.fields {
             if normalized(&field.name) == "value" && is_event(&record) {
@@ -116,7 +116,8 @@ fn nested_fields(mut records: JsonRecords<'_>, given: &Columns) -> (Vec<(String,
         }
     }
     let has_input = scopes.values().any(|scope| *scope == Some(Scope::Input));
-    // Beside an input, an output counts even if the first ones are empty, or have no known field.
+    // If there is a nested input, treat the output as nested even if the first outputs are empty or have no known
+    // field.
     let is_output = |name: &str| {
         let is_given = matches!(given.role(Scope::Top, name), Role::Holds { rank: 0, .. } | Role::Harmless);
         has_input && !is_given && NESTED[1].1.contains(&normalized(name).as_str())
@@ -125,11 +126,12 @@ fn nested_fields(mut records: JsonRecords<'_>, given: &Columns) -> (Vec<(String,
         let scope = scope.or(is_output(&name).then_some(Scope::Output))?;
         Some((name, scope))
     });
-    // What is written as an object is read as one.
+    // If written values are objects, so are the values that reads return.
     (nested.filter(|_| has_input || !has_map_values).collect(), false)
 }
 
-/// Returns true if the first record has only strings, even for its start. Such a file was made from a table, and has no types.
+/// Returns true if every field of the first record is a string, even the start time. Such a file was exported from an
+/// untyped table.
 fn has_only_strings(mut records: JsonRecords<'_>, given: &Columns) -> bool {
     let mut first = Record::default();
     let is_start = |field: &Field<'_>| {
@@ -141,8 +143,8 @@ fn has_only_strings(mut records: JsonRecords<'_>, given: &Columns) -> bool {
         && first.fields.iter().any(is_start)
 }
 
-/// Returns true if each output is a `Result` of Rust, which serde writes as `{"Ok": value}` or `{"Err": error}`. Go's `{"Ok": true}`
-/// looks the same, so one of them must have something else than a flag.
+/// Returns true if each output is a Rust `Result`, which serde writes as `{"Ok": value}` or `{"Err": error}`. Go's
+/// `{"Ok": true}` looks the same, so at least one output must hold something other than a flag.
 fn has_rust_results(mut records: JsonRecords<'_>, nested: &[(String, Scope)]) -> bool {
     let (mut record, mut has_value) = (Record::default(), false);
     let is_output = |field: &&Field<'_>| {
@@ -165,7 +167,8 @@ fn has_rust_results(mut records: JsonRecords<'_>, nested: &[(String, Scope)]) ->
     has_value
 }
 
-/// Reads a history in JSON. `format` is the one that the recording reports; without it, the fields decide.
+/// Reads a JSON history. `format` sets the format that the recording reports; if `None`, it is inferred from the
+/// fields.
 pub(crate) fn read<'a>(
     source: Source<'a>,
     format: Option<Format>,
@@ -200,7 +203,7 @@ pub(crate) fn read<'a>(
     Ok(recording)
 }
 
-/// Reads the faults and nodes of a JSON text whose events have been read without an error.
+/// Extracts faults and node names from a JSON source that has already been parsed successfully.
 pub(crate) fn read_surroundings(source: Source<'_>) -> Surroundings {
     let mut found = Surroundings::default();
     let Ok((arrangement, _)) = arrangement(source, &Columns::default()) else { return found };

@@ -1,11 +1,11 @@
-//! Reads the usual JSON object of a history faster than a full parser can: its fields are whole numbers, nulls, booleans,
-//! and strings without escape sequences. Any other object is left to serde_json, which also finds the errors.
+//! A fast path for flat JSON objects that contain only integers, nulls, booleans and strings without escapes. Any other
+//! object falls back to serde_json, which also reports errors.
 
 use crate::format::fields::record::Record;
 use crate::format::syntax::datum::PlainDatum;
 use crate::format::syntax::digits::leading_number;
 
-/// Adds the fields of an object to a record. After `None`, the record may have some of them.
+/// Parses an object's fields into `record`. If this returns `None`, the record may be partially filled.
 #[inline]
 pub(super) fn read<'a>(text: &'a str, record: &mut Record<'a>) -> Option<()> {
     let mut scanner = Scanner { text, offset: 0 };
@@ -21,7 +21,7 @@ pub(super) fn read<'a>(text: &'a str, record: &mut Record<'a>) -> Option<()> {
     }
 }
 
-/// A position in the text of an object.
+/// A cursor over the text of a JSON object.
 struct Scanner<'a> {
     text: &'a str,
     offset: usize,
@@ -34,7 +34,7 @@ impl<'a> Scanner<'a> {
         self.text.as_bytes().get(self.offset).copied()
     }
 
-    /// Skips a sign of punctuation, and one space after it.
+    /// Skips the given punctuation character and one optional space.
     #[inline(always)]
     fn skip(&mut self, sign: u8) -> Option<()> {
         (self.peek()? == sign).then(|| self.offset += 1)?;
@@ -52,7 +52,8 @@ impl<'a> Scanner<'a> {
         content.get(..length).filter(|_| content.as_bytes()[length] == b'"')
     }
 
-    /// Reads a value. Of a number with a fraction it reads the whole part, and then the caller finds no punctuation.
+    /// Reads a scalar. For a fractional number it consumes only the integer part, so the caller then fails to find a
+    /// delimiter.
     #[inline(always)]
     fn scalar(&mut self) -> Option<PlainDatum<'a>> {
         let (length, datum) = match self.text.as_bytes().get(self.offset..)? {

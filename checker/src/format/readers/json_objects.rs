@@ -1,5 +1,5 @@
-//! Finds the objects of a JSON text that are the records of a history: one after the other, in an array, or in the one array of
-//! an object that has other data beside it.
+//! Locates the history records in a JSON source: concatenated objects, a top-level array, or the single array in a
+//! wrapper object.
 
 use std::ops::Range;
 
@@ -11,19 +11,19 @@ use crate::format::source::{LineCounter, Source, SourceLine, SourceLines};
 use crate::format::syntax::brackets::collection_end;
 use crate::format::syntax::json::JsonName;
 
-/// The way in which a text holds its objects.
+/// How the objects are laid out in a JSON source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Arrangement {
     /// Each line is an object.
     Lines,
-    /// Objects follow each other, each on several lines.
+    /// Concatenated objects, each spanning several lines.
     Sequence,
-    /// This range of the text is an array of objects.
+    /// An array of objects at this byte range.
     Array(Range<usize>),
 }
 
 impl Arrangement {
-    /// Returns the arrangement of a text that is not wrapped in an object.
+    /// Detects the layout of a source that has no wrapper object.
     pub(crate) fn from_text(text: &str) -> Self {
         let content = text.trim_start();
         match content.lines().next().map(str::trim_end) {
@@ -34,7 +34,7 @@ impl Arrangement {
     }
 }
 
-/// Returns the fields of an object that is the whole text, each with the range of its value. `None` for any other text.
+/// If `text` is a single JSON object, returns its field names and the byte ranges of their values.
 pub(crate) fn wrapper_fields(text: &str) -> Option<Vec<(String, Range<usize>)>> {
     let offset = |rest: &str| text.len() - rest.len();
     let (mut rest, mut fields) = (text.trim_start().strip_prefix('{')?, Vec::new());
@@ -53,7 +53,7 @@ pub(crate) fn wrapper_fields(text: &str) -> Option<Vec<(String, Range<usize>)>> 
     }
 }
 
-/// The part of the text that must come next.
+/// The token that the parser expects next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Expected {
     /// The opening bracket.
@@ -64,25 +64,25 @@ enum Expected {
     Comma,
     /// An element after a comma.
     Element,
-    /// The end.
+    /// The end of input.
     Nothing,
-    /// The next object of a sequence, or the end.
+    /// The next concatenated object, or the end of input.
     Object,
 }
 
-/// The objects of a part of a JSON text.
+/// A stream of objects from one chunk of a JSON source.
 pub(crate) struct JsonObjects<'a> {
     source: Source<'a>,
-    /// The lines, if each is an object.
+    /// The line iterator, if the source has one object per line.
     lines: Option<SourceLines<'a>>,
-    /// The text that is left otherwise.
+    /// The unread byte range, if the source is not line-delimited.
     rest: Range<usize>,
     counter: LineCounter,
     expected: Expected,
 }
 
 impl<'a> JsonObjects<'a> {
-    /// Returns the objects of a part of a source. Only lines can be read in several parts.
+    /// Creates a reader for one chunk. Only line-delimited sources can be split into several chunks.
     pub(crate) fn new(source: Source<'a>, arrangement: &Arrangement, part: Range<usize>) -> Self {
         let lines = (*arrangement == Arrangement::Lines).then(|| source.lines_within(part.clone()));
         let (rest, expected) = match arrangement {

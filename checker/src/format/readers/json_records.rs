@@ -1,5 +1,4 @@
-//! Turns JSON objects into records. The input and the output of an operation may be objects with fields of their own, as in
-//! Porcupine's JSON.
+//! Converts JSON objects to records. An operation's input and output may be nested objects, as in Porcupine's JSON.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -17,18 +16,18 @@ use crate::format::syntax::datum::Datum;
 use crate::format::syntax::json::{self, DatumSeed, JsonName};
 use crate::format::syntax::values::ValueBuilder;
 
-/// The way in which the fields of objects are read.
+/// Options that control how JSON fields are interpreted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Dialect {
-    /// The fields whose objects are opened, each with the scope of the fields in it.
+    /// The nested objects to flatten, each with the scope assigned to its fields.
     pub(crate) nested: Vec<(String, Scope)>,
-    /// True if a string is read like the cell of a table, so that `"1"` is 1.
+    /// True if strings are parsed like table cells, so that `"1"` becomes 1.
     pub(crate) has_cells: bool,
-    /// True if the field `Ok` of an output holds its value.
+    /// True if outputs are Rust `Result`s, whose `Ok` field holds the value.
     pub(crate) has_rust_results: bool,
 }
 
-/// The records of a part of a JSON text.
+/// A stream of records from one chunk of a JSON source.
 pub(crate) struct JsonRecords<'a> {
     source: Source<'a>,
     objects: JsonObjects<'a>,
@@ -37,12 +36,12 @@ pub(crate) struct JsonRecords<'a> {
 }
 
 impl<'a> JsonRecords<'a> {
-    /// Returns the records of some objects.
+    /// Creates a reader that converts `objects` to records.
     pub(crate) fn new(source: Source<'a>, objects: JsonObjects<'a>, dialect: Dialect) -> Self {
         Self { source, objects, dialect, builder: ValueBuilder::default() }
     }
 
-    /// Replaces the fields of a record by those of any object.
+    /// Parses an arbitrary object with serde_json, replacing the fields of `record`.
     fn parse(&mut self, object: SourceLine<'a>, record: &mut Record<'a>) -> Result<(), FormatError> {
         record.fields.clear();
         let mut parser = serde_json::Deserializer::from_str(object.text);
@@ -81,7 +80,7 @@ impl<'a> Records<'a> for JsonRecords<'a> {
     }
 }
 
-/// Adds the fields of an object to a record. Returns any other value as a datum.
+/// Deserializes an object's fields into a record. Any other JSON value is returned as a datum.
 struct FieldsSeed<'s, 'a> {
     record: &'s mut Record<'a>,
     builder: &'s mut ValueBuilder,
@@ -97,7 +96,7 @@ impl<'a> DeserializeSeed<'a> for FieldsSeed<'_, 'a> {
     }
 }
 
-/// Defines methods of a visitor that return the datum of a scalar.
+/// Defines visitor methods that convert a scalar to a datum.
 macro_rules! visit_scalars {
     ($($method:ident($kind:ty)),*) => {$(
         fn $method<E: serde::de::Error>(self, scalar: $kind) -> Result<Self::Value, E> {

@@ -1,7 +1,7 @@
-//! Recognizes the format of a text, and reads it with the reader of that format.
+//! Detects a history's format and dispatches to the matching reader.
 //!
-//! To add a format, give it a name in `catalog.rs`, a reader here, and its lines in [`detect`] and [`read`]. A reader whose
-//! records have named fields only delivers them to `fields`.
+//! To add a format, declare it in `catalog.rs`, write a reader here, and register it in [`detect`] and [`read`]. If its
+//! records have named fields, the reader only needs to pass them to `fields`.
 
 pub(crate) mod cobra;
 mod dbcop;
@@ -26,7 +26,7 @@ use super::source::{Source, beginning};
 use super::surroundings::Surroundings;
 use edn::EdnRecords;
 
-/// The endings of file names that mean a format if the content does not decide.
+/// File extensions used as a fallback when the format cannot be detected from the content.
 const EXTENSIONS: [(Format, &[&str]); 5] = [
     (Format::JSON_LINES, &["jsonl", "json", "ndjson"]),
     (Format::JEPSEN_EDN, &["edn"]),
@@ -34,10 +34,10 @@ const EXTENSIONS: [(Format, &[&str]); 5] = [
     (Format::COMPACT_TSV, &["tsv"]),
     (Format::CSV, &["csv"]),
 ];
-/// The number of bytes by which a format is recognized.
+/// The number of leading bytes examined for format detection.
 const EXAMINED_BYTES: usize = 2_000;
 
-/// Reads a text in a format, or else in the one that it is recognized as.
+/// Reads a source in the given format, or auto-detects the format if none is given.
 pub(crate) fn read<'a>(
     source: Source<'a>,
     format: Option<Format>,
@@ -60,7 +60,8 @@ pub(crate) fn read<'a>(
     Ok(recording)
 }
 
-/// Detects the format of a text by its content, or else by its name. All kinds of JSON but dbcop's count as JSON Lines.
+/// Detects the format from the content, falling back to the file name. All JSON except dbcop's is reported as JSON
+/// Lines.
 fn detect(source: Source<'_>, given: &Columns) -> Result<Format, FormatError> {
     let is_content = |line: &&str| !line.trim().is_empty() && (!line.starts_with('#') || edn::is_tag(line));
     let first = source.text.lines().find(is_content);
@@ -94,7 +95,7 @@ fn detect(source: Source<'_>, given: &Columns) -> Result<Format, FormatError> {
         .ok_or_else(|| undetected(source, first))
 }
 
-/// Returns the error for a text that no format recognizes, with an example of the one that is nearest to its first line.
+/// Builds the error for an unrecognized format, with an example of the format that best matches the first line.
 fn undetected(source: Source<'_>, line: Option<&str>) -> FormatError {
     let names = Format::ALL.map(Format::name).join(", ");
     let nearest = match line {
@@ -117,7 +118,7 @@ fn undetected(source: Source<'_>, line: Option<&str>) -> FormatError {
 }
 
 impl Recording<'_> {
-    /// Reads the faults of the history and the nodes of its operations. JSON Lines, EDN and Jepsen's logs have them.
+    /// Reads the history's faults and the node of each operation. Supported for JSON Lines, EDN and Jepsen logs.
     pub fn surroundings(&self) -> Surroundings {
         match self.format() {
             it if it == Format::JSON_LINES => json::read_surroundings(self.source),

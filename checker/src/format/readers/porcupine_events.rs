@@ -1,5 +1,5 @@
-//! Joins Porcupine's events into operations. `{"Kind":false,"Value":input,"Id":7}` is a call, and the event with `"Kind":true` and
-//! the same `Id` is its return. The order of the events is their time.
+//! Joins Porcupine events into operations. `{"Kind":false,"Value":input,"Id":7}` is a call, and the event with
+//! `"Kind":true` and the same `Id` is its return. An event's position serves as its timestamp.
 
 use std::borrow::Cow;
 
@@ -10,17 +10,17 @@ use crate::format::syntax::datum::Datum;
 use crate::hash::IndexMap;
 use crate::value::Value;
 
-/// The operations of a list of events, whose values have the scope of an input.
+/// Adapts a stream of Porcupine events into one record per operation. Event values must be in the input scope.
 pub(crate) struct JoinedEvents<'a, R> {
     source: Source<'a>,
     events: R,
     /// The number of events that have been read.
     count: i64,
-    /// The calls that have not returned, by their ids.
+    /// The outstanding calls, keyed by id.
     open: IndexMap<Cow<'a, str>, Record<'a>>,
 }
 
-/// Returns the position of a field of the event itself.
+/// Returns the index of the top-level field `name`.
 fn position(record: &Record<'_>, name: &str) -> Option<usize> {
     record.fields.iter().position(|field| field.scope == Scope::Top && field.name.eq_ignore_ascii_case(name))
 }
@@ -33,7 +33,7 @@ pub(crate) fn is_event(record: &Record<'_>) -> bool {
 }
 
 impl<'a, R: Records<'a>> JoinedEvents<'a, R> {
-    /// Returns the operations of some events.
+    /// Creates an adapter that joins `events` into operations.
     pub(crate) fn new(source: Source<'a>, events: R) -> Self {
         Self { source, events, count: 0, open: IndexMap::default() }
     }

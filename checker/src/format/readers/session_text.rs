@@ -1,6 +1,7 @@
-//! Reads the text histories of PolySI, Plume and their relatives: one step per line, `r(key,value,session,transaction)` or `w(…)`.
+//! Reads the text format of PolySI, Plume and related tools: one step per line, `r(key,value,session,transaction)` or
+//! `w(…)`.
 //!
-//! The transaction -1 stands for all that aborted.
+//! All aborted transactions share the id -1.
 
 use std::ops::Range;
 
@@ -15,17 +16,17 @@ use crate::format::source::Source;
 use crate::hash::IndexMap;
 use crate::value::Value;
 
-/// The number that Plume gives to the steps of aborted transactions.
+/// The transaction id that Plume uses for aborted transactions.
 const ABORTED: i128 = -1;
 /// The length of the shortest step, `r(0,0,0,0)`.
 const STEP_BYTES_MIN: usize = 10;
 
-/// Returns true if a line is a step.
+/// Returns true if a line parses as a transaction step.
 pub(crate) fn recognizes(line: &str) -> bool {
     parse(line).is_some()
 }
 
-/// Parses a line. Returns true for a write, and the key, the value, the session and the transaction.
+/// Parses a line into `(is_write, [key, value, session, transaction])`.
 #[inline]
 fn parse(line: &str) -> Option<(bool, [i128; 4])> {
     let (is_write, mut rest) = match line.as_bytes().trim_ascii() {
@@ -41,7 +42,7 @@ fn parse(line: &str) -> Option<(bool, [i128; 4])> {
     rest.is_empty().then_some((is_write, numbers))
 }
 
-/// Splits a whole number of 64 bits, with or without a sign, from the beginning of a text.
+/// Parses a leading 64-bit integer with an optional sign, and returns it with the remaining input.
 #[inline]
 fn split_number(text: &[u8]) -> Option<(i128, &[u8])> {
     let (is_negative, digits) = match text {
@@ -65,10 +66,10 @@ fn value(number: i128) -> Value {
 
 /// Reads a history with one step per line.
 pub(crate) fn read(source: Source<'_>) -> Result<Recording<'_>, FormatError> {
-    // Steps of one transaction may be apart, and numbers of transactions may repeat in other sessions. Each aborted step is a
-    // transaction of its own, so its line is a part of the name.
+    // A transaction's steps need not be adjacent, and sessions may reuse transaction ids. Each aborted step is a
+    // separate transaction, so its line is part of the map key.
     let mut transactions: IndexMap<(i128, i128, u64), SessionTransaction> = IndexMap::default();
-    // The stretches of consecutive steps of one transaction, each with the index of that transaction.
+    // Runs of consecutive steps from the same transaction, each with the transaction's index.
     let mut stretches: Vec<(usize, Range<usize>)> = Vec::new();
     let (mut steps, mut last_name) = (SessionSteps::default(), None);
     steps
@@ -109,7 +110,7 @@ pub(crate) fn read(source: Source<'_>) -> Result<Recording<'_>, FormatError> {
     sessions::recording(source, Format::SESSION_TEXT, sessions.into_values().collect(), steps)
 }
 
-/// Moves the steps of each transaction together, so that there is one stretch for each, in the order of the transactions.
+/// Reorders the steps so that each transaction occupies one contiguous range, in transaction order.
 fn join_stretches(stretches: &mut Vec<(usize, Range<usize>)>, steps: &mut SessionSteps) {
     stretches.sort_by_key(|(transaction, _)| *transaction);
     let (mut joined, mut moved) = (Vec::new(), Vec::with_capacity(steps.steps.len()));

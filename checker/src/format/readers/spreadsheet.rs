@@ -1,6 +1,7 @@
-//! Reads tables with a header, whose columns are separated by commas, semicolons, tabs or bars.
+//! Reads tables that have a header row and are delimited by commas, semicolons, tabs or pipes.
 //!
-//! Titles above the header, empty rows, comments and repeated headers are left out. Any other row is an event or an operation.
+//! Titles above the header, empty rows, comments and repeated headers are skipped. Every other row is an event or an
+//! operation.
 
 use std::borrow::Cow;
 
@@ -17,20 +18,21 @@ use crate::format::recording::Recording;
 use crate::format::source::{LineCounter, Source, beginning};
 use crate::format::syntax::cell;
 
-/// The number of lines in which the header is looked for, and the number of its bytes that are looked at.
+/// Limits for header detection: the number of lines searched, and the bytes examined per line.
 const HEADER_MAX: (usize, usize) = (30, 1 << 14);
 
-/// The line of a table that names its columns.
+/// A table's header row.
 #[derive(Clone, Copy)]
 struct Header {
     offset: usize,
     delimiter: u8,
-    /// The set of the parts that it names.
+    /// A bit set of the parts that have a column.
     parts: u32,
 }
 
 impl Header {
-    /// Returns the first line that names the most parts. `None` if the text has only blank lines and comments.
+    /// Finds the first line with the most recognized column names. Returns `None` if there are only blank lines and
+    /// comments.
     fn find(text: &str, given: &Columns) -> Option<Self> {
         let is_content = |line: &&str| !line.trim().is_empty() && !line.starts_with('#');
         let headers = text.lines().filter(is_content).take(HEADER_MAX.0).map(|line| {
@@ -38,7 +40,7 @@ impl Header {
             let line = beginning(line, HEADER_MAX.1);
             let count = |mark: &u8| line.bytes().filter(|byte| byte == mark).count();
             let delimiter = [b'|', b'\t', b';', b','].into_iter().max_by_key(count).unwrap_or(b',');
-            // A long text is no name, and a line of JSON is no header.
+            // A long string is not a column name, and a JSON line is not a header.
             let names = line.split(char::from(delimiter)).filter(|name| {
                 name.len() < 100 && !name.trim_start_matches([':', '"', ' ']).contains([':', '{'])
             });
@@ -56,7 +58,7 @@ impl Header {
         best
     }
 
-    /// Returns true if the header names an operation, and its type or its times.
+    /// Returns true if the header has columns for the operation name and for either its type or its times.
     fn is_sufficient(self) -> bool {
         let has = |part: Part| self.parts & part.bit() != 0;
         let has_type = has(Part::Type) || has(Part::Status);
@@ -68,7 +70,7 @@ fn unquoted(name: &str) -> &str {
     name.trim().trim_matches('"')
 }
 
-/// Returns true if one of the first lines of a text is the header of a history.
+/// Returns true if one of the first lines looks like the header of a history table.
 pub(crate) fn recognizes(text: &str, given: &Columns) -> bool {
     Header::find(text, given).is_some_and(Header::is_sufficient)
 }
@@ -111,7 +113,7 @@ impl<'a> TableRows<'a> {
         Self { source, start: header.offset, reader, row, names, lines }
     }
 
-    /// Reads the next row, and returns its byte offset. `None` after the last.
+    /// Reads the next row and returns its byte offset, or `None` at the end of input.
     fn read_row(&mut self) -> Result<Option<usize>, FormatError> {
         let (text, source) = (self.source.text, self.source);
         let mut offset =
@@ -130,7 +132,7 @@ impl<'a> TableRows<'a> {
         Ok(self.reader.read_record(&mut self.row).map_err(invalid)?.then_some(offset))
     }
 
-    /// Returns the cells of the row at a byte offset, without blanks. Those without quotes are not copied.
+    /// Returns the trimmed cells of the row at `offset`. Unquoted cells are borrowed from the source.
     fn cells(&self, mut offset: usize) -> impl Iterator<Item = Cow<'a, str>> {
         let text = self.source.text;
         self.row.iter().map(move |cell| {
@@ -144,7 +146,7 @@ impl<'a> TableRows<'a> {
         })
     }
 
-    /// Takes the names of the columns from the row at a byte offset. pandas writes its index as a first column without a name.
+    /// Reads the column names from the row at `offset`. pandas writes its index as an unnamed first column.
     fn read_header(&mut self, offset: usize) {
         let mut names: Vec<Cow<'a, str>> = Vec::new();
         for (number, name) in (1..).zip(self.cells(offset)) {
@@ -158,7 +160,7 @@ impl<'a> TableRows<'a> {
         self.names = names;
     }
 
-    /// Returns true if the row has no operation: it is empty, a ruler, or the header again.
+    /// Returns true if the row is empty, a separator line, or a repeated header.
     fn is_filler(&self) -> bool {
         let is_ruler = |cell: &str| cell.trim().chars().all(|c| matches!(c, '-' | '=' | ':'));
         let is_name = |(cell, name): (&str, &Cow<'_, str>)| unquoted(cell) == name || cell.is_empty();

@@ -1,8 +1,8 @@
 //! Reads the compact TSV, one operation per line: client, call, return (-1 if it never returned), kind, key, value.
 //!
-//! The kinds are get, put and append for lists (`g`, `p`, `a`), and read, write and cas for registers (`r`, `w`,
-//! `c`). A list is the concatenation of its elements. The value of a cas is `old:new`. An empty value is nil. `#`
-//! begins a comment. The stamps decide, not the order of the lines. A large table is read in parts, in parallel.
+//! The kinds are get, put and append for lists (`g`, `p`, `a`), and read, write and cas for registers (`r`, `w`, `c`).
+//! A list is the concatenation of its elements, a cas value is `old:new`, and an empty value is nil. `#` starts a
+//! comment. Operations are ordered by timestamp, not by line. Large tables are read in parallel chunks.
 
 use std::ops::Range;
 
@@ -30,7 +30,7 @@ pub(crate) fn recognizes(line: &str) -> bool {
         && parse_kind(columns[3]).is_some()
 }
 
-/// Splits a line as a spreadsheet saves it: a column may have quotes, and empty columns may follow.
+/// Splits a line saved by a spreadsheet, which may quote cells and add trailing empty columns.
 fn saved_columns(line: &str) -> Vec<&str> {
     let columns = line.split('\t').map(str::trim);
     let mut columns: Vec<&str> = columns
@@ -42,10 +42,10 @@ fn saved_columns(line: &str) -> Vec<&str> {
     columns
 }
 
-/// The largest number of digits that always fits into 64 bits.
+/// The maximum number of decimal digits guaranteed to fit in a `u64`.
 const SAFE_DIGITS: usize = 19;
 
-/// Parses a number of digits only. `None` for the largest number, which is reserved for [`NEVER`].
+/// Parses an unsigned decimal integer. Rejects `u64::MAX`, which is reserved for [`NEVER`].
 fn whole_number(text: &str) -> Option<u64> {
     let mut number = 0u64;
     for byte in text.bytes() {
@@ -80,7 +80,7 @@ fn parse_parts<'a>(source: Source<'a>, parts: &[Range<usize>]) -> Result<Rows<'a
     all.finish()
 }
 
-/// Reads a part of a table up to the first line with an error.
+/// Reads one chunk of a table, stopping at the first error.
 fn read_rows<'a>(source: Source<'a>, part: Range<usize>, table: &mut Table<'a>) -> Result<(), FormatError> {
     table.reserve(source.estimated_lines(part.clone()));
     let mut lines = source.lines_within(part);
@@ -99,8 +99,8 @@ fn read_rows<'a>(source: Source<'a>, part: Range<usize>, table: &mut Table<'a>) 
     Ok(())
 }
 
-/// Parses a line. `None` if it is not as programs write it, see [`parse_saved_row`]. All columns but the last are parsed as they come, which is
-/// faster than searching for the tabs, because they are short.
+/// The fast path for parsing a line. Returns `None` unless the line is in canonical form; see [`parse_saved_row`]. All
+/// columns but the last are short, so parsing them in place is faster than searching for tabs first.
 fn parse_row(line: &str) -> Option<Cells<'_>> {
     let (process, rest) = number_and_tab(line.as_bytes())?;
     let (invoked, rest) = number_and_tab(rest)?;
@@ -139,7 +139,7 @@ fn number_and_tab(text: &[u8]) -> Option<(u64, &[u8])> {
     Some((halves.wrapping_mul(10_000 << 32 | 1) >> 32, rest))
 }
 
-/// Does the same as [`number_and_tab`], digit by digit.
+/// Like [`number_and_tab`], but parses one digit at a time.
 fn long_number_and_tab(text: &[u8]) -> Option<(u64, &[u8])> {
     let mut number = 0u64;
     for (at, byte) in text.iter().enumerate() {
@@ -158,7 +158,7 @@ fn long_number_and_tab(text: &[u8]) -> Option<(u64, &[u8])> {
     None
 }
 
-/// Parses a line that [`parse_row`] rejects, or returns its error.
+/// The slow path for lines that [`parse_row`] rejects. Returns an error if the line is malformed.
 #[cold]
 fn parse_saved_row<'a>(source: Source<'_>, line: SourceLine<'a>) -> Result<Cells<'a>, FormatError> {
     let columns = saved_columns(line.text);
@@ -225,7 +225,7 @@ mod tests {
         }
     }
 
-    /// Reads a text in parts that begin at the given lines.
+    /// Reads `text` in chunks that start at the given lines.
     fn read_in_parts<'a>(text: &'a str, begins: &[usize]) -> Result<Rows<'a>, FormatError> {
         let source = Source::new("t", text.as_bytes(), Limits { operations_max: 6, ..Limits::default() })?;
         let offset = |line: usize| text.split_inclusive('\n').take(line).map(str::len).sum::<usize>();

@@ -1,10 +1,10 @@
 //! Finds the closing bracket of a JSON collection before a parser sees it. This bounds depth and size, and
 //! reports a missing bracket at the beginning of the collection.
 
-/// The largest depth of nested collections.
+/// The maximum nesting depth of collections.
 pub(crate) const DEPTH_MAX: usize = 32;
 
-/// Returns the end of the first collection of a text, or an error with its offset. Skips brackets in strings.
+/// Returns the end offset of the first collection in `text`, or an error and its offset. Ignores brackets in strings.
 pub(crate) fn collection_end(text: &str, bytes_max: usize) -> Result<usize, (usize, String)> {
     let mut expected: Vec<u8> = Vec::new();
     let mut bytes = text.bytes().enumerate();
@@ -12,7 +12,7 @@ pub(crate) fn collection_end(text: &str, bytes_max: usize) -> Result<usize, (usi
         if index >= bytes_max {
             return Err((
                 0,
-                format!("the event has more than {bytes_max} bytes, the largest size (line_bytes_max)"),
+                format!("the event has more than {bytes_max} bytes, the maximum size (line_bytes_max)"),
             ));
         }
         match byte {

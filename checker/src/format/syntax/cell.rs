@@ -1,4 +1,4 @@
-//! Parses values that are recorded as plain text, as in the cells of a table.
+//! Parses values recorded as untyped text, such as table cells.
 
 use std::borrow::Cow;
 
@@ -6,14 +6,14 @@ use super::datum::Datum;
 use super::{edn, json};
 use crate::value::Value;
 
-/// The ways in which programs and databases print an absent value, in any case.
+/// How programs and databases print a missing value. Matched case-insensitively.
 const ABSENT: [&str; 8] = ["", "nil", "null", "none", "<nil>", "<null>", "(nil)", "\\N"];
-/// The ways in which R, pandas and spreadsheets print it.
+/// How R, pandas and spreadsheets print a missing value.
 const NOT_AVAILABLE: [&str; 3] = ["NA", "N/A", "NaN"];
-/// The texts that a spreadsheet shows for a failed formula.
+/// The strings that a spreadsheet shows for a failed formula.
 const FORMULA_ERRORS: [&str; 7] = ["#DIV/0!", "#N/A", "#NAME?", "#NULL!", "#NUM!", "#REF!", "#VALUE!"];
 
-/// Parses a cell without blanks around it: nothing, a number, a boolean, a collection in JSON or EDN, or else a text.
+/// Parses a trimmed cell as nil, a number, a boolean, or a JSON or EDN collection, falling back to a string.
 pub(crate) fn parse(text: Cow<'_, str>) -> Datum<'_> {
     let is = |word: &str| text.eq_ignore_ascii_case(word);
     if let Some(number) = number(&text) {
@@ -34,21 +34,22 @@ pub(crate) fn parse(text: Cow<'_, str>) -> Datum<'_> {
     }
 }
 
-/// Returns true for words in parentheses that say why there is no value, such as `(not found)`. EDN would read them as a list.
+/// Returns true for a parenthesized note that explains a missing value, such as `(not found)`. EDN would parse it as a
+/// list.
 fn is_remark(text: &str) -> bool {
     const DENIALS: [&str; 7] = ["no", "not", "empty", "missing", "absent", "timeout", "error"];
     let inner = text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')).unwrap_or_default();
     inner.split(' ').any(|word| DENIALS.iter().any(|denial| word.eq_ignore_ascii_case(denial)))
 }
 
-/// Returns true for the texts that stand for an absent value.
+/// Returns true if `text` denotes an absent value.
 pub(crate) fn is_absent(text: &str) -> bool {
     ABSENT.into_iter().any(|word| text.eq_ignore_ascii_case(word)) || NOT_AVAILABLE.contains(&text)
 }
 
-/// Parses a number. `007`, `2.10` and `1e5` are names rather than numbers, and a float would not keep a long fraction.
+/// Parses a number. Rejects `007`, `2.10` and `1e5`, which are likely identifiers, and fractions too long for a float.
 pub(crate) fn number(text: &str) -> Option<Value> {
-    /// The number of digits that a float always keeps.
+    /// The number of decimal digits that an `f64` always preserves.
     const DIGITS_MAX: usize = 15;
     let digits = text.strip_prefix('-').unwrap_or(text);
     if !digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.')) {
@@ -71,21 +72,21 @@ pub(crate) fn number(text: &str) -> Option<Value> {
     }
 }
 
-/// Returns true if a spreadsheet could take a cell for a formula, with or without the quotes at its beginning. Such a cell is
-/// written behind an apostrophe.
+/// Returns true if a spreadsheet could treat the cell as a formula, ignoring leading quotes. Writers escape such cells
+/// with a leading apostrophe.
 pub(crate) fn is_formula(cell: &str) -> bool {
     cell.trim_start_matches(['\'', '"', ' ']).starts_with(['=', '+', '-', '@'])
         && cell.parse::<i64>().is_err()
 }
 
-/// Returns a key or a value without the apostrophe that keeps it from being a formula.
+/// Strips the leading apostrophe that stops a spreadsheet from treating a cell as a formula.
 #[inline]
 pub(crate) fn unmarked(cell: &str) -> &str {
     cell.strip_prefix('\'').filter(|rest| is_formula(rest)).unwrap_or(cell)
 }
 
-/// Returns the error of a formula with which a text begins, such as `#REF!`.
+/// Returns an error message if `text` starts with a spreadsheet formula error such as `#REF!`.
 pub(crate) fn formula_error(text: &str) -> Option<String> {
     let error = FORMULA_ERRORS.into_iter().find(|error| text.starts_with(error))?;
-    Some(format!("the cell shows {error}, the error of a formula; restore its value"))
+    Some(format!("the cell shows {error}, a formula error; restore its value"))
 }

@@ -1,37 +1,37 @@
-//! The content of a field, before it is known which part of an operation the field holds.
+//! A parsed field value whose role in the operation is not yet known.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::value::Value;
 
-/// The content of a field. Texts stay in the source.
+/// A parsed field value. Strings borrow from the source.
 #[derive(Clone, Debug)]
 pub(crate) enum Datum<'a> {
     /// Nil, a number, a boolean, a list or a set.
     Value(Value),
-    /// A map, as [`Value::map`] returns it.
+    /// A map, as built by [`Value::map`].
     Map(Value),
     /// A string or a symbol.
     Text(Cow<'a, str>),
-    /// A keyword of EDN, with its colon.
+    /// An EDN keyword, including its colon.
     Keyword(&'a str),
-    /// A pair that a tag marks as a key and its value, such as `#clojure.lang.MapEntry[6 nil]`.
+    /// A tagged key-value pair, such as `#clojure.lang.MapEntry[6 nil]`.
     Pair(Option<Arc<str>>, Option<Value>),
-    /// Something that no [`Value`] can hold, such as `#object[…]`.
+    /// Anything that cannot be represented as a [`Value`], such as `#object[…]`.
     Unsupported,
 }
 
 impl<'a> Datum<'a> {
-    /// The content of an empty field.
+    /// The value of an empty field.
     pub(crate) const NIL: Self = Self::Value(Value::Nil);
 
-    /// Returns the datum of a value that a parser has built.
+    /// Wraps a parsed value. `None` becomes `Unsupported`.
     pub(crate) fn from_value(value: Option<Value>) -> Self {
         value.map_or(Self::Unsupported, Self::Value)
     }
 
-    /// Returns the value. Keywords keep their colon, so that `:a` and `"a"` differ. `None` if no [`Value`] can hold it.
+    /// Converts the datum to a [`Value`], if it is representable. Keywords keep their colon, so `:a` and `"a"` differ.
     pub(crate) fn to_value(&self) -> Option<Value> {
         match self {
             Self::Value(value) | Self::Map(value) => Some(value.clone()),
@@ -42,7 +42,7 @@ impl<'a> Datum<'a> {
         }
     }
 
-    /// Returns the text of a string, a symbol, or a keyword without its colon.
+    /// Returns the text of a string, symbol or keyword, without a keyword's colon.
     pub(crate) fn word(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),
@@ -51,7 +51,7 @@ impl<'a> Datum<'a> {
         }
     }
 
-    /// Returns a word, a number or a boolean as a text.
+    /// Returns a word, number or boolean as a string.
     pub(crate) fn scalar(&self) -> Option<Cow<'a, str>> {
         match self {
             Self::Text(text) => Some(text.clone()),
@@ -66,7 +66,7 @@ impl<'a> Datum<'a> {
         matches!(self, Self::Value(Value::Nil))
     }
 
-    /// Returns true for what a program writes into a field that it does not use, see [`is_zero`].
+    /// Returns true for the zero values that programs write to unused fields. See [`is_zero`].
     pub(crate) fn is_zero(&self) -> bool {
         match self {
             Self::Value(value) | Self::Map(value) => is_zero(value),
@@ -75,7 +75,7 @@ impl<'a> Datum<'a> {
         }
     }
 
-    /// Returns the truth of a boolean, of 0 and 1, or of words such as `yes`.
+    /// Interprets the datum as a boolean, also accepting 0, 1 and words such as `yes`.
     pub(crate) fn flag(&self) -> Option<bool> {
         match self.scalar()?.to_ascii_lowercase().as_str() {
             "true" | "1" | "yes" | "y" | "t" => Some(true),
@@ -85,7 +85,7 @@ impl<'a> Datum<'a> {
     }
 }
 
-/// A datum that owns nothing, so that it is passed in registers.
+/// A non-owning datum that can be passed in registers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PlainDatum<'a> {
     Nil,
@@ -108,7 +108,7 @@ impl<'a> From<PlainDatum<'a>> for Datum<'a> {
     }
 }
 
-/// Returns true for nil, 0, false, an empty text and an empty list: Go writes them for the unused fields of a struct.
+/// Returns true for nil, 0, false, the empty string and the empty list, which Go writes for unused struct fields.
 pub(crate) fn is_zero(value: &Value) -> bool {
     match value {
         Value::Nil => true,

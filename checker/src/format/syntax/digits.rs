@@ -1,9 +1,9 @@
-//! Reads the digits at the beginning of a text in one pass.
+//! Parses the leading digits of a string in one pass.
 
 /// The number of digits that always fit into 64 bits.
 const DIGITS_MAX: usize = 19;
 
-/// Returns the number of digits with which a text begins, and their value. `None` if there are none, or if it has more than 63 bits.
+/// Returns the length and value of the leading digits in `text`, or `None` if there are none or they overflow an `i64`.
 #[inline]
 pub(crate) fn leading_number(text: &[u8]) -> Option<(usize, i64)> {
     let (mut length, mut number) = (0, 0u64);

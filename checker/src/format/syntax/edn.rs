@@ -1,7 +1,8 @@
-//! Parses EDN, and what Clojure prints beyond it, in one pass and without a tree.
+//! A single-pass parser for EDN and Clojure's printer extensions. Builds no syntax tree.
 //!
-//! A checker only compares values. So a literal that no [`Value`] has, such as a character, a ratio, `##Inf` or a number of more
-//! than 64 bits, becomes a text. `5N` and `5M` are 5. A tag before a string or a map is left out, as in `#uuid "…"`.
+//! The checker only compares values, so literals that a [`Value`] cannot represent become strings: characters, ratios,
+//! `##Inf` and numbers wider than 64 bits. `5N` and `5M` parse as 5. A tag before a string or map is ignored, as in
+//! `#uuid "…"`.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -18,7 +19,7 @@ use crate::value::Value;
 /// The byte offset of an error, and its cause.
 pub(crate) type EdnError = Box<(usize, String)>;
 
-/// Parses a whole text. `None` if it is no EDN, or if no [`Value`] can hold it.
+/// Parses all of `text` as EDN. Returns `None` if it is invalid or cannot be represented as a [`Value`].
 pub(crate) fn parse_value(text: &str) -> Option<Value> {
     let mut parser = EdnParser::new(text, 0..text.len());
     let datum = parser.datum().ok()?;
@@ -26,10 +27,10 @@ pub(crate) fn parse_value(text: &str) -> Option<Value> {
     datum.to_value().filter(|_| parser.peek().is_none())
 }
 
-/// A position in a text of EDN.
+/// A cursor-based EDN parser.
 #[derive(Debug)]
 pub(crate) struct EdnParser<'a> {
-    /// The text up to the end of the part that is parsed.
+    /// The source text, truncated at the end of the range being parsed.
     text: &'a str,
     /// The byte offset of the next form.
     pub(crate) offset: usize,
@@ -43,7 +44,7 @@ pub(crate) struct EdnParser<'a> {
 /// Returns true for the bytes that end a symbol, a keyword or a number.
 #[inline]
 fn ends_token(byte: u8) -> bool {
-    /// A table needs no branch.
+    /// A lookup table, to avoid branches.
     const ENDS: [bool; 256] = {
         let (mut ends, mut byte) = ([false; 256], 0u8);
         while byte < 128 {
@@ -62,7 +63,7 @@ fn invalid(offset: usize, cause: &str) -> EdnError {
 }
 
 impl<'a> EdnParser<'a> {
-    /// Returns a parser for a part of a text.
+    /// Creates a parser for a byte range of `text`.
     pub(crate) fn new(text: &'a str, part: Range<usize>) -> Self {
         let (offset, builder) = (part.start, ValueBuilder::default());
         Self { text: &text[..part.end], offset, depth: 0, outermost: offset, builder }
@@ -78,7 +79,7 @@ impl<'a> EdnParser<'a> {
         &self.text[self.offset..]
     }
 
-    /// Skips blanks, commas, comments and discarded forms.
+    /// Skips whitespace, commas, comments and discarded forms.
     #[inline]
     pub(crate) fn skip_blanks(&mut self) -> Result<(), EdnError> {
         loop {
@@ -104,7 +105,7 @@ impl<'a> EdnParser<'a> {
         Ok(self.rest().len() < rest.len())
     }
 
-    /// Enters a collection or a tag whose opening has this many bytes.
+    /// Enters a collection or tag, consuming an opening delimiter of length `bytes`.
     pub(crate) fn enter(&mut self, bytes: usize) -> Result<(), EdnError> {
         if self.depth == 0 {
             self.outermost = self.offset;
@@ -116,7 +117,7 @@ impl<'a> EdnParser<'a> {
         Ok(())
     }
 
-    /// Leaves the innermost collection and returns true if its closing bracket comes next.
+    /// If `bracket` comes next, consumes it, leaves the innermost collection and returns true.
     #[inline]
     pub(crate) fn leaves(&mut self, bracket: u8) -> Result<bool, EdnError> {
         self.skip_blanks()?;
@@ -126,7 +127,7 @@ impl<'a> EdnParser<'a> {
         Ok(is_closed)
     }
 
-    /// Takes the text up to the next blank or bracket.
+    /// Consumes the text up to the next whitespace or bracket.
     #[inline]
     pub(crate) fn token(&mut self) -> &'a str {
         let rest = self.rest();
@@ -135,8 +136,8 @@ impl<'a> EdnParser<'a> {
         &rest[..length]
     }
 
-    /// Takes the next entry of a map with its comma, if it is written in the usual way: a keyword, a space, and a keyword, a whole
-    /// number, nil or a plain string. Returns the name, the value, and the text of the value. This is faster than two forms.
+    /// A fast path for common map entries: a keyword, a space, and then a keyword, integer, nil or plain string.
+    /// Consumes the entry and its comma, and returns the name, the value and the value's source text.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the entry stays in registers")]
     pub(crate) fn usual_entry(&mut self) -> Option<(&'a str, PlainDatum<'a>, &'a str)> {
@@ -198,7 +199,7 @@ impl<'a> EdnParser<'a> {
         }
     }
 
-    /// Parses the items of a collection, and returns their mark in the builder.
+    /// Parses a collection's items into the builder and returns the index of the first one.
     fn items(&mut self, opening: usize, bracket: u8) -> Result<usize, EdnError> {
         self.enter(opening)?;
         let mark = self.builder.begin();
@@ -237,7 +238,7 @@ impl<'a> EdnParser<'a> {
             }
             // `##Inf`, `##NaN` and the variable `#'a/b`.
             Some(b'#' | b'\'') => Ok(Datum::Text(self.token().into())),
-            // An object as old versions of Clojure print it.
+            // An object as printed by old versions of Clojure.
             Some(b'<') => {
                 self.offset += self.rest().find('>').ok_or_else(|| invalid(start, "invalid tag"))? + 1;
                 Ok(Datum::Unsupported)
@@ -276,8 +277,8 @@ impl<'a> EdnParser<'a> {
     }
 }
 
-/// Returns the character that the text after a backslash stands for, and the number of its bytes. A backslash that begins no
-/// escape sequence stands for itself, as in a regular expression.
+/// Decodes the escape sequence after a backslash, returning the character and the bytes consumed. If the sequence is
+/// not recognized, the backslash is literal, as in a regular expression.
 fn escaped(text: &str) -> (char, usize) {
     let unit = |at: usize| u16::from_str_radix(text.get(at..at + 4)?, 16).ok();
     match text.as_bytes().first() {
@@ -299,7 +300,7 @@ fn escaped(text: &str) -> (char, usize) {
     }
 }
 
-/// Returns the meaning of a form with a tag.
+/// Interprets a tagged form.
 fn tagged<'a>(tag: &str, inner: Datum<'a>) -> Datum<'a> {
     let is_pair = tag.ends_with("MapEntry") || tag.to_ascii_lowercase().ends_with("tuple");
     match inner {
@@ -330,10 +331,10 @@ fn atom(token: &str) -> Option<Datum<'_>> {
     })
 }
 
-/// Parses a number that is not a plain whole one of 64 bits.
+/// Parses any number other than a plain 64-bit integer.
 #[cold]
 fn rare_number(token: &str) -> Option<Datum<'_>> {
-    /// The length of a decimal number that a float always keeps.
+    /// The maximum length of a decimal literal that an `f64` always preserves.
     const EXACT_BYTES_MAX: usize = 16;
     let is_whole = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let signed = token.strip_prefix('+').unwrap_or(token);

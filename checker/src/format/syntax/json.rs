@@ -1,4 +1,4 @@
-//! Parses JSON into data and values. An object becomes a list of its keys and values, sorted by key.
+//! Parses JSON into `Datum` and `Value`. An object becomes a list of its entries, sorted by key.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,7 +9,7 @@ use super::datum::Datum;
 use super::values::ValueBuilder;
 use crate::value::Value;
 
-/// Parses a whole text. `None` if it is no JSON, or if no [`Value`] can hold it.
+/// Parses all of `text` as JSON. Returns `None` if it is invalid or cannot be represented as a [`Value`].
 pub(crate) fn parse_value(text: &str) -> Option<Value> {
     let mut parser = serde_json::Deserializer::from_str(text);
     let datum = DatumSeed(&mut ValueBuilder::default()).deserialize(&mut parser).ok()?;
@@ -25,7 +25,7 @@ pub(crate) fn cause(text: &str, error: &serde_json::Error) -> (usize, String) {
     (offset.min(text.len()), message.split(" at line ").next().unwrap_or(&message).to_owned())
 }
 
-/// A text that borrows from the source if it has no escape sequence.
+/// A JSON string that borrows from the source unless it contains escapes.
 pub(crate) struct JsonName<'a>(pub(crate) Cow<'a, str>);
 
 impl<'de> Deserialize<'de> for JsonName<'de> {

@@ -1,4 +1,4 @@
-//! The ways in which files write values: JSON, EDN, the cells of tables, and times. Nothing here knows of operations.
+//! Value syntax: JSON, EDN, table cells and timestamps. This layer knows nothing about operations.
 
 pub(crate) mod brackets;
 pub(crate) mod cell;

@@ -1,4 +1,4 @@
-//! Parses recorded times: whole numbers, fractions, exponents and dates. Times are exact, so their order is the recorded one.
+//! Parses recorded times: integers, decimals, scientific notation and dates. Parsing is exact, so order is preserved.
 
 use chrono::{DateTime, FixedOffset};
 
@@ -7,7 +7,7 @@ use crate::value::Value;
 
 const BILLION: u32 = 1_000_000_000;
 
-/// A time or a duration in the unit of its file. A date counts in nanoseconds since 1970.
+/// A timestamp or duration in the file's time unit. Dates are stored as nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment {
     whole: u64,
@@ -15,19 +15,19 @@ pub(crate) struct Moment {
     pub(crate) notation: Notation,
 }
 
-/// The way in which a time is written.
+/// How a timestamp is written in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Notation {
-    /// A number with all its digits.
+    /// A number at full precision.
     Number,
-    /// A large number whose exponent stands for digits that are missing, as in `1.7E+18`.
+    /// A large number in scientific notation that has lost digits, such as `1.7E+18`.
     Rounded,
     /// A date with a time of day.
     Date,
 }
 
 impl Moment {
-    /// Parses a time. `None` if the datum is no date and no number, or if it is negative.
+    /// Parses a timestamp. Returns `None` unless the datum is a date or a non-negative number.
     #[inline]
     pub(crate) fn parse(datum: &Datum<'_>) -> Option<Self> {
         match datum {
@@ -40,7 +40,7 @@ impl Moment {
         }
     }
 
-    /// Returns true for the times that stand for "never": the largest numbers of 63 and of 64 bits.
+    /// Returns true for the sentinel times that mean "never": `i64::MAX` and `u64::MAX`.
     pub(crate) fn is_never(self) -> bool {
         self.whole == u64::MAX || self.whole == i64::MAX.cast_unsigned()
     }
@@ -50,13 +50,13 @@ impl Moment {
         u128::from(self.whole) * u128::from(BILLION) + u128::from(self.billionths)
     }
 
-    /// Returns a time with the same notation, given in billionths of the unit. `None` if it is too large.
+    /// Returns a copy set to `exact`, in billionths of the unit, or `None` on overflow.
     pub(crate) fn with_exact(self, exact: u128) -> Option<Self> {
         let whole = u64::try_from(exact / u128::from(BILLION)).ok()?;
         Some(Self { whole, billionths: u32::try_from(exact % u128::from(BILLION)).ok()?, ..self })
     }
 
-    /// Converts a number in a unit of this many nanoseconds to nanoseconds. `None` if it is too large.
+    /// Converts from units of `unit_ns` nanoseconds to nanoseconds. Returns `None` on overflow.
     pub(crate) fn in_nanoseconds(self, unit_ns: u32) -> Option<Self> {
         match self.notation {
             Notation::Date => Some(self),
@@ -69,14 +69,14 @@ impl Moment {
 
 /// Parses a number such as `17`, `0.25` or `1.5e9`.
 fn decimal(text: &str) -> Option<Moment> {
-    /// From this exponent on, spreadsheets show a number with fewer digits than it has.
+    /// The smallest exponent at which spreadsheets drop digits from a number.
     const ROUNDED_EXPONENT_MIN: i32 = 10;
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, i32::from(exponent.parse::<i8>().ok()?)),
         None => (text, 0),
     };
     let (whole, fraction) = mantissa.split_once(['.', ',']).unwrap_or((mantissa, ""));
-    // `1,234` may be a fraction or more than a thousand.
+    // In `1,234`, the comma may be a decimal or a thousands separator.
     let is_ambiguous = mantissa.contains(',') && fraction.len() == 3 && whole.len() <= 3 && whole != "0";
     let digits = || whole.bytes().chain(fraction.bytes());
     if is_ambiguous || digits().next().is_none() || !digits().all(|byte| byte.is_ascii_digit()) {
@@ -91,9 +91,9 @@ fn decimal(text: &str) -> Option<Moment> {
     Moment { whole: 0, billionths: 0, notation }.with_exact(exact)
 }
 
-/// Parses a date as in RFC 3339, or as Go, Java, Python and SQL print it. One without an offset is in UTC.
+/// Parses a date in RFC 3339 format, or as printed by Go, Java, Python or SQL. Assumes UTC if there is no offset.
 fn date(text: &str) -> Option<Moment> {
-    // Go adds the name of the zone and a monotonic clock, and Java the name of the zone in brackets.
+    // Go appends the zone name and a monotonic clock value. Java appends the zone name in brackets.
     let end = text.match_indices(' ').nth(2).map(|(at, _)| at).or_else(|| text.find('['));
     let text = text[..end.unwrap_or(text.len())].replace(',', ".");
     let parsed = ["", "Z", ":00"].into_iter().find_map(|zone| (text.clone() + zone).parse().ok());
@@ -102,17 +102,18 @@ fn date(text: &str) -> Option<Moment> {
     Some(Moment { whole, billionths: 0, notation: Notation::Date })
 }
 
-/// The conversion of all times of a file to whole stamps. It keeps their order; times that become equal count as concurrent.
+/// An order-preserving conversion from a file's times to integer timestamps. Times that become equal count as
+/// concurrent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StampScale {
-    /// The time of stamp 0, and the time between two stamps, in billionths. `None` if all times are whole numbers.
+    /// The time of timestamp 0 and the size of one tick, in billionths. `None` if all times are already integers.
     origin_and_step: Option<(u128, u128)>,
 }
 
-/// The range of some times, and the way in which they are written.
+/// The range and notation of the times seen so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TimeSpan {
-    /// The whole parts of the earliest time and of the latest one.
+    /// The integer parts of the earliest and latest times.
     range: Option<(u64, u64)>,
     has_fractions: bool,
     has_dates: bool,
@@ -128,7 +129,7 @@ impl TimeSpan {
         self.has_dates |= time.notation == Notation::Date;
     }
 
-    /// Returns the scale for these times. Whole numbers are their own stamps.
+    /// Returns the scale for these times. Integer times are used as timestamps unchanged.
     pub(crate) fn scale(self) -> StampScale {
         let Some((earliest, latest)) = self.range.filter(|_| self.has_fractions || self.has_dates) else {
             return StampScale { origin_and_step: None };
@@ -143,7 +144,7 @@ impl TimeSpan {
 }
 
 impl StampScale {
-    /// Returns the stamp of one of the times.
+    /// Converts one of the file's times to an integer timestamp.
     #[inline]
     pub(crate) fn stamp(self, time: Moment) -> u64 {
         self.origin_and_step.map_or(time.whole, |(origin, step)| {

@@ -1,25 +1,26 @@
-//! Builds the values of one file with few allocations.
+//! Builds a file's values while minimizing allocations.
 
 use std::sync::Arc;
 
 use crate::value::Value;
 
-/// The number of short texts that are remembered.
+/// The number of slots in the short-string cache.
 const TEXTS: usize = 64;
-/// The length of the longest text that is remembered, in bytes.
+/// The maximum length of a cached string, in bytes.
 const TEXT_BYTES_MAX: usize = 12;
 
 /// The state that a parser keeps between values.
 #[derive(Debug, Default)]
 pub(crate) struct ValueBuilder {
-    /// The items of the open collections, the innermost last. `None` stands for one that no [`Value`] can hold.
+    /// A stack of the items in all open collections, innermost last. `None` marks an item that a [`Value`] cannot
+    /// represent.
     items: Vec<Option<Value>>,
-    /// Short texts that were built before. Each step of a transaction begins with one of a few.
+    /// A cache of short strings. Every transaction step starts with one of only a few.
     texts: Vec<Option<Arc<str>>>,
 }
 
 impl ValueBuilder {
-    /// Returns a value that is a text.
+    /// Returns a string value, reusing a cached allocation if possible.
     pub(crate) fn text(&mut self, text: &str) -> Value {
         if text.len() > TEXT_BYTES_MAX {
             return Value::text(text);
@@ -32,7 +33,7 @@ impl ValueBuilder {
         }
     }
 
-    /// Begins a collection, and returns the mark with which it is ended.
+    /// Starts a collection, and returns the mark to pass when ending it.
     pub(crate) fn begin(&self) -> usize {
         self.items.len()
     }
@@ -54,7 +55,7 @@ impl ValueBuilder {
         self.items.drain(mark..).collect()
     }
 
-    /// Ends a map. `None` also if it has a key twice.
+    /// Ends a map. Returns `None` if it has an unsupported item or a duplicate key.
     pub(crate) fn map(&mut self, mark: usize) -> Option<Value> {
         let mut items = self.items(mark)?.into_iter();
         Value::map(std::iter::from_fn(|| items.next().zip(items.next())).collect())

@@ -1,7 +1,7 @@
-//! Converts a recorded history to another format, so that reading the result gives the same operations.
+//! Converts a recorded history to another format, such that its operations round-trip.
 //!
-//! At the same stamp, invocations come before completions, because operations whose intervals touch are concurrent.
-//! If the format cannot hold an operation, the conversion fails.
+//! At equal timestamps, invocations are written before completions, because operations whose intervals touch are
+//! concurrent. Conversion fails if the format cannot represent an operation.
 
 use std::collections::BTreeMap;
 
@@ -15,17 +15,17 @@ use crate::format::recording::Recording;
 use crate::history::{OpId, ProcessId, op_id};
 use crate::sort::SharedSort;
 
-/// The reason why a format cannot hold a recorded history.
+/// The error returned when the target format cannot represent a history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{file}:{line}: {format} cannot hold this operation: {cause}")]
 pub struct Inexpressible {
-    /// The name of the recorded history, as in errors.
+    /// The history's name, as shown in error messages.
     pub file: String,
     /// The line of the operation's invocation.
     pub line: u64,
-    /// The format that cannot hold the operation.
+    /// The format that cannot represent the operation.
     pub format: Format,
-    /// The part of the operation that the format cannot hold.
+    /// Why the format cannot represent the operation.
     pub cause: String,
 }
 
@@ -41,7 +41,7 @@ impl Recording<'_> {
     /// ```
     ///
     /// # Errors
-    /// Returns an error for the first operation that the format cannot hold, and for formats that can only be read.
+    /// Returns an error if the format is read-only, or for the first operation that it cannot represent.
     pub fn converted(&self, format: Format) -> Result<String, Inexpressible> {
         if let Some((offset, cause)) = self.remarks.other_keys.first() {
             let line = self.source.error(*offset, "").line;
@@ -74,7 +74,7 @@ impl Recording<'_> {
         write_tsv(&history).map_err(|error| self.inexpressible(format, op_id(error.operation), error.cause))
     }
 
-    /// Writes every event as a line, in an order from which the same operations are read.
+    /// Writes one line per event, ordered so that the operations round-trip.
     fn to_lines(
         &self,
         format: Format,
@@ -103,7 +103,7 @@ impl Recording<'_> {
             if completes {
                 open.remove(&process);
             } else if let Some(before) = open.insert(process, id) {
-                // A table does not say when a client gave up an indeterminate operation. A list of events must.
+                // A table does not record when a client abandoned an indeterminate operation, but an event list must.
                 write_event(before, true)?;
             }
             write_event(id, completes)?;
@@ -111,8 +111,7 @@ impl Recording<'_> {
         Ok(text)
     }
 
-    /// Returns the invocation (`false`) and the completion (`true`) of every operation, in the order in which they
-    /// are written.
+    /// Returns the invocation (`false`) and completion (`true`) of every operation, in output order.
     fn event_order(&self, format: Format) -> Result<Vec<(OpId, bool)>, Inexpressible> {
         let mut events = Vec::with_capacity(2 * self.len());
         for (index, raw) in self.operations().enumerate() {
@@ -126,8 +125,8 @@ impl Recording<'_> {
         Ok(events.into_iter().map(|(_, completes, id)| (id, completes)).collect())
     }
 
-    /// Checks that no operation is invoked at the stamp at which another one of its process returns. Returns that
-    /// operation otherwise.
+    /// Checks that no operation is invoked at the timestamp at which another from the same process returns. The error
+    /// is the offending operation.
     fn check_processes(&self, tied: &[(u64, bool, OpId)]) -> Result<(), OpId> {
         let mut begun = BTreeMap::new();
         for (_, completes, id) in tied {
@@ -141,4 +140,5 @@ impl Recording<'_> {
     }
 }
 
-const TOUCHING: &str = "it is invoked at the stamp at which another operation of its process returns, so the two are concurrent; in a list of events, one would come after the other";
+const TOUCHING: &str = "it is invoked at the timestamp at which another operation of its process returns, so the two are \
+ concurrent; in a list of events, one would come after the other";

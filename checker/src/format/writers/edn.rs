@@ -1,4 +1,4 @@
-//! Writes events as Jepsen's operation maps in EDN, one per line, so that reading them gives the same operations.
+//! Writes events as Jepsen operation maps in EDN, one per line, such that the operations round-trip.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use crate::value::Value;
 /// Appends an event to `out`, as a line of EDN.
 ///
 /// # Errors
-/// Never fails, because EDN can hold every value.
+/// Never fails, because EDN can represent every value.
 pub(crate) fn write_edn_line(out: &mut String, event: &OutputEvent<'_>) -> Result<(), &'static str> {
     let OutputEvent { index, raw, event_type, value, place } = event;
     let mut put =
@@ -37,7 +37,7 @@ pub(crate) fn write_edn_line(out: &mut String, event: &OutputEvent<'_>) -> Resul
     Ok(())
 }
 
-/// Returns true if a text can be written as a keyword.
+/// Returns true if `text` can be written as an EDN keyword.
 fn is_keyword(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphabetic())
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'))
@@ -73,7 +73,7 @@ fn write_value(out: &mut String, value: &Value) {
         Value::Nil => out.push_str("nil"),
         Value::Int(number) => write!(out, "{number}").expect("writing to a string does not fail"),
         Value::Literal(literal) => out.push_str(literal),
-        // The reader turns a keyword into a text with a colon.
+        // The reader represents a keyword as a string with a leading colon.
         Value::Text(text) => match text.strip_prefix(':') {
             Some(name) if is_keyword(name) => write_name(out, name),
             _ => write_text(out, text),

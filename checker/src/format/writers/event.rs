@@ -1,18 +1,18 @@
-//! An event of a history on its way to another format.
+//! The event representation shared by the history writers.
 
 use crate::format::raw::{EventPlace, FailureDetails, RawOperation};
 use crate::value::Value;
 
-/// An invocation or a completion, as it is written to another format.
+/// An invocation or completion to be written in another format.
 pub(crate) struct OutputEvent<'r> {
-    /// The number of the event, from 0.
+    /// The zero-based index of the event.
     pub(crate) index: u64,
     pub(crate) raw: &'r RawOperation,
     /// `invoke`, `ok`, `fail` or `info`.
     pub(crate) event_type: &'static str,
     /// The value of the invocation or of the completion.
     pub(crate) value: &'r Value,
-    /// The place and time of the event in the source, if it was there.
+    /// The event's source location and time, if it appeared in the source.
     pub(crate) place: Option<EventPlace>,
 }
 

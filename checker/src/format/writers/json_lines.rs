@@ -1,6 +1,6 @@
-//! Writes events as JSON Lines, so that reading them gives the same operations.
+//! Writes events as JSON Lines, such that the operations round-trip.
 //!
-//! Every line has the same fields in the same order, so that equal histories have equal texts.
+//! Every line has the same fields in the same order, so equal histories produce identical output.
 
 use std::fmt::Write as _;
 
@@ -29,7 +29,7 @@ struct JsonEvent<'a> {
 /// Appends an event to `out`, as a line of JSON.
 ///
 /// # Errors
-/// Never fails, because JSON can hold every value.
+/// Never fails, because JSON can represent every value.
 pub(crate) fn write_json_line(out: &mut String, event: &OutputEvent<'_>) -> Result<(), &'static str> {
     let OutputEvent { index, raw, event_type, value, place } = event;
     let event = JsonEvent {
@@ -44,7 +44,7 @@ pub(crate) fn write_json_line(out: &mut String, event: &OutputEvent<'_>) -> Resu
         error: event.error(),
         actual: event.failure().and_then(|failure| failure.actual.as_ref()),
     };
-    let text = serde_json::to_string(&event).expect("an event has only texts as keys");
+    let text = serde_json::to_string(&event).expect("an event has only string keys");
     writeln!(out, "{text}").expect("writing to a string does not fail");
     Ok(())
 }

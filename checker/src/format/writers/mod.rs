@@ -1,4 +1,4 @@
-//! Writes recorded histories in the formats that can hold them.
+//! Writers that serialize recorded histories.
 
 pub(crate) mod convert;
 pub(crate) mod edn;

@@ -1,4 +1,4 @@
-//! Writes histories as compact TSV, so that reading them gives the same operations.
+//! Writes histories as compact TSV, such that the operations round-trip.
 
 use std::fmt::Write as _;
 
@@ -9,23 +9,23 @@ use crate::history::{Completion, History, Operation};
 use crate::kv::{KvOp, KvRet};
 use crate::value::Value;
 
-/// The reason why compact TSV cannot hold a history.
+/// The error returned when compact TSV cannot represent a history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("compact TSV cannot hold operation {operation}: {cause}; write JSON Lines instead")]
 pub struct Unwritable {
-    /// The number of the operation in the history, from 0.
+    /// The zero-based index of the operation in the history.
     pub operation: usize,
-    /// The part of the operation that the format cannot hold.
+    /// Why the format cannot represent the operation.
     pub cause: &'static str,
 }
 
-/// Writes a history, one operation per line, in the order of their invocations. A key is written as a list if all its
-/// values are texts and it has no compare-and-set, otherwise as a register. In a history with appends, an empty text
-/// is written as nothing, because they mean the same there.
+/// Writes a history with one operation per line, in invocation order. A key is written as a list if all its values are
+/// strings and it has no compare-and-set, and as a register otherwise. In a history with appends, the empty string is
+/// equivalent to nil and is written as an empty cell.
 ///
 /// # Errors
-/// Returns an error for the first operation that the format cannot hold: a failed one, a delete, a list that is not a
-/// text, or a text that would be read as a number.
+/// Returns an error for the first operation that the format cannot represent: a failed operation, a delete, a list that
+/// is not a string, or a string that would be read back as a number.
 pub fn write_tsv(history: &History<KvOp, KvRet>) -> Result<String, Unwritable> {
     let mut out = String::new();
     let mut keys: HashMap<&str, bool> = HashMap::default();
@@ -43,7 +43,7 @@ pub fn write_tsv(history: &History<KvOp, KvRet>) -> Result<String, Unwritable> {
     Ok(out)
 }
 
-/// Returns true if all values of an operation are texts. A read may also return nil.
+/// Returns true if all of an operation's values are strings. A read may also return nil.
 fn has_text_values(operation: &Operation<KvOp, KvRet>) -> bool {
     let is_text = |value: &Value| matches!(value, Value::Text(_));
     match (&operation.op, operation.ret()) {
@@ -54,8 +54,8 @@ fn has_text_values(operation: &Operation<KvOp, KvRet>) -> bool {
     }
 }
 
-/// Writes an operation as a row of the compact TSV format. `is_list` is true if the value of its key is a list, and
-/// `grows` if any operation of the history appends.
+/// Writes an operation as a compact TSV row. `is_list` is true if its key holds a list, and `grows` if the history has
+/// any appends.
 fn write_row(
     out: &mut String,
     operation: &Operation<KvOp, KvRet>,
@@ -76,7 +76,7 @@ fn write_row(
         KvOp::Put { .. } => 'w',
         KvOp::Append { .. } if is_list => 'a',
         KvOp::Append { .. } => {
-            return Err("its key also has values that are not texts, to which TSV cannot append");
+            return Err("its key also has values that are not strings, to which TSV cannot append");
         }
         KvOp::Cas { .. } => 'c',
         KvOp::Delete { .. } => return Err("it is a delete"),
@@ -115,10 +115,10 @@ fn write_row(
     Ok(())
 }
 
-const EMPTY: &str = "its value is an empty text, which TSV cannot distinguish from nil";
+const EMPTY: &str = "its value is an empty string, which TSV cannot distinguish from nil";
 
 fn write_text(out: &mut String, value: &Value) -> Result<(), &'static str> {
-    let Value::Text(text) = value else { return Err("its value is not a text") };
+    let Value::Text(text) = value else { return Err("its value is not a string") };
     if text.contains(['\t', '\n', '\r']) {
         return Err("its value contains a tab or a line break");
     }
@@ -135,7 +135,7 @@ fn write_scalar(out: &mut String, value: &Value) -> Result<(), &'static str> {
         }
         Value::Text(text) if text.is_empty() => Err(EMPTY),
         Value::Text(text) if scalar(text) != *value => {
-            Err("its value is a text that would be read as a number")
+            Err("its value is a string that would be read as a number")
         }
         Value::Text(_) => write_text(out, value),
         Value::Literal(_) => Err("its value is a boolean, or a number with a fraction or of 64 bits"),
