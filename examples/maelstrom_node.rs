@@ -1,4 +1,4 @@
-//! A node for Maelstrom's exercises, to try `squall maelstrom` with:
+//! An example node for Maelstrom's workloads, for trying out `squall maelstrom`:
 //!
 //! ```text
 //! cargo build --example maelstrom_node
@@ -6,8 +6,8 @@
 //! squall maelstrom --workload g-set --nemesis partition -- target/debug/examples/maelstrom_node g-set no-retransmission
 //! ```
 //!
-//! The last command finds a mistake that people make. [`Mistake`] lists all of them. The node handles each message in a thread
-//! of its own, as simple servers do, and knows nothing of Squall.
+//! The last command finds a planted bug. [`Mistake`] lists all planted bugs. Like many simple servers, the node spawns
+//! a thread per message. It does not depend on Squall.
 
 #![expect(clippy::disallowed_methods, reason = "a program under test reads wall clocks")]
 
@@ -21,35 +21,35 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-/// The time between two rounds in which nodes repeat what others have not confirmed.
+/// The interval at which nodes retransmit unacknowledged data.
 const ROUND: Duration = Duration::from_millis(200);
-/// The time after which a request to another node or to a service counts as lost.
+/// The timeout for requests to other nodes and to services.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A mistake that people make in these exercises.
+/// A planted bug, modelled on a common mistake in these exercises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
-    /// Echo: cuts the text.
+    /// Echo: truncates the message.
     CutText,
     /// Ids: every node counts from 1.
     IdsWithoutNode,
-    /// Ids: takes the time, although two requests can arrive at the same one.
+    /// Ids: uses the current time, although two requests can arrive simultaneously.
     IdsFromTime,
     /// Broadcast and sets: sends each element once, so that partitions lose it.
     NoRetransmission,
-    /// Broadcast and sets: a later list from a neighbour replaces the own one.
+    /// Broadcast and sets: overwrites the local set with a neighbour's list instead of merging.
     ReplacesInsteadOfMerging,
-    /// Counters: adds what others report, again and again.
+    /// Counters: adds the sums that peers report every time they arrive.
     CountsTwice,
-    /// Counters: reads the shared counter and writes it back, so that others' additions get lost.
+    /// Counters: updates the shared counter with a non-atomic read and write, losing concurrent additions.
     LostUpdate,
-    /// Logs: each node numbers records by itself.
+    /// Logs: each node assigns offsets independently.
     OwnOffsets,
-    /// Logs: acknowledges a record before it has its place.
+    /// Logs: acknowledges a record before it is stored in the log.
     EarlyAnswer,
-    /// Transactions: applies the parts of a transaction one by one.
+    /// Transactions: applies a transaction's steps individually instead of atomically.
     PartByPart,
-    /// Registers: answers reads from the last value that this node has seen.
+    /// Registers: serves reads from the last value that this node has seen.
     StaleReads,
     /// Registers: compares and sets in two steps.
     CasInTwoSteps,
@@ -70,11 +70,11 @@ const MISTAKES: [(&str, Mistake); 12] = [
     ("cas-in-two-steps", Mistake::CasInTwoSteps),
 ];
 
-/// The data of a node.
+/// A node's mutable state.
 #[derive(Default)]
 struct State {
     elements: BTreeSet<i64>,
-    /// The elements that each neighbour has confirmed.
+    /// The elements that each neighbour has acknowledged.
     confirmed: BTreeMap<String, BTreeSet<i64>>,
     /// The sum of the additions at each node.
     sums: BTreeMap<String, i64>,
@@ -84,13 +84,13 @@ struct State {
 }
 
 struct Node {
-    /// The name of the exercise, which is that of the workload.
+    /// The name of the Maelstrom workload that this node implements.
     exercise: String,
     id: String,
     others: Vec<String>,
     mistake: Option<Mistake>,
     state: Mutex<State>,
-    /// The threads that wait for an answer, by the id of their request.
+    /// Channels to the threads that are waiting for a reply, keyed by request ID.
     waiting: Mutex<BTreeMap<u64, Sender<Value>>>,
     requests: AtomicU64,
 }
@@ -104,11 +104,11 @@ fn main() {
     });
     let mut node: Option<Arc<Node>> = None;
     for line in std::io::stdin().lock().lines() {
-        let message: Value = serde_json::from_str(&line.expect("a text")).expect("a message");
+        let message: Value = serde_json::from_str(&line.expect("a UTF-8 line")).expect("a message");
         let node = node.get_or_insert_with(|| Node::new(&exercise, &message["body"], mistake));
         let answered = message["body"]["in_reply_to"].as_u64();
         match answered.and_then(|id| node.waiting.lock().expect("no panic").remove(&id)) {
-            // The thread may have given up.
+            // The thread may have timed out.
             Some(waiting) => drop(waiting.send(message["body"].clone())),
             None if answered.is_none() => {
                 let node = Arc::clone(node);
@@ -150,7 +150,7 @@ impl Node {
         println!("{}", json!({"src": self.id, "dest": to, "body": body}));
     }
 
-    /// Sends a request and waits for the answer. `None` if there is none in time.
+    /// Sends a request and waits for the reply. Returns `None` on timeout.
     fn ask(&self, to: &str, mut body: Value) -> Option<Value> {
         let id = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
         let (sender, receiver) = channel();
@@ -171,7 +171,7 @@ impl Node {
         self.send(client, answer);
     }
 
-    /// Returns the answer to a request. `None` if there is none, or if it is unknown.
+    /// Returns the reply to a request, or `None` if there is no reply or the outcome is unknown.
     fn answer(&self, kind: &str, client: &str, body: &Value) -> Option<Value> {
         match kind {
             "echo" if self.has(Mistake::CutText) => Some(json!({"echo": "please"})),
@@ -221,7 +221,7 @@ impl Node {
         json!({})
     }
 
-    /// Adds to the sum of this node, which the others get in the next round. With a mistake, all nodes share one sum.
+    /// Adds to this node's sum, which is gossiped in the next round. With `LostUpdate`, all nodes share one sum.
     fn add_amount(&self, amount: i64) -> Option<Value> {
         if !self.has(Mistake::LostUpdate) {
             *self.state().sums.entry(self.id.clone()).or_default() += amount;
@@ -232,7 +232,7 @@ impl Node {
         Some(json!({}))
     }
 
-    /// Sends the other nodes what they have not confirmed.
+    /// Sends each peer the data that it has not acknowledged.
     fn spread(&self) {
         if self.has(Mistake::NoRetransmission) {
             return;
@@ -245,13 +245,13 @@ impl Node {
                 (elements, state.sums.get(&self.id).copied())
             };
             if !elements.is_empty() || sum.is_some() {
-                // Only its own sum: what a node knows of others may be old.
+                // Send only the local sum, because copies of other nodes' sums may be stale.
                 self.send(other, json!({"type": "gossip", "elements": elements, "sum": sum}));
             }
         }
     }
 
-    /// Takes over what another node knows, and confirms the elements.
+    /// Merges a peer's gossip into the local state and acknowledges the elements.
     fn merge(&self, from: &str, body: &Value) {
         let elements: Vec<i64> =
             body["elements"].as_array().into_iter().flatten().filter_map(Value::as_i64).collect();
@@ -313,7 +313,7 @@ impl Node {
         self.ask("lin-kv", request)
     }
 
-    /// Changes a value of the service by a function, and repeats that until no other node has changed it meanwhile.
+    /// Applies `change` to a value in the `lin-kv` service, retrying on concurrent modification.
     fn update<R>(&self, key: &str, change: impl Fn(&mut Value) -> R) -> Option<R> {
         loop {
             let before = self.ask("lin-kv", json!({"type": "read", "key": key}))?["value"].clone();

@@ -1,8 +1,8 @@
-//! A small replicated server for registers, as a program to test: HTTP over TCP, with its data in a file.
+//! An example program to test: a small replicated register server that speaks HTTP and stores its data in a file.
 //!
-//! The first node owns the data, and the others forward every request to it. `GET /key` reads, `PUT /key` writes the body, and
-//! `PUT /key?from=VALUE` compares and sets; without a value after `from=`, the key must be absent. The last argument names a mistake
-//! that people make.
+//! The first node owns the data, and the others forward every request to it. `GET /key` reads, `PUT /key` writes the
+//! body, and `PUT /key?from=VALUE` is a compare-and-set; an empty `from=` requires the key to be absent. The optional
+//! last argument enables a planted bug.
 //!
 //! ```text
 //! cargo build --examples
@@ -17,26 +17,26 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// A mistake of the server.
+/// A planted bug in the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
-    /// It answers writes before they are durable.
+    /// Acknowledges writes before they are durable.
     NoSync,
-    /// Nodes remember what they have forwarded, and answer reads from there.
+    /// Forwarding nodes cache values and serve reads from that cache.
     CachedReads,
 }
 
-/// The names of the mistakes.
+/// The command-line names of the planted bugs.
 const MISTAKES: [(&str, Mistake); 2] = [("no-sync", Mistake::NoSync), ("cached-reads", Mistake::CachedReads)];
 
-/// The data of a node, with the file that has all writes.
+/// A node's in-memory data and its write log.
 struct Store {
     values: BTreeMap<String, String>,
     log: File,
 }
 
 impl Store {
-    /// Opens the data. A write at the end that was not finished is left out.
+    /// Loads the store from the log, ignoring an incomplete final write.
     fn open() -> io::Result<Self> {
         let log = File::options().read(true).append(true).create(true).open("writes.log")?;
         let mut text = String::new();
@@ -57,7 +57,7 @@ impl Store {
     }
 }
 
-/// A request or a response: its first line, and its body.
+/// The start line and body of an HTTP request or response.
 struct Message {
     first: String,
     body: String,
@@ -91,7 +91,7 @@ impl Message {
     }
 }
 
-/// Executes a request on the data.
+/// Executes a request against the store.
 fn execute(request: &Message, store: &Mutex<Store>, mistake: Option<Mistake>) -> io::Result<Message> {
     let answer = |status: &str, body: &str| Ok(Message::new(format!("HTTP/1.0 {status}"), body.into()));
     let mut words = request.first.split(' ');
@@ -128,7 +128,7 @@ fn forward(request: &Message, owner: &str, cache: &Mutex<BTreeMap<String, Messag
 fn main() -> io::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [name, address, owner, ..] = &arguments[..] else {
-        panic!("expected the name of the node, its address, that of the first node, and perhaps a mistake");
+        panic!("expected arguments: node name, node address, first node's address, and optionally a planted bug");
     };
     let mistake = arguments.get(3).map(|name| {
         let known = MISTAKES.iter().find(|(known, _)| known == name);

@@ -1,21 +1,21 @@
-//! A small protocol, tried in every order of events: a register with two copies.
+//! Model-checks a small protocol, a register with two replicas, under every event ordering.
 //!
-//! The primary (`n1`) sends each write to the backup (`n2`), and answers the client when the backup has it. Therefore both can
-//! answer reads. Messages arrive in any order, late, twice or never, and clients repeat their requests.
+//! The primary (`n1`) sends each write to the backup (`n2`), and responds to the client once the backup has it, so both
+//! can serve reads. Messages may be reordered, delayed, duplicated or lost, and clients retry their requests.
 //!
-//! `cargo test --example two_copies` runs the tests below. Break the protocol and see which test notices it and with which
-//! steps; two mistakes are prepared below.
+//! `cargo test --example two_copies` runs the tests below. Break the protocol to see which test fails and with what
+//! counterexample. Two planted bugs are included.
 
 use std::collections::BTreeMap;
 
 use squall::explore::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 use squall::explore::{Explored, Object, OwnExploration, Protocol};
 
-/// The protocol without a mistake.
+/// The correct protocol, with no planted bug.
 const CORRECT: u8 = 0;
-/// The primary answers before the backup has the write.
+/// Planted bug: the primary responds before the backup has the write.
 const ANSWERS_EARLY: u8 = 1;
-/// The primary executes a write again when the request arrives again.
+/// Planted bug: the primary executes a write again when it receives a duplicate request.
 const WRITES_TWICE: u8 = 2;
 
 const PRIMARY: NodeId = NodeId(1);
@@ -48,7 +48,7 @@ enum Message {
     },
 }
 
-/// The register that clients believe to use.
+/// The sequential specification: a single register, as clients should observe it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Register(u8);
 
@@ -72,9 +72,10 @@ struct Server {
     version: u64,
     /// The version that the backup is known to have.
     copied: u64,
-    /// The latest write of each client: its number, its value and its version.
+    /// Each client's latest write, as its request number, value and version.
     writes: BTreeMap<NodeId, (u64, u8, u64)>,
-    /// The requests that wait for the backup: the version that it must have, the client, and the answer.
+    /// Responses that are waiting for replication, as the version that the backup must reach, the client and the
+    /// response.
     waiting: Vec<(u64, NodeId, Message)>,
 }
 
@@ -95,7 +96,7 @@ impl Node for Server {
         let Input::Message { from, message } = input;
         match message {
             Message::Request { number, operation: Operation::Read } if *own == PRIMARY => {
-                // A read waits, too: its value must not be lost with the primary.
+                // Reads also wait, so that the returned value survives the loss of the primary.
                 self.answer_when_copied(
                     self.version,
                     from,
@@ -156,7 +157,7 @@ impl Server {
 
 impl Explored for Server {}
 
-/// The protocol, with one of the mistakes above.
+/// The protocol. `FLAW` is `CORRECT` or one of the planted bugs.
 #[derive(Debug)]
 struct TwoCopies<const FLAW: u8>;
 

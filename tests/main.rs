@@ -1,4 +1,4 @@
-//! The tests of the whole project as one program, which is linked only once.
+//! The project's integration tests, built as one binary so that they link only once.
 //!
 //! `cargo test --test all soak::` runs the tests of one module. Modules behind a feature need additional software.
 

@@ -1,25 +1,25 @@
-//! Histories that are written to take long: each shape makes some part of the checker visit everything again and again.
+//! Worst-case histories: each shape makes one part of the checker traverse the same data repeatedly.
 //!
-//! A check must end soon after `should_stop` returns true, whatever it is doing. No test here reads a clock. To see how the
-//! time of a shape grows, run the slow test under `time`, with a part of the shape's name in `SQUALL_BOMB` and with several sizes in
-//! `SQUALL_BOMB_SIZE`.
+//! A check must stop soon after `should_stop` returns true, in every phase. These tests do not read a clock. To see how
+//! a shape scales, run the slow test under `time`, with a substring of the shape's name in `SQUALL_BOMB` and different
+//! sizes in `SQUALL_BOMB_SIZE`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::{Bounds, NotProven, Verdict};
 
-/// The most calls of `should_stop` after the first one that returned true.
+/// The maximum number of calls to `should_stop` after it first returns true.
 const CALLS_AFTER_STOP_MAX: u64 = 20;
 
-/// The completion of an operation with this value, its failure, or no completion.
+/// How an operation ends: it succeeds with a value, fails, or never completes.
 enum End {
     Ok(String),
     Fail,
     Never,
 }
 
-/// An operation: its function, the value of its invocation, and its end.
+/// An operation as its function, its invocation value and its outcome.
 type Call = (&'static str, String, End);
 
 fn done(function: &'static str, value: impl ToString) -> Call {
@@ -30,7 +30,7 @@ fn read(function: &'static str, value: impl ToString) -> Call {
     (function, "null".to_owned(), End::Ok(value.to_string()))
 }
 
-/// A transaction whose steps have the same text in its invocation and its completion, or reads that return something.
+/// Builds a committed transaction from the steps in its invocation and in its completion.
 fn transaction(invoked: String, completed: String) -> Call {
     ("txn", format!("[{invoked}]"), End::Ok(format!("[{completed}]")))
 }
@@ -39,7 +39,7 @@ fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     format!("[{}]", items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(","))
 }
 
-/// Joins one text for each number below `n`.
+/// Joins the strings that `text` returns for `0..n` with commas.
 fn joined(n: u64, text: impl Fn(u64) -> String) -> String {
     (0..n).map(text).collect::<Vec<_>>().join(",")
 }
@@ -56,21 +56,21 @@ fn end(process: u64, (function, _, end): &Call) -> String {
     }
 }
 
-/// Writes operations that run one after the other, each by a process of its own, from this one on.
+/// Formats sequential operations, each in its own process. Process IDs start at `first`.
 fn in_turn(first: u64, calls: impl IntoIterator<Item = Call>) -> String {
     let both =
         |(process, call): (u64, Call)| event(process, "invoke", call.0, &call.1) + &end(process, &call);
     (first..).zip(calls).map(both).collect()
 }
 
-/// Writes operations that run at the same time.
+/// Formats concurrent operations.
 fn at_once(calls: impl IntoIterator<Item = Call>) -> String {
     let calls: Vec<Call> = calls.into_iter().collect();
     let begin = (0..).zip(&calls).map(|(process, call)| event(process, "invoke", call.0, &call.1));
     begin.chain((0..).zip(&calls).map(|(process, call)| end(process, call))).collect()
 }
 
-/// Numbers that have the same hash in rustc-hash, which multiplies by a constant; `before` is its state before the number.
+/// Returns numbers that collide under rustc-hash, a multiplicative hash. `before` is the hasher's prior state.
 fn colliding(n: u64, before: u64) -> impl Iterator<Item = u64> {
     const FACTOR: u64 = 0xf135_7aea_2e62_a9c5;
     let inverse = (0..6).fold(FACTOR, |inverse: u64, _| {
@@ -95,7 +95,7 @@ fn row(process: u64, invoked: u64, returned: u64, kind: &str, key: &str, value: 
     format!("{process}\t{invoked}\t{returned}\t{kind}\t{key}\t{}\n", value.to_string())
 }
 
-/// A name, a model, and a history of about `n` operations or elements.
+/// A name, a model, and a generator for a history of about `n` operations or elements.
 type Shape = (&'static str, &'static str, fn(u64) -> String);
 
 const SHAPES: [Shape; 32] = [
@@ -269,7 +269,7 @@ const SHAPES: [Shape; 32] = [
     }),
 ];
 
-/// Judges a history and renders the violations. Verifies the verdict if certificates are asked for.
+/// Checks a history and renders its violations. Also verifies the verdict if certificates are enabled.
 fn judged((name, model, _): &Shape, text: &str, bounds: &Bounds<'_>) -> Verdict {
     let options = JudgeOptions { model: Some(model.parse().unwrap()), ..JudgeOptions::default() };
     let (_, judged) =

@@ -1,5 +1,5 @@
-//! Cases on both sides of single comparisons that random histories seldom reach. Each test fails for mutants of
-//! `tests/mutation` that the other tests miss.
+//! Boundary cases that random histories rarely reach. Each test kills mutants from `tests/mutation` that survive the
+//! other tests.
 
 use squall_checker::certificate::{Proof, Reduction};
 use squall_checker::judge::{JudgeOptions, judge};
@@ -49,7 +49,7 @@ fn an_unseen_append_is_removed_only_if_it_would_be_visible() {
 
 #[test]
 fn a_commit_order_lets_no_read_miss_a_transaction_that_its_own_observed() {
-    // The reads of the last transaction; whether they are read committed as Biswas and Enea define it, and read atomic.
+    // The last transaction's reads, and whether they satisfy read committed (per Biswas and Enea) and read atomic.
     let cases = [
         ("r x 2, r y 2", true, true),
         ("r x 2, r y 3", true, true),
@@ -78,13 +78,13 @@ fn a_commit_order_lets_no_read_miss_a_transaction_that_its_own_observed() {
     }
 }
 
-/// Returns true if the verifier accepts all operations of a log as the proof of a violation. Each has its invocation, its
-/// return, and either a value that it sends with its offset, or the one record that it polls.
+/// Returns true if the verifier accepts the log operations as proof of a violation. Each operation has an invocation
+/// time, a return time, and the offset and value of the single record that it sends or polls.
 fn is_contradiction(operations: &[(u64, u64, &str, u64, u64)]) -> bool {
     is_contradiction_by_first(operations, operations.len())
 }
 
-/// Does the same for a proof that names only the first `count` operations.
+/// Like `is_contradiction`, but the proof cites only the first `count` operations.
 fn is_contradiction_by_first(operations: &[(u64, u64, &str, u64, u64)], count: usize) -> bool {
     let row = |((call, end, f, offset, value), process): (&(u64, u64, &str, u64, u64), u32)| {
         let (asked, answered) = match *f {
@@ -115,7 +115,7 @@ fn each_contradiction_of_a_log_is_a_proof_by_itself() {
     assert!(is_contradiction(&[poll(0, 0, 7)]), "a record that was never sent");
     assert!(is_contradiction(&[send(0, 0, 7), send(0, 1, 8), poll(10, 1, 8)]), "a lost record");
     assert!(is_contradiction_by_first(&[send(0, 0, 7), poll(10, 1, 7)], 1), "one send at two offsets");
-    // Operations that share a stamp are concurrent.
+    // Operations that share a timestamp are concurrent.
     assert!(!is_contradiction(&[poll(0, 0, 7), send(5, 0, 7)]));
     assert!(is_contradiction(&[poll(0, 0, 7), send(6, 0, 7)]), "a record that is polled before it is sent");
     assert!(!is_contradiction(&[send(0, 1, 8), send(5, 0, 7)]));

@@ -8,7 +8,7 @@ use squall_checker::{Bounds, OpId};
 
 const PAGE: &str = include_str!("../CERTIFICATES.md");
 
-/// Returns the first block of the page in this language.
+/// Returns the page's first code block in the given language.
 fn block(language: &str) -> &'static str {
     let (_, rest) = PAGE.split_once(&format!("```{language}\n")).expect("a block");
     rest.split_once("```").expect("its end").0

@@ -1,5 +1,4 @@
-//! The explanations of illegal histories, one or more per kind of anomaly, and the verdicts of small histories in which one
-//! detail decides.
+//! Tests the explanation of each anomaly kind, and small histories whose verdict depends on a single detail.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -144,7 +143,7 @@ fn an_undecided_history_is_never_valid() {
     assert_eq!(linearizable("").verdict, Verdict::Vacuous);
     let outcome = linearizable("0 0 - w 1");
     assert_eq!((outcome.verdict, outcome.reason.is_some()), (Verdict::Vacuous, true));
-    // Cas from each of seven values to each other but one, all at once: a path that takes them all begins at 1.
+    // Concurrent CAS operations between all pairs of seven values but one. A path through all of them must start at 1.
     let mut lines = "99 0 1 w 0\n".to_owned();
     for cas in (0..49).filter(|cas| cas % 8 > 0 && *cas != 1) {
         writeln!(lines, "{cas} 10 1000 c {}:{}", cas / 7, cas % 7).unwrap();
@@ -280,7 +279,7 @@ fn a_read_of_a_deleted_key_is_explained() {
 
 #[test]
 fn an_anomaly_without_a_name_is_explained() {
-    // Three writes at once of values that repeat, and reads that would need a fourth.
+    // Three concurrent writes with repeated values, and reads that would require a fourth write.
     let lines = "0 0 9 w 1\n1 0 9 w 2\n2 0 9 w 1\n3 1 2 r 1\n3 3 4 r 2\n3 5 6 r 1\n3 7 8 r 2\n4 20 30 w 5";
     insta::assert_snapshot!(shown(lines));
 }

@@ -1,7 +1,7 @@
-//! Zones agree with brute force and with the search on compare-and-sets that failed without returning a value.
+//! Compares the zone algorithm with brute force and the search on compare-and-sets that fail without returning a value.
 //!
-//! An indeterminate write may be the reason of such a failure. Few histories may stay undecided. `SQUALL_ORACLE_CASES` sets
-//! the number of cases.
+//! An indeterminate write may explain such a failure. Only a few histories may remain undecided. `SQUALL_ORACLE_CASES`
+//! sets the number of cases.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use crate::common::{Random, brute_force, cases, history, verify_edges, verify_or
 
 type KvOperation = Operation<KvOp, KvRet>;
 
-/// Draws a history of a register with unique values, in which many compare-and-sets fail. One operation in `lies` has a wrong
-/// return value.
+/// Generates a register history with unique values and many failed compare-and-sets. One in `lies` operations returns a
+/// wrong value.
 fn case(random: &mut Random, count: usize, lies: u64) -> Vec<KvOperation> {
     let key: Arc<str> = "k".into();
     let spec = KvSpec::default();
@@ -58,7 +58,7 @@ fn case(random: &mut Random, count: usize, lies: u64) -> Vec<KvOperation> {
     operations
 }
 
-/// Returns the verdict of the zones. Its linearization is replayed.
+/// Returns the zone algorithm's verdict, after validating any linearization by replaying it.
 fn verdict_of_zones(spec: &KvSpec, operations: &[&KvOperation]) -> Option<bool> {
     Some(match spec.monitor().decide(operations)? {
         MonitorVerdict::Legal(order) => {
@@ -69,7 +69,7 @@ fn verdict_of_zones(spec: &KvSpec, operations: &[&KvOperation]) -> Option<bool> 
     })
 }
 
-/// Returns an operation, which is indeterminate without a return.
+/// Builds an operation, which is indeterminate if `returned` is `None`.
 fn operation(invoked: u64, returned: Option<u64>, op: KvOp, ret: KvRet) -> KvOperation {
     let completion = if returned.is_some() { Completion::Ok(ret) } else { Completion::Info };
     Operation { process: ProcessId(invoked), op, invoked, returned, completion }

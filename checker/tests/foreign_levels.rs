@@ -1,5 +1,4 @@
-//! Judges transactions from the test suites of other checkers, and compares the
-//! verdicts with the manifest of the corpus.
+//! Checks transaction histories from other checkers' test suites, and compares the verdicts with the corpus manifest.
 //!
 //! The corpus is not part of the repository. Its small histories are also in
 //! `transactions/known_levels.rs`.
@@ -11,7 +10,7 @@ use squall_checker::judge::{JudgeOptions, Model, judge_at_level};
 use squall_checker::transactions::{ConsistencyLevel, IsolationLevel};
 use squall_checker::{Bounds, Verdict};
 
-/// Returns the verdict on a file at a level, whose proof was verified.
+/// Checks a file at a consistency level, verifies the proof and returns the verdict.
 fn verdict(file: &str, bytes: &[u8], model: Model, level: ConsistencyLevel) -> Verdict {
     let options = JudgeOptions { model: Some(model), ..JudgeOptions::default() };
     let bounds = Bounds { certificates: true, ..Bounds::default() };
@@ -40,7 +39,7 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
             flate2::read::GzDecoder::new(packed.as_slice()).read_to_end(&mut bytes).unwrap();
         }
         let found = verdict(file.trim_end_matches(".gz"), &bytes, model, level);
-        // No transaction of this file reads. Other checkers have no word for that but "valid".
+        // This file contains no reads. Other checkers have no vacuous verdict and report it as valid.
         let without_violation =
             if file.ends_with("writes-2000.jsonl.gz") { Verdict::Vacuous } else { Verdict::Valid };
         if found != if holds { without_violation } else { Verdict::Invalid } {
@@ -61,7 +60,7 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
         }
     }
     assert_eq!(rows, 18);
-    // Their serializability and snapshot isolation keep the order of each session.
+    // Their definitions of serializability and snapshot isolation preserve session order.
     let rows = fs::read_to_string(folder.join("registers/manifest.tsv")).unwrap();
     for row in rows.lines().skip(1).map(|line| line.split('\t').collect::<Vec<_>>()) {
         let file = format!("registers/{}", row[0]);
@@ -71,7 +70,8 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
             IsolationLevel::StrongSessionSerializable.into(),
             row[3].starts_with("valid"),
         );
-        // All are runs of a database with snapshot isolation, also those that other checkers did not decide.
+        // All histories come from a database with snapshot isolation, including those that other checkers left
+        // undecided.
         expect(&file, registers, ConsistencyLevel::STRONG_SESSION_SNAPSHOT_ISOLATION, true);
     }
     for file in ["yugabyte-21.jsonl", "dgraph-800.jsonl.gz"] {

@@ -1,4 +1,4 @@
-//! Small recorded histories in every format: the operations that they are read as, and the errors for invalid ones.
+//! Parses small histories in every format, and tests the resulting operations and the errors for malformed input.
 
 use insta::assert_snapshot;
 use squall_checker::format::{Format, FormatError, Limits, read};

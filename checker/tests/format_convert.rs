@@ -1,4 +1,4 @@
-//! A converted history reads as the same operations. If the format cannot hold an operation, the conversion fails.
+//! Format conversion preserves operations, or fails if the target format cannot represent one.
 
 use insta::assert_snapshot;
 use proptest::prelude::*;
@@ -61,7 +61,7 @@ fn json() -> impl Strategy<Value = serde_json::Value> {
     })
 }
 
-/// The random parts of an event. The events before decide whether it is an invocation or a completion.
+/// The random fields of an event. Earlier events determine whether it is an invocation or a completion.
 type Draft = (u64, usize, usize, serde_json::Value, Option<String>, Option<u32>, Option<String>);
 
 fn draft() -> impl Strategy<Value = Draft> {
@@ -107,8 +107,8 @@ proptest! {
         let text = lines(drafts, keyed);
         let first = match read("h.jsonl", text.as_bytes(), None, Limits::default()) {
             Ok(first) => first,
-            // If all values happen to be pairs, they are read as keys and values, and a completion may have another
-            // key. If only some are, the keys are in doubt.
+            // If all values happen to be pairs, they parse as key-value pairs, and a completion's key may not match. If
+            // only some are pairs, the keys are ambiguous.
             Err(error) => {
                 let is_about_keys = [" completes ", "is no pair"].iter().any(|text| error.message.contains(text));
                 prop_assert!(is_about_keys, "{}", error);
@@ -150,7 +150,7 @@ proptest! {
     }
 }
 
-/// Writes the operations of three processes as a table with many equal stamps.
+/// Formats the operations of three processes as a table with many equal timestamps.
 fn tsv(rows: &[(u64, u64, u64, usize, bool, i64)]) -> String {
     let mut free_at = [0; 3];
     let mut text = String::new();
@@ -173,7 +173,7 @@ fn tsv(rows: &[(u64, u64, u64, usize, bool, i64)]) -> String {
 
 type KvHistory = History<squall_checker::kv::KvOp, squall_checker::kv::KvRet>;
 
-/// Lists the operations, each with those that it precedes.
+/// Lists each operation together with the operations that it precedes in real time.
 fn real_time_order(history: &KvHistory) -> Vec<String> {
     let words = |operation: &Operation<_, _>| {
         let Operation { process, op, completion, .. } = operation;

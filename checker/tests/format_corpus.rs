@@ -1,4 +1,4 @@
-//! Runs of a simulated key-value store, written in every layout that has named fields. The verdict is known from the run.
+//! Runs of a simulated key-value store with known verdicts, serialized in every layout that has named fields.
 
 use serde_json::{Value as Json, json};
 use squall_checker::judge::JudgeOptions;
@@ -7,17 +7,17 @@ use squall_checker::{Bounds, Verdict};
 use crate::common::Random;
 use crate::common::judged::judged;
 
-/// The way in which an operation ends.
+/// The outcome of an operation.
 #[derive(Clone, Copy, PartialEq)]
 enum End {
     Ok,
-    /// A compare-and-set saw another value.
+    /// A compare-and-set did not find the expected value.
     Mismatch,
     Rejected,
     Timeout,
 }
 
-/// An operation of a run. 0 stands for no value.
+/// An operation in a run. The value 0 means absent.
 #[derive(Clone)]
 pub(crate) struct Call {
     client: u64,
@@ -106,7 +106,7 @@ impl Call {
     }
 }
 
-/// Returns the events of a run: in the order of their times, or client after client.
+/// Returns a run's events, either sorted by time or grouped by client.
 fn events(calls: &[Call], is_joined: bool, event: impl Fn(&Call, bool) -> Json) -> Vec<Json> {
     let mut all: Vec<_> = calls.iter().flat_map(|call| [(call, false), (call, true)]).collect();
     all.sort_by_key(|(call, ends)| {
@@ -137,9 +137,9 @@ fn operations(calls: &[Call], fields: impl Fn(&Call) -> Json) -> Vec<Json> {
     calls.iter().map(with_common).collect()
 }
 
-/// The records of a run in one layout, and the syntaxes in which they are written.
+/// A record layout: its name, a function that converts a run to records, and the syntaxes that it supports.
 pub(crate) type Layout = (&'static str, fn(&[Call]) -> Vec<Json>, &'static [Syntax]);
-/// The extension of a file, and the function that writes it.
+/// A file extension and the serializer for that syntax.
 pub(crate) type Syntax = (&'static str, fn(&[Json]) -> String);
 
 const EVERY_SYNTAX: &[Syntax] = &[("jsonl", json_lines), ("edn", edn), ("csv", csv)];
@@ -286,7 +286,7 @@ fn a_large_file_reads_the_same_with_any_number_of_threads() {
         format!("INFO [{}] jepsen.util: {process} :{kind} :{f} {}\n", "x".repeat(1_000), record["value"])
             .replace("null", "nil")
     };
-    // The second text of EDN has line breaks inside of its events, where a part may begin.
+    // The second EDN input has line breaks inside events, where a chunk boundary may fall.
     for text in [
         json_lines(&records),
         edn(&records),

@@ -1,4 +1,4 @@
-//! Fields with other names and forms, files as people save them, and guesses that must not hide a violation.
+//! Tests alternative field names and encodings, real-world file quirks, and heuristics that must not hide a violation.
 
 use insta::assert_snapshot;
 use squall_checker::Bounds;
@@ -7,7 +7,7 @@ use squall_checker::judge::JudgeOptions;
 
 use crate::common::judged::judged;
 
-/// Returns the verdict with the notes of the reader, or the message of the error. `flags` has a level and a map, or one of them.
+/// Returns the verdict and the parser's notes, or the error message. `flags` holds a level, a field mapping, or both.
 fn summary(text: &str, flags: &str) -> String {
     let mut options = JudgeOptions::default();
     for flag in flags.split_whitespace() {
@@ -36,7 +36,7 @@ fn verdict(text: &str) -> String {
     if all.starts_with("h:") { all } else { all.split(';').next().unwrap().to_owned() }
 }
 
-/// Writes operations of Porcupine that run one after the other, each with the fields of its input and its output.
+/// Formats sequential Porcupine operations from their input and output fields.
 fn porcupine(operations: &[(&str, &str)]) -> String {
     let line = |(at, (input, output)): (usize, &(&str, &str))| {
         format!(r#"{{"ClientId":0,"Input":{{{input}}},"Call":{at}0,"Output":{{{output}}},"Return":{at}5}}"#)

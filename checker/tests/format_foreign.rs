@@ -1,4 +1,4 @@
-//! Histories as other people's tools write them: each is read, and its verdict is the right one.
+//! Histories produced by third-party tools must parse and get the correct verdict.
 
 use insta::assert_snapshot;
 use squall_checker::format::{Format, Limits, read, read_with_columns};
@@ -100,7 +100,7 @@ fn log_messages_may_have_several_lines() {
         "{header}core: Results:\n{{:ok-count 3,\n :first :ok :read}}\n\n{header}util: 0\t:invoke\t:read\tnil\n{header}util: 0\t:ok\t:read\tnil\n"
     );
     assert_snapshot!(summary("jepsen.log", &log), @"jepsen-log, register, valid");
-    // A line that is cut off is no message.
+    // A truncated line is not a log message.
     assert_snapshot!(summary("jepsen.log", &(log.clone() + "0\t:ok\t:re")));
     assert_snapshot!(summary("h.log", "0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\n0\t:invo\n"));
 }

@@ -1,7 +1,7 @@
-//! Mutated samples of every format are read, or give an error at a place inside the file. They never panic.
+//! Fuzzes every format. A mutated sample must parse or produce an error located inside the file, and never panic.
 //!
-//! Each round is generated from its number. `SQUALL_FUZZ_ROUNDS` sets how many there are. Histories that can be read
-//! are also judged and converted. The memory is bounded by the size of the input.
+//! Each round is seeded by its number, and `SQUALL_FUZZ_ROUNDS` sets the round count. Histories that parse are also
+//! checked and converted. Memory use must be proportional to the input size.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ use crate::common::{Random, is_alone};
 
 /// The number of rounds. Each reads its input in every format.
 const ROUNDS: u64 = 20_000;
-/// The largest memory for reading and judging, in bytes per byte of input.
+/// The memory limit for parsing and checking, in bytes per input byte.
 const BYTES_PER_BYTE_MAX: u64 = 60;
 
 const SAMPLES: [&str; 21] = [
@@ -64,7 +64,7 @@ const SAMPLES: [&str; 21] = [
 {:process 1 :type :invoke :f :poll}\n{:process 1 :type :ok :f :poll :value {x [[0 7] [1 8]]}}\n",
 ];
 
-/// Texts that mutations insert.
+/// Strings that mutations insert.
 const HOSTILE: [&str; 24] = [
     "</script><script>",
     "<!--",
@@ -106,7 +106,7 @@ fn mutated_sample(random: &mut Random) -> Vec<u8> {
             4 if at < bytes.len() => bytes[at] ^= 1 << random.pick(8),
             5 if at < bytes.len() => bytes[at] = u8::try_from(random.pick(256)).expect("a byte"),
             6 => {
-                // The beginning of one sample and the end of another.
+                // Splice a prefix of one sample with a suffix of another.
                 let other = SAMPLES[random.pick(SAMPLES.len())].as_bytes();
                 let from = random.pick(other.len());
                 bytes.truncate(at);
@@ -118,7 +118,7 @@ fn mutated_sample(random: &mut Random) -> Vec<u8> {
     bytes
 }
 
-/// Removes, doubles or moves a line, or copies a word from another one.
+/// Removes, duplicates or moves a line, or copies a word from another line.
 fn change_lines(bytes: &mut Vec<u8>, random: &mut Random) {
     let mut lines: Vec<Vec<u8>> = bytes.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
     if lines.is_empty() {
@@ -143,7 +143,7 @@ fn change_lines(bytes: &mut Vec<u8>, random: &mut Random) {
     *bytes = lines.concat();
 }
 
-/// Reads, judges and converts the bytes in every format.
+/// Parses, checks and converts the input in every format.
 fn check_input(bytes: &[u8]) {
     for format in [None].into_iter().chain(Format::ALL.map(Some)) {
         match read("fuzz", bytes, format, Limits::default()) {
@@ -189,7 +189,7 @@ fn check_conversions(recorded: &Recording<'_>) {
     }
 }
 
-/// Checks that an error has a place inside the file, is short, and has no control characters.
+/// Asserts that an error points inside the file, is short, and contains no control characters.
 fn check_error(error: &FormatError, bytes: &[u8]) {
     let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').collect();
     let line = usize::try_from(error.line).expect("a line of memory");

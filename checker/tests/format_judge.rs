@@ -1,4 +1,4 @@
-//! Judges recorded histories from their bytes, and detects format and model.
+//! Checks recorded histories from raw bytes, with automatic format and model detection.
 
 use insta::assert_snapshot;
 use squall_checker::format::{Format, Recording};

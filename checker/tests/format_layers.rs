@@ -1,9 +1,9 @@
-//! The files of `src/format` stand in layers, and a file imports only from layers below its own.
+//! Enforces the layering of `src/format`: a file may import only from lower layers.
 
 use std::fs;
 use std::path::Path;
 
-/// The layers from the bottom to the top. The files of a directory have layers of their own.
+/// The layers, lowest first. Each directory has its own list of layers.
 const LAYERS: [&[&str]; 11] = [
     &["encoding error functions kept_record keys limits outcomes raw"],
     &["catalog key_value operation_table session_table source surroundings", "doubt"],
@@ -45,7 +45,7 @@ const LAYERS: [&[&str]; 11] = [
     &["assembly/mod compact/mod documents/mod fields/mod readers/mod syntax/mod writers/mod", "mod"],
 ];
 
-/// Returns the layer of a file. A name that is no file is one that a `mod.rs` exports.
+/// Returns the layer index of a file. A name that is not a file refers to an export of a `mod.rs`.
 fn height(file: &str) -> Option<usize> {
     LAYERS.concat().iter().position(|layer| layer.split(' ').any(|name| name == file))
 }
@@ -75,7 +75,7 @@ fn imports(file: &str, text: &str) -> Vec<String> {
     found
 }
 
-/// Returns the imports of a file that do not go down.
+/// Returns the imports in a file that are not from a lower layer.
 fn upward(file: &str, text: &str) -> Vec<String> {
     let Some(own) = height(file) else { return vec![format!("{file} stands in no layer")] };
     let goes_up = |path: &String| {

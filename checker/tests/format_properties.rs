@@ -1,5 +1,4 @@
-//! Properties of reading: any bytes give a history or an error, and any history that is written as JSON Lines reads
-//! the same.
+//! Parser property tests: arbitrary bytes produce a history or an error, and histories round-trip through JSON Lines.
 
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::kv::{KvOp, KvRet};
 use squall_checker::{Bounds, Completion, History, ProcessId, Value};
 
-/// Small histories in every format, from which mutations start.
+/// The seed corpus for mutation: small histories in every format.
 const SEEDS: [&str; 6] = [
     r#"{"index":0,"time":1,"process":3,"type":"invoke","f":"cas","key":"k3","value":[null,7],"node":"n1"}
 {"index":1,"process":"nemesis","type":"info","f":"kill","value":{"node":"n3"}}
@@ -30,7 +29,7 @@ const SEEDS: [&str; 6] = [
     "# comment\n0\t0\t10\ta\tx\t0.6;\n1\t5\t-1\tc\ty\t1:2\n2\t20\t30\tg\tx\t0.6;\n",
 ];
 
-/// Reads and judges the bytes in every format. Nothing may panic.
+/// Parses and checks the input in every format. Nothing may panic.
 fn judge_in_every_format(bytes: &[u8]) {
     let bounds = Bounds { steps_max: 2_000, ..Bounds::default() };
     for format in [None].into_iter().chain(Format::ALL.map(Some)) {
@@ -42,7 +41,7 @@ fn judge_in_every_format(bytes: &[u8]) {
     }
 }
 
-/// Replaces some bytes of a valid input. Each change has a place, a number of bytes, and the new bytes.
+/// Replaces byte ranges in a valid input. Each change consists of an offset, a length and the new bytes.
 fn mutate(seed: &str, changes: &[(usize, usize, Vec<u8>)]) -> Vec<u8> {
     let mut bytes = seed.as_bytes().to_vec();
     for (place, removed, inserted) in changes {

@@ -1,4 +1,5 @@
-//! A file with several plausible readings gets a verdict only if they agree, and every flag that a refusal names reads the file.
+//! An ambiguous file gets a verdict only if all plausible interpretations agree. Otherwise it is rejected, and every
+//! flag that the error suggests must make it parse.
 
 use insta::assert_snapshot;
 use squall_checker::Bounds;
@@ -9,7 +10,7 @@ use squall_checker::value::Value;
 use crate::common::Random;
 use crate::common::judged::judged;
 
-/// Returns the verdict on a history with this map, or the message that refuses it.
+/// Returns the verdict for a history under a field mapping, or the error message.
 pub(crate) fn attempt(text: &str, map: &str) -> Result<String, String> {
     let options = JudgeOptions { columns: map.parse().unwrap(), ..JudgeOptions::default() };
     match judged("h", text, &options, &Bounds::default()) {
@@ -18,7 +19,7 @@ pub(crate) fn attempt(text: &str, map: &str) -> Result<String, String> {
     }
 }
 
-/// Returns the verdict. For a refusal it returns `refused`, and the verdict under each flag that the message names.
+/// Returns the verdict. If the file is rejected, returns `refused` and the verdict under each suggested flag.
 pub(crate) fn verdicts(text: &str) -> String {
     attempt(text, "").unwrap_or_else(|message| {
         let maps = message.split("--map ").skip(1).map(|rest| match rest.strip_prefix('\'') {
@@ -39,13 +40,13 @@ pub(crate) fn verdicts(text: &str) -> String {
     })
 }
 
-/// Writes a table whose rows run one after the other.
+/// Formats a table of sequential operations.
 pub(crate) fn table(header: &str, rows: &[&str]) -> String {
     let rows = (1..).zip(rows).map(|(at, row)| format!("{at}0,{at}5,{row}\n"));
     format!("start,end,{header}\n{}", rows.collect::<String>())
 }
 
-/// Writes JSON objects that run one after the other. `'` stands for `"`.
+/// Formats sequential operations as JSON objects, replacing `'` with `"`.
 pub(crate) fn objects(rows: &[&str]) -> String {
     let rows = (1..).zip(rows).map(|(at, row)| format!("{{'start':{at}0,'end':{at}5,{row}}}\n"));
     rows.collect::<String>().replace('\'', "\"")
@@ -244,7 +245,7 @@ fn versions_that_writes_return_are_checked() {
 /// Tries every order of some overlapping puts and deletes with their results.
 #[test]
 fn results_of_writes_agree_with_brute_force() {
-    /// The interval of an operation, and the version that a put returns or whether a delete finds the key.
+    /// An operation's time interval and result: the version for a put, or whether the key existed for a delete.
     type Call = (u64, u64, Result<u64, bool>);
     fn has_order(calls: &[Call], version: Option<u64>) -> bool {
         calls.is_empty()
@@ -344,7 +345,7 @@ fn each_outcome_is_listed_with_its_count_and_its_reading() {
         lines,
         ["2 absent no such key *", "1 indeterminate dial *.*.*.*: refused", "1 failed rejected"]
     );
-    // Errors that all differ are counted together, and one flag still names them all.
+    // Many distinct errors are counted as one group, and a single flag still covers them all.
     let word =
         |number: usize| number.to_string().bytes().map(|digit| char::from(digit + 49)).collect::<String>();
     let rows: Vec<String> =

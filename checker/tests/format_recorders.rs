@@ -1,15 +1,15 @@
-//! Habits of recorders that hide a violation or invent one, if a field or an outcome is taken for the wrong thing.
+//! Recording conventions that cause a false negative or false positive if a field or outcome is misinterpreted.
 
 use crate::format_readings::{attempt, objects, table, verdicts};
 
-/// Returns the first map that the refusal of a history names.
+/// Returns the first field mapping suggested by the error for a rejected history.
 fn first_map(text: &str) -> String {
     let message = attempt(text, "").unwrap_err();
     let rest = message.split_once("--map ").unwrap_or_else(|| panic!("{message}")).1;
     rest.split([' ', ';']).next().unwrap().to_owned()
 }
 
-/// Writes one JSON object for each line. `'` stands for `"`.
+/// Formats one JSON object per line, replacing `'` with `"`.
 fn lines(fields: &[&str]) -> String {
     fields.iter().map(|fields| format!("{{{fields}}}\n")).collect::<String>().replace('\'', "\"")
 }

@@ -1,6 +1,6 @@
-//! If one field of a file gets a name that no reader knows, the file has the same verdict, or it is refused.
+//! Renaming one field to an unknown name must either preserve the verdict or cause the file to be rejected.
 //!
-//! Each round is generated from its number. `SQUALL_RENAMING_ROUNDS` sets how many there are.
+//! Each round is seeded by its number. `SQUALL_RENAMING_ROUNDS` sets the round count.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ use crate::format_corpus::{LAYOUTS, disturb, run};
 
 const ROUNDS: u64 = 40;
 
-/// Returns each field of a record as the pointer to its object, and its name.
+/// Returns each field of a record as the JSON pointer to its parent object and the field name.
 fn fields(record: &Json, pointer: &str) -> Vec<(String, String)> {
     let with_inner = |(name, value): (&String, &Json)| {
         fields(value, &format!("{pointer}/{name}")).into_iter().chain([(pointer.to_owned(), name.clone())])
@@ -31,7 +31,8 @@ fn renamed(records: &[Json], (pointer, name): &(String, String)) -> Vec<Json> {
     records
 }
 
-/// Returns the numbers of renamed files with the same verdict and of those that were refused, and of invalid originals.
+/// Returns three counts: modified files that kept their verdict, modified files that were rejected, and invalid
+/// originals.
 fn check_rounds(rounds: Range<u64>) -> [usize; 3] {
     let [mut same, mut refused, mut invalid] = [0; 3];
     for round in rounds {
@@ -81,7 +82,7 @@ fn a_renamed_field_never_changes_the_verdict_in_many_rounds() {
     check_rounds(ROUNDS..470);
 }
 
-/// A second test, so that two cores share the rounds.
+/// Runs the remaining rounds as a separate test, so that they can use a second core.
 #[test]
 #[ignore = "slow: .ci/long histories"]
 fn a_renamed_field_never_changes_the_verdict_in_later_rounds() {

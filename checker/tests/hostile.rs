@@ -1,5 +1,4 @@
-//! Histories of extreme size and with dangerous content are judged within the default bounds, and their explanations stay short
-//! and printable.
+//! Very large or adversarial histories must be checked within the default limits, with short, printable explanations.
 
 use std::fmt::Write as _;
 
@@ -11,10 +10,10 @@ use squall_checker::{Bounds, Verdict};
 use crate::common::Random;
 use crate::common::judged;
 
-/// The largest size of a rendered violation in bytes.
+/// The maximum size of a rendered violation, in bytes.
 const RENDERED_BYTES_MAX: usize = 20_000;
 
-/// Judges a history, and renders its violations.
+/// Checks a history and renders its violations.
 fn judge<'a>(name: &'a str, text: &'a str) -> (Recording<'a>, RecordingVerdict<'a>, String) {
     let (recorded, judged) = judged::judged(name, text, &JudgeOptions::default(), &Bounds::default())
         .unwrap_or_else(|error| panic!("{error}"));
@@ -81,7 +80,7 @@ fn the_operations_of_ten_thousand_clients_are_judged() {
         let mut text = String::new();
         for round in 0..5u64 {
             for client in 0..10_000u64 {
-                // Reads take long, so hundreds of operations are open at any time.
+                // Reads are slow, so hundreds of operations are in flight at any time.
                 let (invoked, value) = (round * 10_000_000 + client * 1_000, round * 10_000 + client);
                 let value = if repeated { value % 5 } else { value };
                 let (kind, returned) =

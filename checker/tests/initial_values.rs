@@ -1,4 +1,4 @@
-//! Registers that do not begin as nil: given, assumed because the first reads show it, or suggested.
+//! Tests non-nil initial register values: specified explicitly, inferred from the first reads, or only suggested.
 
 use insta::assert_snapshot;
 use squall_checker::format::Recording;
@@ -16,7 +16,7 @@ fn judged<'a>(
     verified::judged("h.tsv", text, &options, &Bounds::default())
 }
 
-/// Returns the verdict, and the initial value that the first reads show.
+/// Returns the verdict and the initial value inferred from the first reads.
 fn verdict(text: &str) -> (Verdict, Option<LikelyInitial>) {
     let (_, judged) = judged(text, None).unwrap();
     (judged.outcome.verdict, judged.initial)
@@ -26,7 +26,7 @@ fn likely(value: impl Into<Value>, is_assumed: bool) -> Option<LikelyInitial> {
     Some(LikelyInitial { value: value.into(), is_assumed })
 }
 
-/// The example in the documentation of Porcupine.
+/// The example from Porcupine's documentation.
 const FROM_ZERO: &str = "0\t0\t100\tw\tx\t100\n1\t25\t75\tr\tx\t100\n2\t30\t60\tr\tx\t0\n";
 
 #[test]
@@ -47,7 +47,7 @@ fn other_values_need_several_registers_that_agree() {
     assert_eq!(verdict(&read("x", 7)), (Verdict::Invalid, likely(7, false)));
     assert_eq!(verdict(&(read("x", 7) + &read("y", 7))), (Verdict::Valid, likely(7, true)));
     assert_eq!(verdict(&(read("x", 7) + &read("y", 8))), (Verdict::Invalid, None));
-    // The read of 8 is a violation all the same.
+    // The read of 8 is still a violation.
     let mixed = read("x", 0) + &read("y", 0) + &read("z", 8);
     assert_eq!(verdict(&mixed), (Verdict::Invalid, likely(0, true)));
 }

@@ -1,6 +1,6 @@
-//! The tests of the checker, as one program: it is linked once, and its tests share the CPU.
+//! The checker's integration tests, built as one binary so that they link once and run in parallel.
 //!
-//! `cargo test -p squall-checker --test all oracle::` runs those of one module.
+//! To run a single module, use `cargo test -p squall-checker --test all oracle::`.
 
 mod bombs;
 mod boundaries;

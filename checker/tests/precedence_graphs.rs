@@ -1,4 +1,4 @@
-//! The precedence graphs of counterexamples in DOT: their edges, users' text, and their bounds.
+//! Tests the DOT precedence graphs of counterexamples: edges, escaping of user strings, and size limits.
 
 use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::render::{Lane, PrecedenceGraph};
@@ -10,14 +10,14 @@ fn dot(name: &str, text: &str) -> String {
     PrecedenceGraph::new(&judged.outcome.violations[0], &|id| judged.history.lane(id)).to_dot()
 }
 
-/// Returns an operation that runs from the stamp `10 * id` for `duration`.
+/// Returns an operation that starts at timestamp `10 * id` and lasts for `duration`.
 fn lane(id: OpId, duration: u64, words: &str) -> Lane {
     let invoked = 10 * u64::from(id.0);
     let (process, returned) = (ProcessId(id.0.into()), Some(invoked + duration));
     Lane { id, process, words: words.to_owned(), invoked, returned, failed: false }
 }
 
-/// Returns a violation with a cycle through its operations. All its texts are `words`.
+/// Returns a violation whose operations form a cycle. Every string field is set to `words`.
 fn cycle(length: u32, words: &str) -> Violation {
     let edge = |at: u32| Edge {
         from: OpId(at),

@@ -1,5 +1,4 @@
-//! Judging the rows of a table gives the same outcome as judging its operations, for all kinds of keys and any number
-//! of threads.
+//! Checking table rows directly must match checking the parsed operations, for any key type and thread count.
 
 use squall_checker::format::{Format, Limits, read};
 use squall_checker::judge::{JudgeOptions, judge, judge_history, spec_of};
@@ -8,8 +7,8 @@ use squall_checker::{Bounds, OpId, Spec, Verdict, Violation};
 use crate::common::Random;
 use crate::common::cases;
 
-/// Draws the table of a store that sometimes returns a wrong value. Its few keys are of several kinds, and values may
-/// repeat.
+/// Generates a table from a store that sometimes returns a wrong value. It has a few keys of different types, and
+/// values may repeat.
 fn table(random: &mut Random) -> String {
     let (keys, clients) = (1 + random.pick(4), 1 + random.pick(5));
     let mut states = vec![String::new(); keys];
@@ -91,11 +90,11 @@ fn rows_are_judged_like_their_operations() {
             judged.history.verify(&judged.outcome, &Bounds::default()).unwrap_or_else(|error| {
                 assert_eq!(judged.outcome.verdict, Verdict::Unknown, "case {number}: {error}: {text}");
             });
-            // Without certificates only some operations are built. Their explanation must be as early, but may name
-            // another of several anomalies.
+            // Without certificates, only some operations are built. The explanation must end equally early, but may
+            // report a different anomaly.
             let bare = Bounds { certificates: false, ..bounds.clone() };
             let (_, bare) = judge("t.tsv", text.as_bytes(), &options, &bare).unwrap();
-            // The return of the operation that the last step names.
+            // The return time of the operation that the last step refers to.
             let since = |violation: &Violation| {
                 let last = violation.steps.last().expect("an argument has steps");
                 let named = |id: &&OpId| last.contains(&judged.history.describe(**id));

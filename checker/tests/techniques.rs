@@ -1,4 +1,4 @@
-//! Compares the search with brute force, for every technique alone and with others.
+//! Compares the search with brute force, with each search optimization enabled alone and in combination.
 //!
 //! The histories have up to twelve operations, with many indeterminate and interchangeable ones, on a register, a
 //! key-value store, a counter, a stack and a queue. `SQUALL_ORACLE_CASES` sets the number of cases.
@@ -105,8 +105,8 @@ impl Pruning<Self> for Sequence {
 
 type Operations<S> = Vec<Operation<<S as Spec>::Op, <S as Spec>::Ret>>;
 
-/// Returns true if the operations have a linearization. Tries every order, but each set of placed operations with
-/// each state only once.
+/// Returns true if the operations have a linearization. Tries every order, memoizing on the set of linearized
+/// operations and the state.
 fn is_linearizable<S: Spec>(spec: &S, operations: &Operations<S>) -> bool
 where
     S::State: Ord,
@@ -150,7 +150,7 @@ fn verify<S: Spec>(spec: &S, operations: &Operations<S>, order: &[u32], what: &s
     }
 }
 
-/// Searches with every set of techniques, and returns the verdict of brute force.
+/// Runs the search with each set of optimizations, and returns the brute-force verdict.
 fn check_techniques<S: Spec>(spec: &S, operations: &Operations<S>, what: &str) -> bool
 where
     S::State: Ord,
@@ -172,11 +172,11 @@ where
     legal
 }
 
-/// Draws the intervals of a case's operations.
+/// Generates random time intervals for the operations in a test case.
 struct Times {
     now: u64,
     stretch: u64,
-    /// The number of operations for each indeterminate one.
+    /// One in this many operations is indeterminate.
     info: u64,
 }
 
@@ -202,8 +202,8 @@ impl Times {
     }
 }
 
-/// Generates a history of a specification. `next` draws an operation, its return value in a state, and a wrong return
-/// value, which sometimes replaces the right one.
+/// Generates a history for a specification. `next` returns a random operation, its correct result in a given state, and
+/// a wrong result that is occasionally used instead.
 fn case<S: Spec>(
     spec: &S,
     random: &mut Random,
@@ -270,8 +270,8 @@ fn sequence_operation(
     (None, taken.copied(), random.one_in(2).then_some(number))
 }
 
-/// The writes of 2 and 1 must be placed before the cas, in this order, although the cas is legal at once. So it can
-/// be right to place an overwrite that does not change the state.
+/// The writes of 2 and 1 must be linearized before the CAS, in that order, although the CAS is legal immediately. The
+/// search must therefore consider overwrites that leave the state unchanged.
 #[test]
 fn a_write_of_the_current_value_hides_another_write() {
     let spec = KvSpec::default();

@@ -1,4 +1,4 @@
-//! Verdicts do not depend on the number of threads, also if some keys reach a bound on steps or memory.
+//! Verdicts must not depend on the thread count, even if some keys hit the step or memory limit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

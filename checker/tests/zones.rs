@@ -1,4 +1,4 @@
-//! Zones agree with brute force and with the search on random histories, and they decide every one of them.
+//! The zone algorithm must decide every random history, and agree with brute force and the general search.
 //!
 //! Every value has one writer, and the store sometimes returns a wrong value. `SQUALL_ORACLE_CASES` sets the number of
 //! cases.
@@ -18,7 +18,7 @@ use crate::common::{Random, brute_force, cases, history, verify_edges, verify_or
 
 type KvOperation = Operation<KvOp, KvRet>;
 
-/// The operations and values of a key.
+/// The kinds of operations and values used on a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flavour {
     Register,
@@ -28,13 +28,13 @@ enum Flavour {
     Log,
     /// A log whose elements are numbers and lists.
     Nested,
-    /// A list with puts.
+    /// A list that puts may overwrite.
     List,
-    /// A list with puts of lists and of numbers.
+    /// A list that puts may overwrite with either a list or a number.
     Bare,
-    /// A text of tokens that end with a semicolon.
+    /// A string of semicolon-terminated tokens.
     Terminated,
-    /// A text of other prefix-free tokens.
+    /// A string of prefix-free tokens without a terminator.
     PrefixFree,
 }
 
@@ -49,7 +49,7 @@ const FLAVOURS: [Flavour; 8] = [
     Flavour::PrefixFree,
 ];
 
-/// The shape of a random history.
+/// Parameters for a random history.
 struct Shape {
     flavour: Flavour,
     /// The number of operations.
@@ -58,7 +58,7 @@ struct Shape {
     processes: usize,
     /// One in this many return values is wrong.
     lies: u64,
-    /// The longest duration of an operation, in stamps.
+    /// The maximum duration of an operation, in timestamp units.
     stretch: u64,
     /// One in this many operations is indeterminate.
     info: u64,
@@ -138,7 +138,7 @@ fn op(random: &mut Random, flavour: Flavour, number: usize, states: &[Value]) ->
     }
 }
 
-/// Returns the value before the first operation. Zones leave lists that begin with elements to the search.
+/// Returns the initial value. For initially non-empty lists, the zone algorithm defers to the search.
 fn initial(number: u64, flavour: Flavour) -> InitialValues {
     let is_register = matches!(flavour, Flavour::Register | Flavour::Cas);
     if is_register && number.is_multiple_of(3) { (-1).into() } else { InitialValues::ABSENT }
@@ -194,7 +194,7 @@ fn case(random: &mut Random, spec: &KvSpec, shape: &Shape) -> Vec<KvOperation> {
     operations
 }
 
-/// Returns the verdict of the zones. Its linearization is replayed.
+/// Returns the zone algorithm's verdict, after validating any linearization by replaying it.
 fn verdict_of_zones(spec: &KvSpec, history: &History<KvOp, KvRet>) -> Option<bool> {
     let operations: Vec<&KvOperation> = history.operations().iter().collect();
     match spec.monitor().decide(&operations)? {
@@ -250,7 +250,7 @@ fn is_earliest(spec: &KvSpec, history: &History<KvOp, KvRet>, violation: &Violat
     }
 }
 
-/// Draws the shape of a history that is small enough for brute force.
+/// Chooses random parameters for a history that is small enough for brute force.
 fn small(random: &mut Random, flavour: Flavour) -> Shape {
     Shape {
         flavour,

@@ -1,4 +1,4 @@
-//! `squall explore`: what it prints, and that its plans repeat what it found.
+//! Tests the output of `squall explore`, and that its plans reproduce the failures that it finds.
 
 use std::num::NonZero;
 use std::process::Command;
@@ -28,7 +28,8 @@ fn run(origin: &Origin, settings: &ExploreSettings) -> Exploration {
     explore(origin, settings, &mut |_| true)
 }
 
-/// Asserts that both simulators repeat an explanation from its stored plan, and that the plan passes without the bug.
+/// Asserts that both simulators reproduce a counterexample from its stored plan, and that the plan passes without the
+/// bug.
 fn assert_repeats(origin: &Origin, story: &Story) {
     let confirmed =
         confirm(origin, story).unwrap_or_else(|| panic!("{:?}: {story:#?}", origin.config().bugs));
@@ -40,7 +41,7 @@ fn assert_repeats(origin: &Origin, story: &Story) {
     assert!(violations.is_empty(), "without {bugs:?}: {violations:?}");
 }
 
-/// Asserts that an exploration passes, and that the same one finds each of these bugs.
+/// Asserts that an exploration passes without bugs, and finds each of `bugs` with the same settings.
 fn assert_tells_apart(origin: impl Fn(Option<Bug>) -> Origin, settings: &ExploreSettings, bugs: &[Bug]) {
     let clean = run(&origin(None), settings);
     assert!(clean.found.is_none() && clean.has_answered, "{:#?}", clean.found);
@@ -53,7 +54,7 @@ fn assert_tells_apart(origin: impl Fn(Option<Bug>) -> Origin, settings: &Explore
     }
 }
 
-/// A reduction that is too weak or too strong changes these numbers.
+/// Pins the state counts, which change if a state-space reduction prunes too much or too little.
 #[test]
 fn small_clusters_are_correct_in_every_order_of_events() {
     let mut counts = String::new();
@@ -166,7 +167,7 @@ fn clusters_without_bugs_survive_random_schedules() {
     }
 }
 
-/// Returns a run of three clients with these faults, or else with random ones.
+/// Returns a three-client plan with the given faults, or with random faults if `None`.
 fn plan(mode: Mode, workload: &str, faults: Option<&str>) -> ClusterPlan {
     let requested = ExperimentConfig {
         mode: Some(mode.name().into()),
@@ -223,7 +224,7 @@ fn moving_shards_and_transactions_are_correct_in_random_orders() {
     }
 }
 
-/// Returns the exit code and the text for people. Times and directories are left out.
+/// Returns the exit code and the human-readable output, with times and directories removed.
 fn command(arguments: &[&str]) -> (Option<i32>, String) {
     let results = tempfile::tempdir().expect("a directory");
     squall(&results, &[&["explore", "--jobs", "1", "--random", "200"], arguments].concat())

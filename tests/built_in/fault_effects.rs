@@ -1,4 +1,4 @@
-//! Every kind of fault changes something in some run that has no other faults.
+//! Every fault kind must have an observable effect in at least one run where it is the only fault.
 //!
 //! A fault that never changes a message or an operation cannot find a bug.
 
@@ -10,17 +10,17 @@ use squall::trial;
 use squall::trial::Outcome;
 use squall::workloads::append;
 
-/// The number of seeds within which a fault must change something.
+/// The number of seeds within which a fault must have an effect.
 const SEEDS: u64 = 12;
 
-/// Servers without leases never read their clocks, so a wrong time has no effect on them.
+/// Clock faults, which have no effect on servers without leases because those never read their clocks.
 const NEED_A_CLOCK: [&str; 2] = ["clock-jump", "clock-strobe"];
 
 #[test]
 fn every_kind_of_fault_changes_something() {
     let mut ineffective = Vec::new();
     for kind in KINDS.iter().filter(|kind| !NEED_A_CLOCK.contains(&kind.name)) {
-        // Only the mode sharded has groups that can join and leave.
+        // Only the `sharded` mode has groups that can join and leave.
         let is_of_groups = kind.fault.family() == Family::Cluster;
         let (mode, duration_ms) = if is_of_groups { ("sharded", 5_000) } else { ("paxos", 2_500) };
         let requested = ExperimentConfig {
@@ -53,7 +53,7 @@ fn faults_outside_the_fault_model_are_reported() {
     assert!(!outside("crash"));
 }
 
-/// Runs a seed under faults that are written in words.
+/// Runs a seed with a fault plan given as text.
 fn run_written(text: &str, seed: u64) -> Outcome {
     let experiment = written(text);
     experiment.run(&experiment.plan(seed))
@@ -87,7 +87,8 @@ fn a_fault_fires_at_the_step_that_it_names() {
 
 #[test]
 fn a_crash_before_the_send_loses_the_message_but_not_the_record() {
-    // Returns whether the server that crashes has sent its promise to the new leader, and whether it knows it after its restart.
+    // Returns whether the crashed server sent its Paxos promise to the new leader, and whether it remembers the promise
+    // after restarting.
     let after_crash = |moment: &str| {
         let text =
             format!("at 100ms: isolate leader for 1.5s\non promise-sent{moment} nth 2: crash it for 300ms\n");

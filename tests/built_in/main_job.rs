@@ -1,4 +1,4 @@
-//! The built-in cluster runs inside turmoil: in the main job, in `squall run`, and when a failure is confirmed.
+//! Tests that the built-in cluster runs on turmoil in the main job, in `squall run`, and when confirming a failure.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use crate::common::command::{done, folder, stderr, stdout};
 
 const FAILING: &str = "--nodes 3 --bug no-deduplication --clients 3 --duration 600ms --shrink 0s";
 
-/// Returns the number of datagrams that the sockets of turmoil have delivered in a stored run.
+/// Returns the number of datagrams that turmoil's sockets delivered in a stored run.
 fn datagrams(run: &Path) -> u64 {
     let (_, plan, record) = read_files(run).expect("a stored run");
     read_recording(run, &plan, &record.expect("a record")).expect("its result").result.turmoil_datagrams

@@ -1,4 +1,4 @@
-//! The time that service takes to come back after faults, as a run reports it.
+//! Tests the recovery times that a run reports after faults.
 
 use squall::experiment::{ExperimentConfig, PlanText};
 use squall::nemesis::Family;

@@ -1,7 +1,7 @@
-//! Requirements that university courses on distributed systems set for such a cluster: progress under message loss, no
-//! service without a majority, short waits while partitions keep changing, groups that are cut off from each other.
+//! Requirements from university distributed systems courses: progress under message loss, no service without a
+//! majority, short outages under changing partitions, and service from mutually partitioned groups.
 //!
-//! The faults are written in words, and each requirement is a number that a run must reach.
+//! Each test specifies a fault plan as text, and a numeric threshold that the run must meet.
 
 use squall::experiment::ExperimentConfig;
 use squall::trial::Outcome;
@@ -31,7 +31,7 @@ fn longest_wait_ms(outcome: &Outcome, until_ms: u64) -> u64 {
     times_ms.windows(2).map(|pair| pair[1] - pair[0]).max().expect("some operations succeed")
 }
 
-/// Joins the lines of a plan for several turns.
+/// Builds a plan from `count` generated lines.
 fn turns(count: usize, line: impl Fn(usize) -> String) -> String {
     (0..count).map(|turn| line(turn) + "\n").collect()
 }
@@ -89,8 +89,8 @@ fn waits_stay_short_while_the_majority_keeps_changing() {
     }
 }
 
-/// The leader of the controller is cut off while it changes the configuration. A change that no majority has accepted must
-/// not take effect.
+/// The controller's leader is isolated during a reconfiguration. A change that no majority has accepted must not take
+/// effect.
 #[test]
 fn an_isolated_leader_of_the_controller_cannot_change_the_configuration() {
     let isolate = |turn: usize| format!("at {}ms: isolate controller for 500ms", 400 + turn * 900);
@@ -143,7 +143,7 @@ fn a_group_that_has_left_is_not_needed() {
     assert!(successes_between(&missed, 2_500, 4_400) < 100, "a group with shards is needed");
 }
 
-/// Transactions must end after the coordinator or a participant has crashed in the middle of them.
+/// Transactions must finish even if the coordinator or a participant crashes partway through.
 #[test]
 fn every_participant_of_a_transaction_may_crash_at_every_step() {
     for event in ["begun", "prepared", "decided", "finished", "forgotten"] {
@@ -181,7 +181,7 @@ fn both_groups_of_a_shard_transfer_may_crash_at_every_step() {
     }
 }
 
-/// The number of messages per operation without faults, including elections and heartbeats.
+/// Bounds the number of messages per operation in fault-free runs, including elections and heartbeats.
 #[test]
 fn the_number_of_messages_per_operation_is_bounded() {
     let costs = [

@@ -1,4 +1,5 @@
-//! The sharded cluster as a whole: shards move under load, groups join and leave, and transactions span groups.
+//! End-to-end tests of the sharded cluster: shards move under load, groups join and leave, and transactions span
+//! groups.
 
 use squall::experiment::ExperimentConfig;
 use squall::trial::Outcome;
@@ -81,7 +82,7 @@ fn a_group_that_missed_configurations_catches_up() {
     );
 }
 
-/// All servers crash during transfers of shards and transactions.
+/// All servers crash during shard transfers and transactions.
 #[test]
 fn a_restart_of_all_servers_loses_nothing() {
     for (seed, workload) in (10..).zip(["transactions", "bank", "append"]) {
@@ -97,7 +98,7 @@ fn a_lost_decision_is_requested_again() {
     run("multi", 6, "at 500ms: filter transaction-decision between servers for 1.5s");
 }
 
-/// Shrinking relies on this: a failure without replicas comes from the bug, not from their absence.
+/// Shrinking relies on this: a failure in an unreplicated group must be due to the bug, not the lack of replicas.
 #[test]
 fn groups_without_replicas_survive_all_faults_that_keep_the_disk() {
     for (seed, workload) in (0..8).zip(["append", "multi"].into_iter().cycle()) {

@@ -1,4 +1,4 @@
-//! Both simulators give the same run to the last event, for all modes, workloads, faults, scenarios and bugs.
+//! Both simulators must produce identical events for all modes, workloads, faults, scenarios and bugs.
 //!
 //! Both process the events of one millisecond in the order (node, arrival); see `harness/engine/src/sim/event_loop.rs`.
 
@@ -34,7 +34,7 @@ fn assert_same(experiment: &Experiment, plan: &ClusterPlan, trace: bool, descrip
     turmoil
 }
 
-/// Returns the first seeds to run, or with `SQUALL_MORE_SEEDS=N` the N times as many seeds after them.
+/// Returns the first `count` seeds, or the next `N * count` seeds if `SQUALL_MORE_SEEDS=N` is set.
 fn seeds(count: u64) -> Range<u64> {
     let more: u64 = std::env::var("SQUALL_MORE_SEEDS").map_or(0, |more| more.parse().expect("a number"));
     if more == 0 { 0..count } else { count..count * (more + 1) }

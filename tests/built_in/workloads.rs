@@ -1,5 +1,5 @@
-//! Every workload on the built-in cluster: valid without bugs, invalid with them, and `squall check` gives the same verdict
-//! for the recorded history.
+//! Runs every workload on the built-in cluster. Each must pass without bugs and fail with them, and `squall check` must
+//! reach the same verdict from the recorded history.
 
 use squall::checker::judge::{JudgeOptions, Model, judge};
 use squall::checker::{Bounds, Verdict};
@@ -22,12 +22,12 @@ fn experiment(mode: &str, workload: &str, bugs: &[&str]) -> Experiment {
     requested(mode, workload, bugs).experiment().expect("possible")
 }
 
-/// Returns the worst verdict of the checks on the history, without the monitors inside the cluster.
+/// Returns the worst verdict among the history checks, ignoring the cluster's invariant monitors.
 fn verdict_of_history(outcome: &Outcome) -> Verdict {
     outcome.checks.iter().map(|check| check.verdict).max().expect("every workload has a check")
 }
 
-/// Returns the model that gives the same verdict as the run, if it is not the guessed one.
+/// Returns the model to check a workload's history with, or `None` if auto-detection picks the right one.
 fn model(workload: &str) -> Option<Model> {
     let name = match workload {
         "bank" => "strict-bank",
@@ -66,7 +66,7 @@ fn mode_of(workload: &str) -> &'static str {
     if workload == "config" { "sharded" } else { "paxos" }
 }
 
-/// The bugs that each workload must show in the results of its operations, without monitors.
+/// The bugs that each workload must detect from operation results alone, without monitors.
 const BUGS_SHOWN: &[(&str, &[&str])] = &[
     ("register", &["local-reads", "no-deduplication"]),
     ("append", &["no-deduplication", "local-reads"]),
@@ -82,7 +82,7 @@ const BUGS_SHOWN: &[(&str, &[&str])] = &[
     ("config", &["query-from-follower", "rebalance-hash-order"]),
 ];
 
-/// The number of seeds within which a workload must show a bug.
+/// The number of seeds within which a workload must detect a bug.
 const SEEDS: u64 = 60;
 
 #[test]
@@ -124,7 +124,7 @@ fn recorded_histories_get_the_same_verdict_as_the_run() {
     }
 }
 
-/// Pins the first steps of two clients in the text of a plan.
+/// Snapshots the first steps of two clients as they appear in a plan.
 #[test]
 fn scripts_of_every_workload() {
     let mut text = String::new();

@@ -1,4 +1,5 @@
-//! `squall binding`, as the modules for Python and Go speak to it. `.ci/long bindings` tests the modules themselves.
+//! Tests the `squall binding` protocol used by the Python and Go bindings. `.ci/long bindings` tests the bindings
+//! themselves.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
@@ -7,7 +8,7 @@ use serde_json::{Value as Json, json};
 
 use crate::common::command::{folder, squall};
 
-/// Sends a request, answers each question with `reply`, and returns the last message.
+/// Sends a request, responds to each model query with `reply`, and returns the final message.
 pub(crate) fn exchange(
     protocol: u32,
     task: &Json,
@@ -32,7 +33,7 @@ pub(crate) fn exchange(
     last
 }
 
-/// Returns two writes and a stale read, in another order than that of their times.
+/// Returns two writes and a stale read, not sorted by time.
 pub(crate) fn stale_read() -> Vec<Json> {
     vec![
         json!({"process": 1, "start": 40, "end": 50, "outcome": "ok", "f": "read", "key": "x", "result": 1}),
@@ -67,7 +68,7 @@ fn a_model_of_the_caller_answers_by_numbers() {
     }
     let check = |share: u32| {
         let mut violations = 0;
-        // The number of a state is the value of the register, and that of a write is the written value.
+        // A state's ID is the register's value, and a write's ID is the written value.
         let mut reply = |question: &Json| {
             violations += u32::from(question["violated"] == true);
             let states = match (question["input"].as_u64(), question.get("describe")) {

@@ -1,4 +1,4 @@
-//! `squall check` keeps its limits of time and memory, whatever the history is.
+//! `squall check` must respect its time and memory limits on any history.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::common::command::{done, squall, stderr};
 
-/// The memory limit of each bomb, and what the operating system grants.
+/// The memory limit passed to `squall check`. `MEMORY_GRANTED_MB` is the hard limit enforced by the OS.
 const MEMORY_MB: u64 = 200;
 const MEMORY_GRANTED_MB: u64 = 300;
 
@@ -20,7 +20,7 @@ fn gzip(text: &str) -> Vec<u8> {
     encoder.finish().expect("memory")
 }
 
-/// Returns a file that unpacks to `first`, many copies of `middle` and `last`.
+/// Returns a gzip file that decompresses to `first`, many copies of `middle`, and `last`.
 fn packed(first: &str, middle: &str, mebibytes: usize, last: &str) -> Vec<u8> {
     let middle = gzip(&middle.repeat((1 << 20) / middle.len()));
     [gzip(first), middle.repeat(mebibytes), gzip(last)].concat()
@@ -30,7 +30,7 @@ fn lines(count: u64, line: impl Fn(u64) -> String) -> Vec<u8> {
     (0..count).map(|number| line(number) + "\n").collect::<String>().into_bytes()
 }
 
-/// Returns a number for which the hash function of rustc-hash gives a small value.
+/// Returns a number that rustc-hash hashes to a small value.
 fn colliding(number: u64) -> u64 {
     const FACTOR: u64 = 0xf135_7aea_2e62_a9c5;
     // Newton's method doubles the number of correct bits with each step.
@@ -39,7 +39,7 @@ fn colliding(number: u64) -> u64 {
     number.wrapping_mul(inverse)
 }
 
-/// Small files that unpack to gigabytes, or to a value that is deep or wide.
+/// Returns small files that decompress to gigabytes, or to a very deep or wide value.
 fn packed_bombs() -> Vec<(&'static str, Vec<u8>)> {
     let json = r#"{"process":0,"type":"invoke","f":"write","key":"x","value":"#;
     let edn = "{:process 0, :type :invoke, :f :read, :value ";
@@ -68,7 +68,7 @@ fn packed_bombs() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// Histories that take long to judge, or much memory.
+/// Returns histories that take a lot of time or memory to check.
 fn hard_bombs() -> Vec<(&'static str, Vec<u8>)> {
     let mut appended = "{:process 0, :type :invoke, :f :txn, :value [".to_owned();
     (0..100_000).for_each(|value| write!(appended, "[:append 0 {value}] ").expect("memory"));
@@ -116,17 +116,17 @@ fn hard_bombs() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// The CPU time after which the operating system ends a command. Its own time limit must come long before.
+/// The CPU time after which the OS kills the command. Squall's own time limit must expire much earlier.
 const CPU_S_MAX: u64 = 10;
 
-/// The end of a command, and what it used.
+/// A finished command's exit code and resource usage.
 struct Ended {
     code: Option<i32>,
     text: String,
     peak_mb: u64,
 }
 
-/// Runs `squall check` under hard limits of memory and CPU time. Its standard input stays open and empty.
+/// Runs `squall check` under hard memory and CPU time limits. Its stdin stays open and empty.
 fn check(folder: &Path, name: &str, arguments: &str) -> Ended {
     let output = folder.join(format!("{}.output", name.replace(['/', ' '], "-")));
     let file = || File::options().create(true).append(true).open(&output).expect("a file");
@@ -156,7 +156,7 @@ fn check(folder: &Path, name: &str, arguments: &str) -> Ended {
     Ended { code: status.code(), text, peak_mb }
 }
 
-/// Each of these histories would take gigabytes or hours. `--nocapture` prints the time and the memory that it takes.
+/// Without limits, each history would take gigabytes or hours. Use `--nocapture` to see the actual time and memory.
 #[test]
 #[cfg(target_os = "linux")]
 fn no_history_exceeds_the_limits() {
@@ -204,7 +204,7 @@ fn no_history_exceeds_the_limits() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// A history that never ends leaves the verdicts on the others as they are.
+/// A history that hits a limit must not affect the verdicts for other histories.
 #[test]
 #[cfg(unix)]
 fn the_histories_after_a_limit_are_checked() {

@@ -6,7 +6,7 @@ use crate::common::command::{done, folder, stderr};
 
 const VALID: &str = "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t1\n";
 const INVALID: &str = "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t2\n";
-/// Two registers are written at the same time, and then each value is read after the other.
+/// Two concurrent writes to one register, followed by sequential reads that return both values.
 const TWO_READS: &str = "0\t0\t10\tp\tx\ta\n1\t0\t10\tp\tx\tb\n2\t40\t50\tg\tx\tb\n2\t60\t70\tg\tx\ta\n";
 
 fn put(folder: &Path, name: &str, text: &str) {

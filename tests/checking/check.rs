@@ -41,7 +41,7 @@ fn results(output: &Output) -> (i32, String, String) {
     (output.status.code().expect("a code"), text(&output.stdout), text(&output.stderr))
 }
 
-/// Returns stderr and the exit code of a command without data on stdout.
+/// Returns the stderr and exit code of a command that must print nothing to stdout.
 fn terminal(folder: &TempDir, arguments: &[&str]) -> String {
     let (code, stdout, stderr) = results(&squall(folder, arguments));
     assert_eq!(stdout, "", "{arguments:?}");

@@ -1,4 +1,4 @@
-//! `squall check --convert` keeps the verdict and every operation, whatever characters keys and values consist of.
+//! `squall check --convert` preserves the verdict and every operation, for any characters in keys and values.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use squall::checker::format::{Limits, read};
 
 use crate::common::command::{done, folder, stderr};
 
-/// Texts that a format, a terminal or a careless reader may take for something else.
+/// Strings that a file format, terminal or naive parser might misinterpret.
 const TEXTS: [&str; 22] = [
     "",
     "\u{7f}",
@@ -45,7 +45,7 @@ fn value() -> impl Strategy<Value = Value> {
     prop_oneof![4 => text().prop_map(Value::from), 1 => (-1i64..2).prop_map(Value::from), 1 => Just(Value::Null)]
 }
 
-/// Writes a history of one client. Each step writes a value to a key, or reads it. Some reads return another value.
+/// Builds a single-client history in which each step reads or writes a key. Some reads return a wrong value.
 fn history(steps: &[(bool, String, Value, bool)]) -> String {
     let mut state = std::collections::BTreeMap::new();
     let mut lines = String::new();
@@ -65,7 +65,7 @@ fn history(steps: &[(bool, String, Value, bool)]) -> String {
     lines
 }
 
-/// Returns the exit code of a check, and the operations without their stamps.
+/// Returns the exit code of `squall check`, and the operations without timestamps.
 fn judged(folder: &Path, name: &str) -> (Option<i32>, Vec<String>) {
     let bytes = std::fs::read(folder.join(name)).expect("a history");
     let recorded = read(name, &bytes, None, Limits::default()).unwrap_or_else(|error| panic!("{error}"));

@@ -1,4 +1,4 @@
-//! `squall check`: what is said about a history besides its verdict: initial values, columns, logs of other tools, proofs.
+//! Tests what `squall check` reports besides the verdict: initial values, columns, third-party logs and proofs.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ fn result(folder: &Path, arguments: &str) -> String {
     format!("{}exit {}", stderr(&output), output.status.code().expect("a code"))
 }
 
-/// Register 0 holds 0 at first.
+/// A history in which register `x` is initially 0.
 const FROM_ZERO: &str = "0\t0\t100\tw\tx\t100\n1\t25\t75\tr\tx\t100\n2\t30\t60\tr\tx\t0\n";
 
 #[test]

@@ -1,5 +1,5 @@
-//! `--model-command`: the adapters in `examples/models`, programs that fail, and runs of servers. Also the directories of etcd's
-//! robustness tests.
+//! Tests `--model-command` with the adapters in `examples/models`, failing model programs and server runs. Also covers
+//! report directories from etcd's robustness tests.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::common::needs::{can_simulate_programs, has_program};
 
 const MODELS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/models");
 
-/// Two puts of the same version. `SECOND` stands for the result of the second one.
+/// Two puts with the same version. `SECOND` is a placeholder for the second put's result.
 const PUTS: &str = r#"[
 {"ClientId":0,"Input":{"Op":1,"Key":"k","Value":"on","Version":0},"Call":0,"Output":{"Err":"OK"},"Return":4},
 {"ClientId":1,"Input":{"Op":1,"Key":"k","Value":"off","Version":0},"Call":5,"Output":{"Err":"SECOND"},"Return":9}

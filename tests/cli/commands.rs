@@ -1,4 +1,4 @@
-//! The command line as scripts see it: exit codes, stdout, stderr, and error messages.
+//! Tests the CLI's contract with scripts: exit codes, stdout, stderr and error messages.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -6,10 +6,10 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// The flags of a short run that fails with the seed 4.
+/// Flags for a short run that fails with seed 4.
 const FAILING: [&str; 8] =
     ["--bug", "no-deduplication", "--nodes", "3", "--clients", "3", "--duration", "600ms"];
-/// The flags of a small run that is not vacuous.
+/// Flags for a small run that is not vacuous.
 const TINY: [&str; 6] = ["--nodes", "3", "--duration", "500ms", "--clients", "4"];
 
 fn squall(folder: &TempDir, arguments: &[&str]) -> Output {
@@ -200,7 +200,7 @@ fn a_replay_is_compared_with_the_stored_run() {
         stderr(&output)
     );
     let report = std::fs::read(results.join("report.html")).expect("a report");
-    // A failure that this build does not repeat is read from its files, which have no reason for that verdict.
+    // A failure that this build cannot reproduce is loaded from its files, which contain no reason for that verdict.
     let output = squall(&folder, &["report", path]);
     assert!(
         code(&output) == 0 && stderr(&output).contains("this build gives another run"),
@@ -252,7 +252,7 @@ fn a_soak_writes_a_line_per_seed_and_a_summary() {
     let output = squall(&folder, &arguments);
     let text = stdout(&output);
     let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
-    // With two threads, the lines are in the order in which the seeds ended.
+    // With two threads, the lines appear in completion order.
     let mut seeds: Vec<u64> = lines[..6].iter().map(|line| line["seed"].as_u64().expect("a seed")).collect();
     seeds.sort_unstable();
     assert_eq!((lines.len(), seeds), (7, (4..10).collect()));

@@ -1,4 +1,4 @@
-//! Snapshots of the help texts and lists of the command.
+//! Snapshot tests for the CLI's help and list output.
 
 use std::process::Command;
 

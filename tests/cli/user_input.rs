@@ -1,4 +1,4 @@
-//! What people type reaches its meaning through the command: aliases of faults, plans in words and files of known causes.
+//! End-to-end tests for user input: fault aliases, textual plans and known-cause files.
 
 use std::fs;
 

@@ -1,7 +1,6 @@
-//! An S3 bucket in memory, served over HTTP on this machine, with the requests that a client needs to write, read and list
-//! objects.
+//! An in-memory S3 mock on localhost that supports writing, reading and listing objects.
 //!
-//! It answers one request per connection. Requests must have a signature, which is not verified.
+//! It serves one request per connection. Requests must be signed, but the signature is not verified.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -13,14 +12,14 @@ use std::sync::{Arc, Mutex};
 /// The objects of a bucket, by key.
 type Objects = Arc<Mutex<BTreeMap<String, Vec<u8>>>>;
 
-/// A bucket with the name `squall`.
+/// A mock S3 bucket named `squall`.
 pub(crate) struct Bucket {
     at: SocketAddr,
     objects: Objects,
 }
 
 impl Bucket {
-    /// Serves an empty bucket until the end of the process.
+    /// Starts serving an empty bucket until the process exits.
     pub(crate) fn serve() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let at = listener.local_addr().expect("bound");
@@ -35,7 +34,7 @@ impl Bucket {
         Self { at, objects }
     }
 
-    /// Sets the address and credentials of the bucket in the environment of a command.
+    /// Adds the bucket's endpoint and credentials to a command's environment.
     pub(crate) fn configure(&self, mut command: Command) -> Command {
         command
             .env("AWS_ENDPOINT", format!("http://{}", self.at))
@@ -52,7 +51,7 @@ impl Bucket {
     }
 }
 
-/// Reads and answers one request.
+/// Reads one request and sends the response.
 fn answer(connection: &TcpStream, objects: &Objects) {
     let mut reader = BufReader::new(connection);
     let mut lines = Vec::new();

@@ -1,16 +1,16 @@
-//! Runs the command in a temporary directory, without the environment variables that squall reads.
+//! Helpers that run the `squall` binary in a temporary directory, with its environment variables cleared.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use tempfile::TempDir;
 
-/// Returns the command with these arguments, separated by spaces.
+/// Builds a `squall` command from space-separated arguments.
 pub(crate) fn squall(folder: &Path, arguments: &str) -> Command {
     build_of_squall(Path::new(env!("CARGO_BIN_EXE_squall")), folder, arguments)
 }
 
-/// Does the same as [`squall`], with another build.
+/// Like [`squall`], but uses the binary at `program`.
 pub(crate) fn build_of_squall(program: &Path, folder: &Path, arguments: &str) -> Command {
     let mut command = Command::new(program);
     for name in ["SQUALL_SEED", "SQUALL_SEEDS", "SQUALL_JOBS", "SQUALL_RESULTS", "GITHUB_ACTIONS"] {
@@ -21,7 +21,7 @@ pub(crate) fn build_of_squall(program: &Path, folder: &Path, arguments: &str) ->
     command
 }
 
-/// Returns `command` as the last arguments of the program `wrapper`, with the same directory and variables.
+/// Returns a command that runs `command` under `wrapper`, with the same working directory and environment.
 pub(crate) fn wrapped(wrapper: &[&str], command: &Command) -> Command {
     let mut outer = Command::new(wrapper[0]);
     outer.args(&wrapper[1..]).arg(command.get_program()).args(command.get_args()).stdin(Stdio::null());
@@ -35,7 +35,7 @@ pub(crate) fn wrapped(wrapper: &[&str], command: &Command) -> Command {
     outer
 }
 
-/// Runs the command to its end.
+/// Runs `squall` to completion.
 pub(crate) fn done(folder: &Path, arguments: &str) -> Output {
     squall(folder, arguments).output().expect("it runs")
 }
@@ -44,7 +44,7 @@ pub(crate) fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Returns the standard error without the lines of progress, which depend on the speed of the machine.
+/// Returns stderr without progress lines, which depend on machine speed.
 pub(crate) fn stderr(output: &Output) -> String {
     let is_progress = |line: &str| line.starts_with("after ") && line.contains(" of simulated time, after ");
     let text = std::str::from_utf8(&output.stderr).expect("text");
@@ -61,7 +61,7 @@ pub(crate) fn examples() -> PathBuf {
     program.ancestors().nth(2).expect("a directory of the build").join("examples")
 }
 
-/// Runs one test of this program with an environment variable.
+/// Runs one test from this test binary in a child process, with an environment variable set.
 pub(crate) fn run_test(name: &str, variable: &str, value: &str) -> Output {
     let program = std::env::current_exe().expect("this program");
     Command::new(program).args([name, "--exact"]).env(variable, value).output().expect("it runs")

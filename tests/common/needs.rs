@@ -1,13 +1,13 @@
-//! Skips a test whose prerequisite is missing, visibly. Under `CI`, nothing is skipped: the test fails.
+//! Skips tests with missing prerequisites and prints why. If `CI` is set, such tests fail instead.
 
 use std::env;
 use std::io::{self, Write};
 use std::thread;
 
-/// Says that the current test is skipped, or fails it under `CI`.
+/// Prints that the current test is skipped, or fails it if `CI` is set.
 pub(crate) fn skip(reason: &str) {
     assert!(env::var_os("CI").is_none(), "CI skips no test: {reason}");
-    // The test runner hides what the macros print in a test that passes.
+    // Write directly, because the test runner captures `eprintln!` output from passing tests.
     let test = thread::current().name().unwrap_or("a test").to_owned();
     writeln!(io::stderr(), "SKIPPED {test}: {reason}").expect("the standard error");
 }
@@ -33,7 +33,7 @@ pub(crate) fn can_simulate_servers() -> bool {
     missing.inspect(|reason| skip(&reason.to_string())).is_none()
 }
 
-/// Returns true if this machine allows snapshots of servers, and skips the test otherwise.
+/// Returns true if this machine supports server snapshots, and skips the test otherwise.
 pub(crate) fn can_take_snapshots() -> bool {
     squall_tracer::check_snapshots().inspect_err(|reason| skip(&reason.to_string())).is_ok()
 }

@@ -1,9 +1,9 @@
-//! Reads the data that the page of a report embeds.
+//! Extracts the data embedded in an HTML report.
 
 use base64::Engine as _;
 use serde_json::{Map, Value};
 
-/// The tag that opens the data of a page.
+/// The opening tag of a report's embedded data.
 pub(crate) const DATA: &str = "<script type=\"application/json\" id=\"data\">";
 
 /// Returns the text between the first `open` and the next `close`.
@@ -13,7 +13,7 @@ pub(crate) fn between<'a>(page: &'a str, open: &str, close: &str) -> &'a str {
     &page[start..start + length]
 }
 
-/// Returns the data of a page, with its packed parts unpacked.
+/// Returns a report's embedded data, with its compressed sections expanded.
 pub(crate) fn embedded(page: &str) -> Value {
     let mut data: Map<String, Value> = serde_json::from_str(between(page, DATA, "</script>")).expect("JSON");
     let packed = data.remove("packed").expect("packed parts");

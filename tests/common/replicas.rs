@@ -1,4 +1,4 @@
-//! A cluster of the sample servers in `machines/replicas.py`, and the commands that are run on it.
+//! A test fixture that runs `squall` commands against a cluster of the sample server `machines/replicas.py`.
 
 use std::fs;
 
@@ -9,31 +9,32 @@ use super::needs::{can_simulate_servers, has_program};
 
 pub(crate) const SERVER: &str =
     concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines/replicas.py");
-/// The beginning of the command of another sample.
+/// The command prefix for running other sample servers.
 pub(crate) const SAMPLES: &str = concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines");
 
-/// A directory with a cluster file.
+/// A temporary directory that contains a cluster file.
 pub(crate) struct Replicas(pub(crate) TempDir);
 
 impl Replicas {
-    /// Describes so many servers in a mode, with further keys. Returns `None` if the test must be skipped.
+    /// Writes a cluster file for `nodes` servers in `mode`, plus the TOML in `keys`. Returns `None` if the test must be
+    /// skipped.
     pub(crate) fn new(nodes: u32, mode: &str, keys: &str) -> Option<Self> {
         Self::of_command(nodes, &format!("{SERVER} {mode} {{name}} {{each:{{name}}| }}"), keys)
     }
 
-    /// Describes the server of `machines/compacting.py` in a mode, with its maintenance.
+    /// Writes a cluster file for `machines/compacting.py` in `mode`, including its maintenance command.
     pub(crate) fn compacting(mode: &str, keys: &str) -> Option<Self> {
         let keys = format!("{keys}\nmaintenance.compact = '{SAMPLES}/compact.py'");
         Self::of_command(1, &format!("{SAMPLES}/compacting.py {mode}"), &keys)
     }
 
-    /// Describes other servers that have the same requests.
+    /// Writes a cluster file for a different server with the same HTTP API.
     pub(crate) fn of_command(nodes: u32, command: &str, keys: &str) -> Option<Self> {
         let client = "kind = 'http'\nread_list = { get = '/{key}' }\nappend = { put = '/{key}/{value}' }";
         Self::with_client(nodes, command, keys, client)
     }
 
-    /// Describes any servers. `client` has the keys of the table `[client]`.
+    /// Writes a cluster file for an arbitrary server. `client` is the body of the `[client]` table.
     pub(crate) fn with_client(nodes: u32, command: &str, keys: &str, client: &str) -> Option<Self> {
         let text = format!("nodes = {nodes}\nport = 80\ncommand = '{command}'\n{keys}\n[client]\n{client}");
         let folder = folder();
@@ -41,26 +42,26 @@ impl Replicas {
         (can_simulate_servers() && has_program("python3")).then_some(Self(folder))
     }
 
-    /// Runs a command on the servers. Returns its exit code and its output.
+    /// Runs a `squall` subcommand against the cluster. Returns its exit code and output.
     pub(crate) fn squall(&self, command: &str) -> (i32, String) {
         let output = done(self.0.path(), &format!("{command} --programs cluster.toml"));
         (output.status.code().expect("a code"), stdout(&output) + &stderr(&output))
     }
 
-    /// Runs two seconds under a plan of faults.
+    /// Runs the cluster for two seconds under a fault plan.
     pub(crate) fn run(&self, plan: &str, options: &str) -> (i32, String) {
         fs::write(self.0.path().join("faults"), plan).expect("a file");
         let shrink = if options.contains("--shrink") { "" } else { "--shrink 0s" };
         self.squall(&format!("run --plan faults --clients 4 --duration 2s {shrink} {options}"))
     }
 
-    /// Returns a file of the last run.
+    /// Returns the contents of a result file from the latest run.
     pub(crate) fn file(&self, name: &str) -> String {
         fs::read_to_string(self.0.path().join("results/latest").join(name)).unwrap_or_default()
     }
 }
 
-/// Asserts that a text has these parts in this order.
+/// Asserts that `text` contains these substrings in order.
 #[track_caller]
 pub(crate) fn assert_in_order(text: &str, parts: &[&str]) {
     parts

@@ -1,4 +1,4 @@
-//! Runs the cluster under faults that are written in words.
+//! Runs the built-in cluster with a fault plan given as text.
 
 use squall::checker::Verdict;
 use squall::experiment::{ExperimentConfig, PlanText};

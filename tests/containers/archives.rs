@@ -1,4 +1,5 @@
-//! Layers are applied as an engine would, and a damaged or hostile archive gets an error and writes nothing outside the cache.
+//! Image layers are applied as a container engine would apply them. A corrupt or malicious archive is rejected and
+//! writes nothing outside the cache.
 
 use std::fs;
 use std::io::Write;

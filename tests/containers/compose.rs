@@ -1,4 +1,4 @@
-//! The order, the names and the health checks of a Compose file, and what judges its runs.
+//! Tests Compose files: startup order, service names, health checks, and how runs are checked.
 
 use serde_json::{Value, json};
 
@@ -146,6 +146,6 @@ fn init_lets_clients_ask_the_service_that_publishes_a_port() {
         &text,
         &["compose = \"compose.json\"", "port = 81", "\"db\".clients = false", "\"web.v2\".clients = true"],
     );
-    // The file is read before the program of its client is looked for.
+    // The cluster file is parsed before the client's executable is looked up.
     assert!(project.squall(2, "run cluster.toml").contains("there is no program python3"));
 }

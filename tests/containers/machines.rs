@@ -1,4 +1,4 @@
-//! The users and the files that programs see in a container.
+//! Tests the users and files that programs see inside a container.
 
 use serde_json::json;
 use tar::EntryType;

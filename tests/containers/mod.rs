@@ -1,4 +1,4 @@
-//! Images and Compose files as clusters. The images of the quick tests are made of a few programs of the host.
+//! Tests clusters defined by images and Compose files. The quick tests build their images from a few host binaries.
 
 mod archives;
 mod compose;

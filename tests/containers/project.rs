@@ -1,4 +1,4 @@
-//! A directory with the JSON of a Compose file, an archive with its image, and a cache of its own.
+//! A test fixture: a directory with a Compose file in JSON, an image archive and a private cache.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,7 +16,7 @@ use crate::common::needs::{can_simulate_servers, has_program};
 const PROGRAMS: [&str; 13] =
     ["sh", "cat", "chown", "getent", "id", "ls", "mkdir", "mv", "rm", "setpriv", "sleep", "stat", "sync"];
 
-/// A tar archive, whose names are not checked.
+/// A tar archive builder that does not validate entry names.
 pub(super) struct Layer(Builder<Vec<u8>>);
 
 impl Layer {
@@ -86,7 +86,7 @@ pub(super) fn archive(layers: &[Vec<u8>], settings: &Value) -> Vec<u8> {
     names.iter().zip(layers).fold(archive, |archive, (name, layer)| archive.file(name, layer)).bytes()
 }
 
-/// Returns a service that runs a script in the image `app`, with further keys.
+/// Returns a Compose service that runs a script in the `app` image, with the extra settings in `keys`.
 pub(super) fn service(script: &str, mut keys: Value) -> Value {
     keys["image"] = json!("app");
     keys["command"] = json!(["sh", "-c", script.replace('$', "$$")]);
@@ -130,7 +130,7 @@ impl Project {
         command
     }
 
-    /// Runs Squall, asserts its exit code, and returns what it has printed. Only the directory `bin` can have an engine.
+    /// Runs Squall, asserts its exit code, and returns its output. Container engines are looked up only in `bin`.
     #[track_caller]
     pub(super) fn squall(&self, code: i32, arguments: &str) -> String {
         printed(code, self.command(arguments).env("PATH", self.path("bin")).env_remove("SQUALL_IMAGES"))
@@ -152,7 +152,7 @@ impl Project {
     }
 }
 
-/// Runs a command, asserts its exit code, and returns what it has printed.
+/// Runs a command, asserts its exit code, and returns its output.
 #[track_caller]
 pub(super) fn printed(code: i32, command: &mut Command) -> String {
     let output = command.output().unwrap();

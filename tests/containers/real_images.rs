@@ -1,4 +1,5 @@
-//! Compose itself, and images that umoci has built. `.ci/images.sh` builds them, and `SQUALL_IMAGES` names their archive.
+//! Tests with the real Compose tool and images built by umoci. `.ci/images.sh` builds the images, and `SQUALL_IMAGES`
+//! points to their archive.
 
 use std::fs;
 use std::process::Command;
@@ -6,7 +7,7 @@ use std::process::Command;
 use super::project::{Project, printed};
 use crate::common::command::{folder, wrapped};
 
-/// Returns a project with the files of the example, and the archive.
+/// Returns a project containing the example's files and the image archive.
 fn example() -> Project {
     let project = Project(folder());
     for name in ["compose.yaml", "cluster.toml", "lists.py", "lists_client.py"] {
@@ -20,7 +21,7 @@ fn example() -> Project {
     project
 }
 
-/// Returns a command of Squall for a user without any rights.
+/// Returns a command that runs Squall as an unprivileged user.
 fn as_nobody(project: &Project, arguments: &str) -> Command {
     let install = "cp -n \"$0\" \"$(command -v docker-compose)\" . ; chmod -R a+rwX .";
     printed(

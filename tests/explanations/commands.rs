@@ -1,4 +1,4 @@
-//! The commands around the cause of a failure: `explain`, `diff`, `export`, `open`, known causes, and recorded faults.
+//! Tests failure analysis: `explain`, `diff`, `export`, `open`, known causes and recorded faults.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The explanations of planted bugs. Each bug has a stored plan that fails.
+//! Tests the explanations for planted bugs. Each bug has a stored failing plan.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use squall::store::plan_text;
 use squall::story::tell;
 use squall::trial::{Simulator, Story, Variations};
 
-/// Bugs of every kind whose explanations are compared word for word.
+/// A representative set of bugs whose explanations are compared verbatim.
 const TOLD: [(&str, &str); 12] = [
     ("local-reads", "paxos"),
     ("noop-below-commit", "paxos"),
@@ -43,7 +43,7 @@ fn stories_read_well() {
     insta::assert_snapshot!(text.join("\n"));
 }
 
-/// Planted failures whose explanations do not name a party that is at fault alone, each with the reason.
+/// Planted failures whose explanations do not identify a single responsible node, each with the reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("accepted-before-sync", "paxos", ALIKE),
     ("configuration-outside-log", "sharded", ALIKE),
@@ -60,10 +60,10 @@ const ALIKE: &str =
     "several nodes make the same mistake, so the plan fails without the bug on any one of them";
 const NAMES_ANOTHER: &str = "the explanation names a server that acted on what another one had done wrongly";
 
-/// The claims of every plan at this distance are replayed; those of all plans with `SQUALL_STORIES=all`.
+/// Only one in this many plans has its claims replayed, unless `SQUALL_STORIES=all` is set.
 const SAMPLE_STEP: usize = 9;
 
-/// Returns true if a plan passes when its bug is switched off on one node alone.
+/// Returns true if a plan passes when its bug is disabled on just one node.
 fn passes_without(plan: &ClusterPlan, party: &str) -> bool {
     let node = party.replace("client ", "c");
     let mut plan = plan.clone();
@@ -78,7 +78,7 @@ fn sample() -> Vec<ClusterPlan> {
     planted_failures().into_iter().step_by(if is_whole { 1 } else { SAMPLE_STEP }).collect()
 }
 
-/// With the bug switched off on the server or client that the explanation names, the same plan passes.
+/// The plan must pass when the bug is disabled on the server or client that the explanation blames.
 #[test]
 fn the_party_of_a_story_is_at_fault() {
     let (plans, mut holds, mut wrong) = (planted_failures(), 0, Vec::new());
@@ -108,7 +108,7 @@ fn the_party_of_a_story_is_at_fault() {
     assert!(named >= 80);
 }
 
-/// Every claim that a plan passes without something has a plan of its own, which passes when it is read and run again.
+/// Every counterfactual claim has its own stored plan, which must pass when loaded and replayed.
 #[test]
 fn what_a_failure_needs_can_be_replayed() {
     let mut claims = 0;

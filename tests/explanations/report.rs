@@ -1,4 +1,4 @@
-//! The HTML report of a run: its structure, its data, and the protection against markup in the values of a run.
+//! Tests a run's HTML report: its structure, embedded data and protection against markup injection.
 //!
 //! `tests/explanations/browser` tests the page in a browser.
 

@@ -1,5 +1,5 @@
-//! Unmodified programs that speak Maelstrom's protocol, in several languages: correct ones stay clean, mistakes are found, and
-//! every run repeats.
+//! Tests unmodified Maelstrom programs in several languages: correct programs pass, bugs are found, and every run is
+//! reproducible.
 //!
 //! The quick tests have one case of each mechanism. `SQUALL_MORE_SEEDS=100` runs more seeds of each correct program.
 
@@ -15,10 +15,10 @@ use squall_tracer::Command;
 use crate::common::command::{self, stderr};
 use crate::common::needs::{can_simulate_programs, has_program};
 
-/// The seeds in which a mistake must be found.
+/// The number of seeds within which a bug must be found.
 const SEEDS_MAX: u64 = 20;
 
-/// The mistakes of the example node, with a workload that finds each of them and the faults that this needs.
+/// The example node's planted bugs, each with the workload and faults that expose it.
 const MISTAKES: [(&str, MaelstromWorkload, &str); 17] = [
     ("cut-text", MaelstromWorkload::Echo, "none"),
     ("ids-without-node", MaelstromWorkload::UniqueIds, "none"),
@@ -44,7 +44,7 @@ fn example() -> PathBuf {
     command::examples().join("maelstrom_node")
 }
 
-/// Returns a trial of three programs, which this command starts.
+/// Returns a trial with three nodes that each run `program`.
 fn trial(program: Command, workload: MaelstromWorkload) -> Trial<MaelstromSystem, MaelstromWorkload> {
     squall::trial(MaelstromSystem::new(program, 3), workload).duration_ms(3_000).recovery_ms(10_000)
 }
@@ -93,7 +93,7 @@ fn common_mistakes_are_found() {
 /// The directory with the programs in other languages.
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/programs");
 
-/// Returns the command that starts a program in that directory, unless its runtime is missing.
+/// Returns the command for a script in `PROGRAMS`, or `None` if its runtime is not installed.
 fn script(runtime: &str, arguments: &[&str]) -> Option<Command> {
     if !has_program(runtime) {
         return None;
@@ -103,7 +103,7 @@ fn script(runtime: &str, arguments: &[&str]) -> Option<Command> {
     Some(arguments.iter().copied().fold(program, Command::arg))
 }
 
-/// The first attempts at the exercises, one for each workload in each of these languages.
+/// Naive solutions to every Maelstrom workload, as pairs of interpreter and script.
 const FIRST_ATTEMPTS: [(&str, &str); 2] = [("python3", "first_attempt.py"), ("node", "first_attempt.js")];
 
 #[test]
@@ -148,7 +148,7 @@ const LANGUAGES: [(&str, &[&str]); 6] = [
     ("sh", &["echo.sh"]),
 ];
 
-/// Builds a program in a language that needs it, and returns the command that starts it. Other commands stay as they are.
+/// Compiles a program if its language requires it, and returns the command that runs it.
 fn built(compiler: &str, source: &str, program: Command, folder: &Path) -> Command {
     let (options, program) = match compiler {
         "go" => ("build -o", Command::new(folder.join("program"))),
@@ -188,7 +188,7 @@ fn a_program_gives_the_same_run_twice() {
     }
 }
 
-/// Returns the number of seeds to run: a few, or those of `SQUALL_MORE_SEEDS`.
+/// Returns the number of seeds to run: `SQUALL_MORE_SEEDS` if set, or `few` otherwise.
 pub(crate) fn seeds(few: u64) -> u64 {
     std::env::var("SQUALL_MORE_SEEDS").map_or(few, |seeds| seeds.parse().expect("a number"))
 }
@@ -282,7 +282,7 @@ fn a_stored_run_needs_its_program_again() {
     assert_eq!(String::from_utf8_lossy(&compared.stdout), expected, "{}", stderr(&compared));
 }
 
-/// Each command that a result offers must name the program, or it would test the built-in cluster.
+/// Every command suggested in a result must include the program, or it would test the built-in cluster.
 #[test]
 fn soaks_of_a_program_name_it_and_can_be_merged() {
     if !can_simulate_programs() {
@@ -306,7 +306,7 @@ fn soaks_of_a_program_name_it_and_can_be_merged() {
     assert!(stderr(&other_mode).contains("mode of your system"), "{}", stderr(&other_mode));
 }
 
-/// Every stop of a program costs the tracer system calls of its own, which are most of the time of a run.
+/// Each ptrace stop costs the tracer several system calls, which dominate the run time.
 #[cfg(feature = "io-faults")]
 #[test]
 fn a_stop_costs_at_most_nine_system_calls() {

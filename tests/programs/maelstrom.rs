@@ -1,4 +1,4 @@
-//! Maelstrom's command line, its protocol, and the figures by which its exercises are graded.
+//! Tests compatibility with Maelstrom's command line, protocol and grading metrics.
 
 use std::fs;
 use std::path::Path;
@@ -31,7 +31,7 @@ fn with_example(folder: &Path, options: &str, arguments: &str) -> Output {
         .expect("it runs")
 }
 
-/// Runs `squall maelstrom` with a case of `maelstrom/node.py`. Returns the exit code and the text.
+/// Runs `squall maelstrom` with a case from `maelstrom/node.py`. Returns the exit code and output.
 fn with_case(options: &str, case: &str) -> (i32, String) {
     let node = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/maelstrom/node.py");
     let folder = command::folder();
@@ -148,7 +148,7 @@ fn consumers_poll_everything_and_their_committed_offsets_are_judged() {
     assert!(code == 4 && text.contains("no poll returned a record"), "{text}");
 }
 
-/// An operation, from the exported events.
+/// An operation reconstructed from the exported events.
 struct Exported {
     began_us: u64,
     ended_us: u64,

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_yaml_ng::Value;
 
-/// Parses a file.
+/// Parses a YAML document.
 fn document(text: &str) -> Value {
     serde_yaml_ng::from_str(text).expect("YAML")
 }
@@ -41,7 +41,7 @@ fn the_indexed_job_runs_a_shard_in_each_pod() {
     assert!(is_unknown_flag_refused(&arguments), "an unknown argument must be refused");
 }
 
-/// Returns true if an unknown flag is refused.
+/// Returns true if an unknown flag is rejected.
 fn is_unknown_flag_refused(arguments: &[String]) -> bool {
     let wrong = [arguments, &["--no-such-flag".to_owned()]].concat();
     std::panic::catch_unwind(|| is_known(&wrong)).is_err()

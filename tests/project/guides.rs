@@ -1,4 +1,4 @@
-//! The guides in `examples`: every command in them gives the output that they show.
+//! Checks that every command in the guides under `examples` produces the documented output.
 
 use std::fs;
 use std::path::Path;
@@ -43,7 +43,7 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
     assert!(executed >= 10, "only {executed} commands");
 }
 
-/// The words with which the guide for Rust adds its dependencies.
+/// The arguments that the Rust guide uses to add its dependencies.
 const BY_PATH: &str = r#"--path "$SQUALL""#;
 const FEW_FEATURES: &str = "fs,io-util,net,rt";
 
@@ -61,7 +61,7 @@ fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
     follow(&guide_for_rust(), tempfile::tempdir().expect("a directory").path());
 }
 
-/// This takes the last commit, without later changes.
+/// Tests the last commit, ignoring uncommitted changes.
 #[test]
 #[ignore = "slow: .ci/long packages"]
 fn the_guide_for_rust_works_with_a_git_dependency_and_all_of_tokio() {
@@ -75,7 +75,7 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
     let (home, crates) =
         (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     in_shell(crates.path(), r#"for archive in "$SQUALL_ARCHIVES"/*.crate; do tar -xf "$archive"; done"#);
-    // No registry has the crates, so the workspace says where they are.
+    // The crates are not published, so patch in their local paths.
     let mut manifest = String::from("[workspace]\nresolver = '3'\n[patch.crates-io]\n");
     let version = concat!("-", env!("CARGO_PKG_VERSION"));
     for entry in fs::read_dir(crates.path()).expect("a directory").flatten() {
@@ -89,13 +89,13 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
     follow(guide.split_once("## 6.").expect("a sixth step").0, home.path());
 }
 
-/// Follows the guide for Rust in an empty directory. Each line that it shows must be a whole line of the output.
+/// Follows the Rust guide in an empty directory. Each documented output line must match a whole line of actual output.
 fn follow(guide: &str, home: &Path) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let (mut folder, mut output, mut missing) = (home.to_owned(), String::new(), Vec::new());
     for pair in guide.split("```").collect::<Vec<_>>().chunks_exact(2) {
         let (language, block) = pair[1].split_once('\n').expect("a block has lines");
-        // The text before a block names its file last.
+        // The last code span before a block is its file name.
         let file = folder.join(pair[0].rsplit('`').nth(1).unwrap_or_default());
         let old = fs::read_to_string(&file).unwrap_or_default();
         let side = |other| {
@@ -134,7 +134,7 @@ fn follow(guide: &str, home: &Path) {
     assert!(missing.is_empty(), "the output lacks {missing:#?}");
 }
 
-/// Runs a command of the guide, and returns all of its output.
+/// Runs a command from the guide and returns all of its output.
 fn in_shell(folder: &Path, command: &str) -> String {
     let mut shell = Command::new("sh");
     shell

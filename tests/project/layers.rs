@@ -1,14 +1,15 @@
-//! Imports go one way: each crate's modules stand in layers, and a module imports only from layers below its own.
+//! Enforces module layering: within each crate, a module may import only from lower layers.
 //!
-//! `cargo test --test all layers:: -- --nocapture` prints the layers. Code of tests may import anything, and so may
-//! `compat`, which converts released types. In `harness/programs`, the layers are those of the files in its folders.
+//! `cargo test --test all layers:: -- --nocapture` prints the layers. Test code may import anything, and so may
+//! `compat`, which converts released types. In `harness/programs`, layers apply to the individual files in its
+//! directories.
 
 use std::collections::BTreeMap;
 use std::fs;
 
 use crate::project::tidy::{code, complain, root, sources};
 
-/// The layers of each crate from the bottom to the top. Modules of one layer do not import each other.
+/// Each crate's layers, lowest first. Modules in the same layer must not import each other.
 const LAYERS: &[(&str, &[&str])] = &[
     (
         "checker",
@@ -134,10 +135,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("harness/squall", &["testing", "prelude"]),
 ];
 
-/// The names that every layer may import: the code for releases, and a type of a crate's root to which a module adds methods.
+/// Names that any layer may import: compatibility code, and a crate-root type to which a module adds methods.
 const UNLAYERED: [&str; 4] = ["compat", "released", "released_run_functions", "ServerSystem"];
 
-/// The names that follow `crate::` in a source text: one for `crate::kv::KvOp`, several for `crate::{kv, value}`.
+/// Returns the names that follow `crate::` in a source file: one for `crate::kv::KvOp`, several for
+/// `crate::{kv, value}`.
 fn imports(text: &str) -> Vec<String> {
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
     let lines = code(text).lines().filter(|line| !line.trim_start().starts_with("//"));
@@ -170,7 +172,7 @@ fn imports(text: &str) -> Vec<String> {
     found
 }
 
-/// The modules behind the names that a crate's root exports: `Value` stands for `value`.
+/// Maps each name re-exported from a crate's root to its module, such as `Value` to `value`.
 fn exports(crate_name: &str) -> BTreeMap<String, String> {
     let library = fs::read_to_string(root().join(crate_name).join("src/lib.rs")).expect("a library");
     let uses = library.split("pub use ").skip(1).filter_map(|rest| rest.split_once(';'));
@@ -184,7 +186,7 @@ fn exports(crate_name: &str) -> BTreeMap<String, String> {
     exported
 }
 
-/// The modules of other crates that a crate's root exports as its own.
+/// Returns the modules that a crate's root re-exports from other crates.
 fn other_crates(crate_name: &str) -> Vec<String> {
     let library = fs::read_to_string(root().join(crate_name).join("src/lib.rs")).expect("a library");
     let uses = library.split("pub use squall_").skip(1).filter_map(|rest| rest.split_once(';'));
@@ -193,7 +195,7 @@ fn other_crates(crate_name: &str) -> Vec<String> {
     names.chain(by_released).map(str::to_owned).collect()
 }
 
-/// The imports of a crate that do not go down, as `file imports module`.
+/// Returns a crate's layering violations, formatted as `file imports module`.
 fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Vec<String> {
     let mut heights = BTreeMap::new();
     for (height, layer) in layers.iter().enumerate() {
@@ -229,14 +231,14 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
     found
 }
 
-/// Returns a source file as it would be if `harness/programs` had no folders by subject.
+/// Rewrites a source file's path and imports as if `harness/programs` had a flat module structure.
 fn without_folders_of_programs((name, mut text): (String, String)) -> (String, String) {
     let Some((folder, file)) =
         name.strip_prefix("harness/programs/src/").and_then(|path| path.split_once('/'))
     else {
         return (name, text);
     };
-    // These two folders have code of their own, and the others only list their files.
+    // These two directories have code in `mod.rs`. The others only declare submodules.
     let own = if ["clients", "network"].contains(&folder) { folder } else { "lib" };
     let path = if file == "mod.rs" { own } else { file };
     for subject in ["clients", "cluster", "maelstrom", "network", "running", "servers", "snapshots"] {

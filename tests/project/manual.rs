@@ -1,4 +1,4 @@
-//! The manual is true: its links lead somewhere, its tables agree with the code, and its commands give the output shown.
+//! Checks the manual: links must resolve, tables must match the code, and commands must produce the documented output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -71,7 +71,7 @@ fn links(text: &str) -> Vec<&str> {
     targets.filter(|target| !target.contains("://")).collect()
 }
 
-/// Returns the cells of the first table below a heading, without its head.
+/// Returns the cells of the first table under a heading, excluding the header row.
 fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
     let (_, section) =
         text.split_once(&format!("# {heading}\n")).unwrap_or_else(|| panic!("no heading {heading}"));
@@ -80,7 +80,7 @@ fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
     rows.skip(2).map(|row| row.trim_matches('|').split('|').map(str::trim).collect()).collect()
 }
 
-/// Returns the texts between backticks.
+/// Returns the strings enclosed in backticks.
 fn quoted(text: &str) -> Vec<&str> {
     text.split('`').skip(1).step_by(2).collect()
 }
@@ -288,8 +288,8 @@ fn every_command_in_a_document_has_known_options() {
     assert!(unknown.is_empty(), "unknown options:\n  {}", unknown.join("\n  "));
 }
 
-/// In a `console` block, `$ cat FILE` creates the file that it shows. The lines below `$ squall` are parts of its output. A `diff`
-/// block changes a file.
+/// Runs a page's examples. In a `console` block, `$ cat FILE` creates the file shown, and the lines after `$ squall`
+/// must appear in its output. A `diff` block patches a file.
 fn run_commands(name: &str, directory: &Path) {
     let (text, mut commands) = (page(name), 0);
     for block in text.split("```").skip(1).step_by(2) {
@@ -327,7 +327,7 @@ fn the_commands_of_the_guides_give_the_output_shown() {
     }
 }
 
-/// Changes the file that the first line names. Lines of `@@` stand between the changes.
+/// Applies a diff to the file named on its first line. `@@` lines separate the hunks.
 fn apply_diff(diff: &str, directory: &Path) {
     let (file, changes) = diff.split_once('\n').expect("the name of a file");
     let mut text = fs::read_to_string(directory.join(file)).expect("a file");

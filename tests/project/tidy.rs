@@ -9,7 +9,7 @@ pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns all source files of the workspace but the copies from releases, with their paths from the root.
+/// Returns the relative path and contents of every source file in the workspace, except copies from releases.
 pub(crate) fn sources() -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut folders: Vec<PathBuf> = ["harness", "checker", "cluster", "workloads", "tests", "examples"]
@@ -105,11 +105,11 @@ fn only_the_simulation_uses_turmoil() {
     );
 }
 
-/// The fields that hold sentences for people, or names that a user chooses.
+/// Fields that hold human-readable messages or user-chosen names.
 const TEXT_FIELDS: [&str; 10] =
     ["call", "check", "description", "detail", "message", "mode", "remark", "text", "words", "workload"];
 
-/// The methods that take a text apart.
+/// String methods that indicate parsing.
 const PARSERS: [&str; 10] = [
     "contains",
     "ends_with",
@@ -123,7 +123,7 @@ const PARSERS: [&str; 10] = [
     "strip_prefix",
 ];
 
-/// Returns the places at which a source text takes such a field apart, as in `event.detail.split_once(`.
+/// Returns the places where a source file parses one of `TEXT_FIELDS`, such as `event.detail.split_once(`.
 fn parsed_sentences(text: &str) -> Vec<String> {
     let lines = code(text).lines().map(str::trim).filter(|line| !line.starts_with("//"));
     let joined = lines.collect::<String>().replace(".as_str()", "").replace("()", "");
@@ -133,7 +133,7 @@ fn parsed_sentences(text: &str) -> Vec<String> {
 
 #[test]
 fn no_fact_is_read_from_a_sentence_or_a_name() {
-    // These leave out a step whose sentence says no more than another one.
+    // These exceptions only drop a step whose message is redundant.
     let others = [
         ("harness/pipeline/src/story/steps.rs", ".text.starts_with("),
         ("harness/pipeline/src/story/steps.rs", ".text.strip_prefix("),
@@ -220,8 +220,8 @@ fn only_the_store_writes_files() {
     }
 }
 
-/// Words that make a sentence a riddle: operations and nodes are not persons, and "told" is one of returned, printed,
-/// reported, explained.
+/// Words banned from comments because they personify operations and nodes, or replace a precise verb such as
+/// "returned".
 const RIDDLES: [&str; 6] = ["nobody", "somebody", "anybody", "everybody", "whoever", "told"];
 
 #[test]
@@ -274,7 +274,7 @@ fn no_unfinished_code_is_left() {
     complain("no unfinished code is left", &unfinished.collect::<Vec<_>>());
 }
 
-/// `.ci/long STEP` finds its tests by these lines, so no other reason may keep a test from running.
+/// `.ci/long STEP` selects tests by their ignore reason, so a test ignored for any other reason would never run.
 #[test]
 fn every_ignored_test_runs_in_a_long_step() {
     let script = fs::read_to_string(root().join(".ci/long")).expect("the script");
@@ -305,7 +305,7 @@ fn adapters_of_examples_have_at_most_60_lines() {
     }
 }
 
-/// Returns the dependencies of a member of the workspace.
+/// Returns a workspace member's dependencies.
 fn depends_on(member: &str) -> Vec<String> {
     let manifest = fs::read_to_string(root().join(member).join("Cargo.toml")).expect("a manifest");
     let dependencies = manifest.split("[dependencies]").nth(1).expect("a section of dependencies");

@@ -1,4 +1,4 @@
-//! Squall speaks one language: the words of the field, and the same sentences and counts in every command and report.
+//! Checks that Squall uses standard terminology, and the same messages and counts in every command and report.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use crate::common::command::{done, folder, stderr};
 use crate::common::page::embedded;
 use crate::project::tidy::{complain, root};
 
-/// Home-made words, each with the one that engineers use.
+/// Nonstandard terms and their standard replacements.
 const REPLACEMENTS: [(&str, &str); 9] = [
     ("damaged", "corrupted"),
     ("folder", "directory"),

@@ -1,4 +1,5 @@
-//! The two promises: programs that were written against a release keep working, and the data that it stored opens.
+//! Tests the two compatibility guarantees: programs written against a release keep working, and its stored data stays
+//! readable.
 //!
 //! `README.md` in this directory describes the files.
 
@@ -49,7 +50,7 @@ fn workspace(release: Option<&str>) -> TempDir {
     folder
 }
 
-/// Runs a command, which finds the examples by their names.
+/// Runs `squall` with the example binaries on `PATH`.
 fn squall(folder: &TempDir, arguments: &str) -> Output {
     let path = std::env::var_os("PATH").expect("a search path");
     let path = std::env::join_paths(std::env::split_paths(&path).chain([command::examples()]));
@@ -59,12 +60,12 @@ fn squall(folder: &TempDir, arguments: &str) -> Output {
         .expect("it runs")
 }
 
-/// Returns false if the command tests programs, and this machine cannot.
+/// Returns false if the command simulates external programs and this machine does not support that.
 fn can_run(command: &str) -> bool {
     !(command.contains(" -- ") || command.contains("--programs")) || can_simulate_servers()
 }
 
-/// Returns the places of the fields of `then` that `now` lacks or has with another type.
+/// Returns the paths of the fields in `then` that are missing from `now` or have a different type.
 fn lost_fields(then: &Value, now: &Value, place: &str) -> Vec<String> {
     match (then, now) {
         (Value::Object(then), Value::Object(now)) => {
@@ -121,7 +122,7 @@ fn every_flag_is_known() {
     let pairs: std::collections::BTreeSet<String> = pairs.collect();
     assert!(pairs.len() > 250, "{}", pairs.len());
     for pair in pairs {
-        // A known flag takes no value, so that the help is shown, or it misses one.
+        // A known flag either takes no value, so the help is shown, or reports a missing value.
         let output = squall(&folder, &format!("{pair} --help"));
         let text = stderr(&output);
         assert!(output.status.success() || text.contains("value"), "{pair}: {text}");
@@ -147,7 +148,7 @@ fn stored_runs_replay_to_their_verdicts() {
             let output = squall(&folder, &format!("replay {run} --json{programs}"));
             let now = json(&stdout(&output));
             assert_eq!(now["verdict"], stored["run"]["verdict"], "{run}\n{}", stderr(&output));
-            // A better simulation of Linux gives a program another run, and the built-in cluster has none of that.
+            // Improvements to the Linux simulation change the digests of programs, but not of the built-in cluster.
             if programs.is_empty() {
                 assert_eq!(now["digest"], stored["run"]["digest"], "{run}");
                 let explain = (now["verdict"] == "invalid").then_some("explain");
@@ -206,7 +207,7 @@ fn a_plan_of_schema_1_keeps_its_action_and_its_aimed_crash() {
     let (_, plan, _) = squall::replay::read_files(&plans[0]).expect("a plan");
     let faults: Vec<String> = plan.faults.iter().map(ToString::to_string).collect();
     assert_eq!(faults, text(&released("inputs/operated.plan")).lines().collect::<Vec<_>>());
-    // The released type writes the same file again, also after a way through schema 2.
+    // The released type writes an identical file, even after a round trip through schema 2.
     let migrated = squall::store::spec_text(&plan);
     assert!(migrated.contains(r#""schema": 2"#) && !migrated.contains("operator-stop"));
     let again: squall::experiment::ClusterPlan = serde_json::from_str(&migrated).expect("a plan");
@@ -276,7 +277,7 @@ fn flags_give_the_settings_that_a_first_certificate_lacks() {
 
 #[test]
 fn cluster_files_are_read() {
-    // Files name the clients and tests that lie beside them.
+    // Cluster files refer to clients and tests in the same directory.
     let folder = command::folder();
     let copied =
         Command::new("cp").arg("-r").arg(root().join("examples/servers")).arg(folder.path()).status();
@@ -290,7 +291,7 @@ fn cluster_files_are_read() {
     }
 }
 
-/// Runs a released example, and checks that its output contains a text.
+/// Runs a released example, and asserts that its output contains `expected`.
 fn assert_prints(program: &str, arguments: &str, expected: &str) {
     let folder = workspace(None);
     let mut command = Command::new(command::examples().join("released"));

@@ -1,4 +1,4 @@
-//! What a CI system gets from Squall: the text of programs stays text, and a store that does not answer stalls no soak.
+//! Tests behavior in CI: program output is escaped, and an unresponsive object store does not stall a soak.
 
 use std::fs;
 

@@ -1,5 +1,5 @@
-//! Stored files with absurd numbers: a plan, the line of a seed, the record of a run. They are refused or used, and nothing
-//! panics.
+//! Tests extreme numbers in stored plans, seed results and run records. They may be accepted or rejected, but must not
+//! cause a panic.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -19,11 +19,11 @@ use squall::trial::record::{RunLine, RunRecord, SCHEMA};
 
 use crate::common::command::{done, folder, stderr};
 
-/// The numbers that replace those of a file.
+/// The extreme values to substitute for each number in a file.
 const ABSURD: [&str; 7] =
     ["0", "1", "4294967295", "18446744073709551615", "-1", "-9223372036854775808", "1e308"];
 
-/// Returns the places of all numbers in a value, as JSON pointers.
+/// Returns JSON pointers to all numbers in a value.
 fn numbers(value: &Value, place: &str) -> Vec<String> {
     let below = |(name, value): (String, &Value)| numbers(value, &format!("{place}/{name}"));
     match value {
@@ -38,7 +38,7 @@ fn numbers(value: &Value, place: &str) -> Vec<String> {
     }
 }
 
-/// Replaces every number in turn by every absurd one, and passes the result to `read`, which must not panic.
+/// Replaces each number with each extreme value, and passes the result to `read`, which must not panic.
 fn replace_each(value: &Value, read: impl Fn(Value)) {
     let mut panics = Vec::new();
     for place in numbers(value, "") {
@@ -68,7 +68,7 @@ fn experiment_config(mode: &str, workload: &str, bugs: &[&str]) -> ExperimentCon
     }
 }
 
-/// Returns a plan that has one fault of every kind that is drawn in this experiment.
+/// Returns a plan with one fault of every kind that this experiment generates.
 fn plan_with_every_fault(experiment: &Experiment) -> ClusterPlan {
     let (mut plan, mut kinds) = (experiment.plan(0), BTreeSet::new());
     plan.faults.clear();

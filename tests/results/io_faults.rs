@@ -1,7 +1,7 @@
-//! Lets each system call of a command fail in turn, if it concerns the directory of the test.
+//! Injects a failure into each system call that a command makes on the test directory, one at a time.
 //!
-//! The command must then end with a clear error, and all files must be complete: the old ones or the new ones. `strace`
-//! counts the calls of a healthy command and injects the errors.
+//! The command must then exit with a clear error, and every file must be complete, in either its old or its new
+//! version. `strace` counts the calls in a normal run and injects the errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,14 +14,14 @@ use tempfile::TempDir;
 
 use crate::common::command::{done, folder, squall, stderr, wrapped};
 
-/// The system calls that fail, where this machine has them.
+/// The system calls to inject failures into, where this machine supports them.
 const CALLS: &str = "?open,openat,read,write,fsync,?rename,?renameat,renameat2,?mkdir,mkdirat,?unlink,unlinkat,?symlink,symlinkat,\
     getdents64,?stat,?lstat,newfstatat,statx,flock,fchmod,?chmod,fchmodat,copy_file_range,sendfile,ftruncate";
 
 const SOAK: &str = "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --nemesis duplication \
     --seeds 0..1 --jobs 1 --shrink 0s --vacuous-max 100 --results DIR/results";
 
-/// The commands, where DIR stands for the directory of the test.
+/// The commands to test. `DIR` is a placeholder for the test directory.
 const COMMANDS: [&str; 5] = [
     "run --nodes 3 --clients 4 --duration 500ms --nemesis none --results DIR/results",
     SOAK,
@@ -33,7 +33,7 @@ const COMMANDS: [&str; 5] = [
 /// The contents of all visible files by path.
 type Files = BTreeMap<String, Vec<u8>>;
 
-/// The name of a system call, and its number among the calls of this name, from 1.
+/// A system call's name and its 1-based occurrence number.
 type Call = (String, usize);
 
 fn files(root: &Path) -> Files {
@@ -87,8 +87,8 @@ fn traced(folder: &TempDir, command: &str, options: &[&str]) -> Output {
     wrapped(&strace, &command).output().expect("strace is installed")
 }
 
-/// Returns the names and numbers of the calls of a healthy command that concern the directory, its exit code, and the number of
-/// files after it.
+/// Runs a command without faults. Returns its system calls on the test directory, its exit code and the resulting file
+/// count.
 fn calls(stored: &Files, command: &str) -> (BTreeSet<Call>, (Option<i32>, usize)) {
     let folder = folder();
     write(folder.path(), stored);
@@ -127,7 +127,7 @@ fn damaged<'a>(before: &'a Files, after: &'a Files) -> Option<&'a String> {
     before.iter().find(is_lost).or_else(|| after.iter().find(is_incomplete)).map(|(name, _)| name)
 }
 
-/// Lets the call with this number fail. Returns a message if the command does not end as it should.
+/// Injects a failure into one system call. Returns a message if the command handles it incorrectly.
 fn complaint(
     stored: &Files,
     command: &str,

@@ -13,7 +13,7 @@ use crate::common::command::{done, folder, squall, stderr};
 
 const SMALL: &str = "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --shrink 0s --vacuous-max 100 --jobs 1";
 
-/// Returns the lines of a soak by seed, without times and directories.
+/// Returns a soak's result lines, keyed by seed, with times and directories removed.
 fn lines(soak: &Path) -> BTreeMap<u64, Value> {
     let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");
     let line = |line: &str| {
@@ -26,7 +26,7 @@ fn lines(soak: &Path) -> BTreeMap<u64, Value> {
     text.lines().map(line).collect()
 }
 
-/// Returns the address of a directory that serves as a bucket.
+/// Returns the URL of a local directory that acts as a bucket.
 fn bucket(store: &TempDir) -> String {
     format!("file://{}", store.path().join("bucket").display())
 }
@@ -112,7 +112,7 @@ fn a_soak_is_copied_to_an_s3_bucket_and_merged_from_there() {
     assert!(stderr(&output).contains("elsewhere"), "{}", stderr(&output));
 }
 
-/// The copy repeats lines that the disk had lost. A resumed search must ignore the repeated lines.
+/// The remote copy contains duplicates of lines that the local disk lost. A resumed search must ignore them.
 #[test]
 fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     const GUIDED: &str =

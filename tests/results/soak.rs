@@ -1,4 +1,4 @@
-//! Soaks that are killed and resumed, divided into shares and merged, or run over all modes and workloads.
+//! Tests soaks that are killed and resumed, sharded and merged, or run across all modes and workloads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ fn soaks(folder: &Path) -> Vec<PathBuf> {
     soaks
 }
 
-/// Returns the lines of a soak by seed, without times and directories. Fails if a seed has two lines.
+/// Returns a soak's result lines, keyed by seed, with times and directories removed. Panics on a duplicate seed.
 fn lines(soak: &Path) -> BTreeMap<u64, Value> {
     let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");
     let mut lines = BTreeMap::new();
@@ -110,7 +110,7 @@ fn a_soak_that_is_killed_a_hundred_times_loses_and_repeats_no_seed() {
     assert_survives_kills(KILLS, 250);
 }
 
-/// Kills soaks of so many seeds until the count is reached, and compares each with one that was not killed.
+/// Kills and resumes soaks of `seeds` seeds, `kills_max` times in total, and compares each with an uninterrupted soak.
 fn assert_survives_kills(kills_max: u64, seeds: u64) {
     let (mut kills, mut round) = (0, 0);
     while kills < kills_max {
@@ -167,8 +167,8 @@ fn search(soak: &Path) -> (Vec<Value>, Value) {
     (runs, summary)
 }
 
-/// This test fails if a run counts only together with others, if a resumed search stores a failure twice or not at all, or if
-/// it does not restore the known states of the cluster.
+/// Fails if runs are not recorded individually, if a resumed search duplicates or loses a failure, or if it does not
+/// restore the known cluster states.
 #[test]
 fn a_guided_soak_that_is_killed_repeatedly_makes_the_same_search() {
     const GUIDED: &str =
@@ -230,7 +230,7 @@ fn the_shards_of_a_guided_soak_search_apart_and_are_merged() {
     assert!(stderr(&done(folder.path(), "merge s0/latest s2/latest")).contains("their number of shards"));
 }
 
-/// A running command, which ends with the test.
+/// A child process that is killed on drop.
 struct Running(Child);
 
 impl Drop for Running {
@@ -325,7 +325,7 @@ fn an_interrupted_soak_does_not_wait_for_slow_seeds() {
     assert_eq!(complete_lines(&only_soak(folder.path())), 0, "it has waited for a seed");
 }
 
-/// The soak waits for a reader of its summary after the first signal.
+/// After the first signal, the soak blocks until its summary is read.
 #[cfg(unix)]
 #[test]
 fn a_second_signal_ends_a_soak_at_once() {

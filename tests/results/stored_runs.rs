@@ -1,4 +1,5 @@
-//! A stored failure is complete: it is explained, reported, exported and compared without its system, also by a later release.
+//! A stored failure is self-contained. It can be explained, reported, exported and compared without the system under
+//! test, even by a later release.
 
 use std::fs;
 use std::path::Path;
@@ -14,8 +15,8 @@ use crate::common::replicas::assert_in_order;
 /// The cause of the failure that [`failure_of_a_server`] stores.
 const CAUSE: &str = "was acknowledged before n1 had finished the fsync ";
 
-/// Runs a copy of the sample store that answers before its fsync, and keeps its data in a file with this name.
-/// Returns the directory with the results and the output; `None` if the test must be skipped.
+/// Runs a copy of the sample store that responds before its fsync and stores its data in `data_file`. Returns the
+/// results directory and the output, or `None` if the test must be skipped.
 fn failure_of_a_server(data_file: &str, options: &str) -> Option<(TempDir, String)> {
     if !can_simulate_programs() || !has_program("python3") {
         return None;
@@ -37,7 +38,7 @@ fn failure_of_a_server(data_file: &str, options: &str) -> Option<(TempDir, Strin
     Some((folder, stderr(&output)))
 }
 
-/// Runs a command that must end with this code. Returns its standard output and its standard error.
+/// Runs a command, asserts its exit code, and returns its stdout and stderr.
 #[track_caller]
 fn expect(folder: &Path, line: &str, code: i32) -> (String, String) {
     let output = done(folder, line);
@@ -102,7 +103,7 @@ fn a_run_without_its_result_is_read_as_far_as_its_files_go() {
     assert!(fs::read(&report).expect("a report") == written, "the fuller report stays");
     let (events, _) = expect(folder, "export results/latest --to jsonl", 0);
     assert_in_order(&events, &["syncs data for", "n1 crashes without its unsynced writes"]);
-    // With the servers at hand, the run is repeated and lacks nothing.
+    // If the servers are available, the run is replayed and nothing is missing.
     assert!(!expect(folder, "report results/latest --programs cluster.toml", 0).1.contains("lack"));
 }
 

@@ -1,5 +1,5 @@
-//! Results that come from elsewhere, and outputs in the place of other files: nothing outside the named directories is read or
-//! written, and nothing is lost.
+//! Tests untrusted results and output paths that collide with other files. Squall must not lose data, or access
+//! anything outside the given directories.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -38,7 +38,7 @@ fn run(folder: &TempDir) -> PathBuf {
     run
 }
 
-/// Runs the command, which must end with exit code 2 and this message within half a minute.
+/// Asserts that the command exits with code 2 and this message within 30 seconds.
 fn assert_refused(folder: &TempDir, arguments: &str, message: &str) {
     let output = wrapped(&["timeout", "30"], &squall(folder.path(), arguments)).output().expect("it runs");
     let text = stderr(&output);

@@ -1,5 +1,5 @@
-//! Operations of one's own: a workload from a specification and a function, the workload `queue`, and model checking of a
-//! sans-IO node.
+//! Tests custom operations: workloads built from a specification and a generator, the `queue` workload, and model
+//! checking of a sans-IO node.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -49,7 +49,7 @@ fn execute(jobs: &mut VecDeque<u32>, added: Option<u32>) -> Option<u32> {
     if added.is_some() { None } else { jobs.pop_front() }
 }
 
-/// The moment at which a server syncs its log.
+/// When the server fsyncs its log.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Syncing {
     BeforeReply,
@@ -57,7 +57,7 @@ enum Syncing {
     Never,
 }
 
-/// One server with a queue of jobs, for the built-in specification or for its own.
+/// A single job queue server, checked against either the built-in specification or a custom one.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Server<const IS_BUILT_IN: bool>(VecDeque<u32>, Syncing);
 
@@ -120,7 +120,7 @@ fn jobs(adds_in_ten: u64) -> CustomWorkload<Jobs> {
     )
 }
 
-/// Checks that a workload passes the server that syncs, and returns its message about the one that does not.
+/// Asserts that the server that fsyncs passes a workload, and returns the failure message for the server that does not.
 fn failure<const IS_BUILT_IN: bool, W>(workload: W) -> String
 where
     Server<IS_BUILT_IN>: DrivenNode<Spec = W::Spec, Record = Option<u32>>,

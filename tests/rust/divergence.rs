@@ -1,7 +1,7 @@
-//! The error for a plan with two different runs: it names the first event that differs, its node, its time and the events
-//! before it.
+//! Tests the nondeterminism error, which reports the first differing event, its node and time, and the preceding
+//! events.
 //!
-//! The tests use a cluster whose every second run has a changed plan.
+//! The tests use a cluster that alters its plan on every other run.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -12,7 +12,7 @@ use squall::workloads::key_value::KeyValueStep;
 use squall::workloads::{KeyValue, append};
 use squall::{paxos, trial};
 
-/// The built-in cluster, with a changed plan in every second run.
+/// The built-in cluster, with its plan altered on every other run.
 struct NotDeterministicCluster<F> {
     cluster: BuiltInCluster,
     runs: AtomicUsize,

@@ -1,6 +1,6 @@
-//! A panic of a node, or an invariant that is broken for a moment, makes a run invalid, and the history is kept.
+//! A node panic or a transient invariant violation makes a run invalid, and the history is preserved.
 //!
-//! Tokio catches the panic of a spawned task, so without this check such a run could end as valid.
+//! Tokio catches panics in spawned tasks, so without this check such a run could be reported as valid.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ struct Fragile {
     data: Rc<RefCell<BTreeMap<String, Vec<i64>>>>,
     /// True if the panic happens in a spawned task.
     in_a_task: bool,
-    /// True if the node does not panic, but an invariant is broken for a moment.
+    /// True if the node briefly violates an invariant instead of panicking.
     breaks_invariant: bool,
 }
 

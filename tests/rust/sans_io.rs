@@ -1,4 +1,5 @@
-//! Trials of sans-IO nodes: a failure is shrunk, its test repeats it, and the test executes the commands of squall.
+//! Tests trials of sans-IO nodes: shrinking a failure, reproducing it, and running `squall` subcommands through the
+//! test.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -73,11 +74,12 @@ fn forgetful() -> Trial<Driven<ForgetfulStore>, KeyValue> {
     careful().bug("no-sync")
 }
 
-/// A node that looks at its clocks. Its wall clock may jump, and `SystemTime` with it, but not its steady clock.
+/// A node that monitors its clocks. Its wall clock and `SystemTime` may jump together, but its monotonic clock must
+/// not.
 #[derive(Default)]
 struct Watch {
     last: Option<(Duration, Duration)>,
-    /// The difference of `SystemTime` from the node's wall clock at the first tick, in milliseconds.
+    /// The offset between `SystemTime` and the node's wall clock at the first tick, in milliseconds.
     difference_ms: Option<u128>,
 }
 
@@ -206,7 +208,7 @@ fn the_log_is_printed_with_the_steps_of_clients() {
     assert!(refused.contains("SQUALL_LOG is not a level: \"store=debug\""), "{refused}");
 }
 
-/// The library of a user may refuse a cluster of one node, which shrinking tries.
+/// Shrinking tries a single-node cluster, which the user's library may reject with a different panic.
 #[test]
 fn shrinking_does_not_slip_to_another_panic() {
     let start = |boot: Boot<KvOp>| {
@@ -221,22 +223,22 @@ fn shrinking_does_not_slip_to_another_panic() {
     assert!(message.contains("shrunk to 3 nodes") && message.contains("cannot restart"), "{message}");
 }
 
-/// A mistake of a [`FlushingStore`].
+/// A planted bug in a [`FlushingStore`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FlushMistake {
-    /// The node takes the end of one flush for the end of all that have begun.
+    /// When one flush completes, the node treats all pending flushes as complete.
     MixesFlushes,
-    /// The node deletes its log before the snapshot is durable that replaces it.
+    /// The node deletes its log before the snapshot that replaces it is durable.
     DeletesLogFirst,
-    /// Each replica has its own random number among its contents.
+    /// Each replica includes a different random number in its contents.
     DrawsContents,
 }
 
-/// A store on node 1 that goes on while its disk is flushed, and sometimes writes its log anew.
+/// A store on node 1 that keeps serving during disk flushes, and occasionally rewrites its log.
 struct FlushingStore {
     store: ForgetfulStore,
     log: Vec<KvOp>,
-    /// The replies that wait for a flush, each with its number.
+    /// Pending replies, each with the number of the flush that it is waiting for.
     waiting: Vec<(u64, RequestId, KvRet)>,
     lot: Option<u64>,
     mistake: Option<FlushMistake>,

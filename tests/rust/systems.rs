@@ -1,5 +1,5 @@
-//! Trials of a user's own system: failures are stored and can be repeated, correct systems pass, and runs of one plan are
-//! equal although the software asks for the time and for random numbers.
+//! Tests trials of user-defined systems: failures are stored and reproducible, correct systems pass, and runs are
+//! deterministic even if the software uses clocks and random numbers.
 #![expect(clippy::disallowed_methods, reason = "the software under test reads wall clocks")]
 #![expect(clippy::disallowed_types, reason = "the software under test iterates over a hash map")]
 
@@ -22,10 +22,10 @@ use squall::{NodeContext, NodeName, System, Trial, trial};
 
 use crate::common::{command, page};
 
-/// The lists of all keys.
+/// The list stored at each key.
 type Data = Rc<RefCell<BTreeMap<String, Vec<i64>>>>;
 
-/// A store in shared memory, which may have a peculiarity.
+/// A shared-memory store with configurable quirks.
 #[derive(Clone, Debug, Default)]
 struct Store {
     data: Data,
@@ -35,12 +35,12 @@ struct Store {
     forgets: bool,
     /// True if the store returns an empty list for an absent key.
     returns_empty: bool,
-    /// True if the node opens a socket of tokio.
+    /// True if the node opens a tokio socket.
     opens_socket: bool,
     opens_socket_of_turmoil: bool,
-    /// True if the node logs its start.
+    /// True if the node logs a message at startup.
     logs: bool,
-    /// Returns the leader's name for clients of other nodes. If it is set, there are three nodes, and n2 is the leader.
+    /// Returns the leader hint sent to clients of other nodes. If set, there are three nodes and n2 is the leader.
     hint: Option<fn() -> Option<String>>,
     /// The node to which the client is connected.
     node: String,
@@ -103,19 +103,19 @@ fn short_trial<F: Fn() -> Store + Send + Sync + 'static>(store: F) -> Trial<F, K
     trial(store, append(1)).nemesis("none").duration_ms(1_500).seeds(0..4).shrink_s(0)
 }
 
-/// Returns the message with which a trial fails.
+/// Runs a trial and returns its failure message.
 fn failure(trial: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(trial)).expect_err("the trial fails");
     *panic.downcast::<String>().expect("a formatted message")
 }
 
-/// Returns the rest of the line that begins with a word.
+/// Finds the line that starts with `word`, and returns the rest of it.
 fn line<'a>(message: &'a str, word: &str) -> &'a str {
     let rest = message.lines().find_map(|line| line.trim_start().strip_prefix(word));
     rest.unwrap_or_else(|| panic!("no line {word}: {message}")).trim_start()
 }
 
-/// Returns another duration at every call in the process, so that no two runs are equal.
+/// Returns a different duration on every call in the process, so that no two runs are equal.
 fn never_the_same() -> u64 {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     CALLS.fetch_add(1, Ordering::Relaxed).pow(2) % 11 + 1
@@ -140,7 +140,7 @@ fn the_offered_command_repeats_a_failure() {
     let folder = command::folder();
     let trial = short_trial(|| Store { forgets: true, ..Store::default() }).results(folder.path());
     if std::env::var_os("SQUALL_REPLAY").is_some() {
-        return trial.assert_valid(); // This is the offered command.
+        return trial.assert_valid(); // Running as the suggested replay command.
     }
     let message = failure(|| trial.assert_valid());
     let offered = line(&message, "replay:");
@@ -149,12 +149,12 @@ fn the_offered_command_repeats_a_failure() {
     let name = test.strip_suffix(" -- --exact").expect(offered);
     let text = command::stdout(&command::run_test(name, "SQUALL_REPLAY", run));
     assert!(text.contains("1 failed") && text.contains("same run as stored: digest"), "{text}");
-    // The command does not know the system, so it offers the test as well.
+    // The CLI cannot run this system, so it suggests the test command too.
     let refused = command::done(folder.path(), &format!("replay {run}"));
     assert!(command::stderr(&refused).contains(offered), "{}", command::stderr(&refused));
 }
 
-/// Draws a duration in every way in which software becomes unrepeatable.
+/// Derives a duration from every common source of nondeterminism.
 fn from_time_and_randomness() -> u64 {
     let order = (0..9).map(|key| (key, ())).collect::<HashMap<u64, ()>>();
     let first = order.into_keys().next().expect("nine keys");
@@ -193,7 +193,7 @@ fn an_empty_list_may_stand_for_an_absent_key() {
 
 #[test]
 fn a_correct_system_of_one_server_survives_all_faults() {
-    // This store has no sockets and files, on which most faults of Squall's hosts act. The tests of effects have them.
+    // Most host faults act on sockets and files, which this store does not use. The `effects` tests cover them.
     short_trial(Store::default)
         .simulator(Simulator::Turmoil)
         .nemesis("all")
@@ -261,7 +261,7 @@ fn the_log_and_the_state_of_a_node_are_recorded() {
 #[derive(Debug, Default)]
 struct Replicas {
     store: Store,
-    /// True if a node ends when its file is wrong. Otherwise it goes on.
+    /// True if a node exits when its file is corrupt. Otherwise it keeps running.
     checks_its_file: bool,
     /// The content of each node's file at its last start.
     files: RefCell<BTreeMap<NodeName, Vec<u8>>>,

@@ -1,4 +1,4 @@
-//! Unmodified servers that speak TCP: a small one of our own with its mistakes, and etcd and Redis.
+//! Tests unmodified TCP servers: the example server with its planted bugs, etcd and Redis.
 //!
 //! `SQUALL_MORE_SEEDS=100` runs more seeds of each correct server.
 
@@ -15,10 +15,10 @@ use crate::common::command::{self, stderr};
 use crate::common::needs::{can_simulate_servers, has_program};
 use crate::programs::languages::{assert_repeats, seeds};
 
-/// The seeds in which a mistake must be found.
+/// The number of seeds within which a bug must be found.
 const SEEDS_MAX: u64 = 50;
 
-/// Returns the trial of a cluster in `examples/servers`. `mistake` is an argument for the servers.
+/// Returns a trial for a cluster in `examples/servers`. `mistake` is passed to the servers as an argument.
 fn trial(name: &str, mistake: &str) -> Trial<ServerSystem, KeyValue> {
     trial_of(name, mistake, false)
 }
@@ -40,7 +40,7 @@ fn trial_of(name: &str, mistake: &str, is_in_real_time: bool) -> Trial<ServerSys
     squall::trial(system, register(3)).recovery_ms(10_000).shrink_s(0)
 }
 
-/// Checks that a mistake is found, and returns the sentence about it.
+/// Asserts that the trial finds a bug, and returns the violation message.
 fn finds(trial: &Trial<ServerSystem, KeyValue>) -> String {
     let outcomes = (0..SEEDS_MAX).map(|seed| (seed, trial.clone().seed(seed).run()));
     let mut failing = outcomes.filter(|(_, outcome)| outcome.verdict == Verdict::Invalid);
@@ -65,7 +65,7 @@ fn a_server_gives_the_same_run_twice() {
     }
 }
 
-/// A new process has copies of its parent's descriptors until it executes its program. They must keep no connection open.
+/// A forked child holds copies of its parent's descriptors until it calls `exec`. They must not keep connections open.
 #[test]
 fn a_run_repeats_while_another_thread_starts_processes() {
     if !can_simulate_servers() {
@@ -120,13 +120,13 @@ fn servers_can_run_in_real_time() {
     let outcome =
         |mistake| trial_of("register.toml", mistake, true).duration_ms(2_000).nemesis("crash,isolate").run();
     let correct = outcome("");
-    // On a busy machine, too few operations fit into the time.
+    // On a busy machine, too few operations may complete in time.
     assert!(matches!(correct.verdict, Verdict::Valid | Verdict::Vacuous), "{:?}", correct.violations);
     assert!(!correct.is_repeatable && correct.lines.iter().any(|line| line.kind == "ok"));
     assert_eq!(outcome("cached-reads").verdict, Verdict::Invalid);
 }
 
-/// Runs the test commands of a project, which are these shell scripts by their names.
+/// Runs the given named shell scripts as a project's test commands.
 fn test_commands(scripts: &[(&str, &str)]) -> String {
     let folder = command::folder();
     let tests = folder.path().join("tests");

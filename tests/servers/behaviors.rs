@@ -1,5 +1,5 @@
-//! Habits of real servers that decide verdicts: each right one is valid, each wrong one is found, and what Squall cannot cover is named
-//! with its remedy.
+//! Tests real-world server behaviors that affect verdicts. Correct behaviors pass, incorrect ones are detected, and
+//! unsupported ones are reported with a workaround.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -19,7 +19,8 @@ const REQUESTS: &str =
 struct Server(TempDir);
 
 impl Server {
-    /// Describes the server with a habit, and with further keys. Returns `None` if the test must be skipped.
+    /// Writes a cluster file for the server with the given behavior, plus the TOML in `keys`. Returns `None` if the
+    /// test must be skipped.
     fn new(habit: &str, keys: &str) -> Option<Self> {
         let server = Self(command::folder());
         server.write("habits.py", include_str!("../machines/habits.py"));
@@ -48,7 +49,7 @@ impl Server {
         command::squall(self.0.path(), &format!("{line} --programs cluster.toml"))
     }
 
-    /// Returns the exit code of a command, and its output with the log of the last run.
+    /// Runs a command, and returns its exit code and its output together with the latest run's log.
     fn finish(&self, mut command: Command) -> (i32, String) {
         let output = command.output().expect("it runs");
         (
@@ -57,7 +58,7 @@ impl Server {
         )
     }
 
-    /// Runs a seed under a plan of faults, which may be empty.
+    /// Runs a seed under a fault plan, which may be empty.
     fn run(&self, plan: &str, seed: u64) -> (i32, String) {
         self.write("faults", plan);
         let faults = if plan.is_empty() { "--nemesis none" } else { "--plan faults" };

@@ -1,4 +1,4 @@
-//! Every workload for servers, through a client program, through HTTP, and through the protocol of Redis.
+//! Runs every server workload through a client program, HTTP and the Redis protocol.
 
 use std::fs;
 use std::process::Command;
@@ -25,12 +25,12 @@ fn can_run() -> bool {
     can_simulate_servers() && has_program("python3")
 }
 
-/// Returns the table of the Python client, after this code has changed it.
+/// Returns the `[client]` table for the Python client, patched by the Python code in `change`.
 fn program(change: &str) -> String {
     format!("kind = 'command'\ncommand = '''python3 client.py {{client-port}} \"{change}\" '''")
 }
 
-/// A cluster of one server.
+/// A single-server cluster.
 struct Cluster(TempDir);
 
 impl Cluster {
@@ -45,7 +45,7 @@ impl Cluster {
         Self(folder)
     }
 
-    /// Runs a command of squall, and checks its exit code and a part of its text.
+    /// Runs a `squall` command, and asserts its exit code and that its output contains `expected`.
     #[track_caller]
     fn expect(&self, options: &str, code: i32, expected: &str) {
         let output = command::done(self.0.path(), &format!("{options} --programs cluster.toml"));
@@ -53,7 +53,7 @@ impl Cluster {
         assert!(output.status.code() == Some(code) && text.contains(expected), "{options}: {text}");
     }
 
-    /// Checks that each of these workloads ends with an exit code.
+    /// Asserts that each of these workloads exits with `code`.
     #[track_caller]
     fn expect_all(&self, workloads: &[&str], code: i32) {
         for workload in workloads {
@@ -92,7 +92,7 @@ fn connections_of_http_are_kept_but_never_while_a_new_one_waits() {
 #[test]
 fn a_stored_run_repeats_with_a_longer_path() {
     if can_run() {
-        // The server starts the later, the longer its PATH is.
+        // The server's startup delay depends on the length of its PATH.
         let server = r#"command = "sh -c 'sleep 0.$(printenv PATH | wc -c); exec python3 $0 $1' server.py {client-port}""#;
         let cluster = Cluster::new(server, HTTP);
         cluster.expect(&format!("{RUN} --workload append"), 0, "valid: append");
@@ -135,7 +135,7 @@ fn lost_writes_are_found_where_old_reads_are_allowed() {
 #[test]
 fn a_repeated_transaction_appends_new_elements() {
     if can_run() {
-        // Every third answer is lost, after its transaction has committed.
+        // Every third response is lost after its transaction has committed.
         let change = "import itertools; count = itertools.count(); \
             Store.txn = lambda _, steps: [ask('txn', '', steps), 1 / (next(count) % 3)][0]";
         Cluster::new(SERVER, &program(change)).expect_all(&["transactions"], 0);

@@ -1,4 +1,5 @@
-//! Faults inside the steps of programs: every fault of disks reaches a server, crashes are aimed at its syncs, and threads stall.
+//! Tests low-level faults in programs: every disk fault reaches the server, crashes target its fsyncs, and threads
+//! stall.
 
 use std::fs;
 use std::time::{Duration, UNIX_EPOCH};
@@ -15,13 +16,13 @@ fn can_run() -> bool {
     can_simulate_programs() && has_program("python3")
 }
 
-/// Runs the sample store in a mode, with further keys of its file. A text with a colon is a plan, and any other has options.
-/// Returns the exit code, and the output with the log.
+/// Runs the sample store in `mode`, with `keys` added to its cluster file. `faults` is a plan if it contains a colon,
+/// and command-line options otherwise. Returns the exit code, and the output together with the log.
 fn run(mode: &str, keys: &str, faults: &str) -> (i32, String) {
     run_seed(mode, keys, faults, 1)
 }
 
-/// Does the same. A plan runs with this seed.
+/// Like `run`, but runs a plan with the given seed.
 fn run_seed(mode: &str, keys: &str, faults: &str, seed: u64) -> (i32, String) {
     let directory = command::folder();
     let client =
@@ -55,7 +56,7 @@ fn a_server_may_stop_at_an_error_of_its_disk_but_must_not_ignore_it() {
     let (failed, full) = ("at 300ms: failed-sync n1 for 200ms", "at 300ms: disk-full n1 for 200ms");
     expect("correct", "", failed, 0, "the fsync of data fails with EIO");
     expect("hangs-on-error", "", failed, 0, "the fsync of data fails with EIO");
-    // The seed chooses the form of a fault, and not each form meets a server with short records.
+    // The seed chooses the fault's variant, and not every variant affects a server with short records.
     let finds = |mode, plan, code, words| {
         let mut runs = (0..6).map(|seed| run_seed(mode, "", plan, seed));
         runs.find(|(found, text)| *found == 1 || text.contains(words))
@@ -163,7 +164,7 @@ fn stalls_of_threads_show_a_race_and_spare_a_lock() {
     }
 }
 
-/// Python compiles each module again whose time differs from the one that its cache has recorded.
+/// Python recompiles any module whose mtime differs from the one in its bytecode cache.
 #[test]
 fn files_of_the_host_keep_their_times() {
     let Some(servers) = Replicas::new(1, "correct", "ready = 'stat -c %Y old'") else { return };

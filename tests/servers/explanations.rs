@@ -1,4 +1,5 @@
-//! The explanation of a failure of servers names its cause, shrinking has a limit of runs, and a debugger gets a stopped server.
+//! Tests server failure analysis: explanations identify the cause, shrinking respects its run limit, and a debugger can
+//! attach to a stopped server.
 
 use crate::common::needs::has_program;
 use crate::common::page;
@@ -89,7 +90,7 @@ fn other_reads_tell_a_late_write_from_a_lost_and_a_doubled_one() {
 fn an_answer_before_the_replication_is_named() {
     for mode in ["replicates-late", "encodes"] {
         let Some(servers) = Replicas::new(2, mode, "") else { return };
-        // An encoded message that passes at that time could hold the write, and the explanation then claims less.
+        // An encoded message in flight at that time could contain the write, which weakens the explanation's claim.
         let mut texts =
             (0..8).map(|seed| servers.run("at 1900ms: pause n1 for 1ms", &format!("--seed {seed}")).1);
         let text = texts.find(|text| mode != "encodes" || text.contains("acknowledged append")).expect(mode);
@@ -136,7 +137,7 @@ fn the_fault_that_ends_the_service_and_the_lasting_error_are_named() {
     assert_in_order(&text, &["n1 logs: a traceback of AssertionError, at replicas.py, line ", place]);
 }
 
-/// The workload has left `k0` before the crash, so only the final reads ask for it.
+/// The workload stops using `k0` before the crash, so only the final reads access it.
 #[test]
 fn an_old_key_has_the_time_for_recovery_too() {
     let Some(servers) = Replicas::new(2, "loads-late", "recovery_timeout_s = 30") else { return };

@@ -1,4 +1,4 @@
-//! Aimed faults of servers: the leader, lines of the log, the actions of an operator, and the plans that seeds draw.
+//! Tests targeted server faults: leader targeting, log line triggers, operator actions, and plans generated from seeds.
 
 use serde_json::Value;
 

@@ -1,4 +1,5 @@
-//! The real servers in `examples/servers`: each is valid without faults, serves on every node, and repeats under all faults.
+//! Tests the real servers in `examples/servers`. Each must pass without faults, serve on every node, and be
+//! deterministic under all faults.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -26,7 +27,7 @@ fn assert_nodes_run(name: &str, program: &str, nodes: usize) {
     let serving: BTreeSet<_> =
         events.filter(|event| event["type"] == "ok").map(|event| event["node"].to_string()).collect();
     assert_eq!(serving.len(), nodes, "{serving:?}");
-    // Faults may show the server's own bugs. Exit code 5 is that of runs which differ, and 3 that of a gap.
+    // Faults may expose real bugs in the server. Exit code 5 means nondeterminism, and 3 means a simulation gap.
     let stormy = run("--duration 4s --clients 5 --check-determinism");
     assert!(matches!(stormy.status.code(), Some(0 | 1 | 4)), "{}", stderr(&stormy));
 }

@@ -7,7 +7,8 @@ fn servers(nodes: u32, bug: &str) -> Option<Replicas> {
     Replicas::with_client(nodes, &format!("{SAMPLES}/promising.py {bug}"), "", &client)
 }
 
-/// Asserts that the correct server is valid, also with operations that time out, and that each bug fails with its words.
+/// Asserts that the correct server passes, even when operations time out, and that each bug fails with the expected
+/// message.
 fn assert_finds(workload: &str, bugs: &[(u32, &str, &str)]) {
     let Some(correct) = servers(1, "correct") else { return };
     std::fs::write(correct.0.path().join("faults"), "at 900ms: pause n1 for 2100ms").unwrap();

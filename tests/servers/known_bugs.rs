@@ -1,4 +1,5 @@
-//! The default faults find the bugs of `docs/known-bugs.md`. Each test prints the figures of its row.
+//! Checks that the default faults find the bugs in `docs/known-bugs.md`. Each test prints the numbers for its table
+//! row.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -10,10 +11,10 @@ use crate::common::command::{build_of_squall, folder, stderr};
 use crate::common::needs::{can_simulate_servers, skip};
 use crate::project::tidy::root;
 
-/// The number of seeds of one soak. It stores so many failures of one cause, each with its explanation.
+/// The number of seeds per soak, which is also how many explained failures a soak stores per cause.
 const BATCH: u64 = 5;
 
-/// A version of a server, and the file that runs it.
+/// A specific server version and its cluster file.
 struct Server {
     path: OsString,
     file: PathBuf,
@@ -36,7 +37,7 @@ impl Server {
         can_simulate_servers().then(|| Self { path, squall, file: root().join("examples").join(file) })
     }
 
-    /// Runs a command of Squall on this version, and returns its output.
+    /// Runs a `squall` command against this server version, and returns its output.
     fn run(&self, folder: &Path, command: &str) -> String {
         let line = format!("{command} --programs {}", self.file.display());
         stderr(
@@ -44,7 +45,8 @@ impl Server {
         )
     }
 
-    /// Returns the first of so many seeds whose explanation has these words, and the CPU time of the seeds up to it in microseconds.
+    /// Searches up to `seeds` seeds for an explanation that contains `words`. Returns the first matching seed and the
+    /// cumulative CPU time in microseconds.
     fn hunt(&self, seeds: u64, words: &str) -> Option<(u64, u64)> {
         let mut cpu_us = 0;
         for first in (0..seeds / BATCH).map(|batch| batch * BATCH) {
@@ -75,8 +77,9 @@ impl Server {
     }
 }
 
-/// Asserts that one of so many seeds has an explanation with these words, and shrinks it. The fixed version must have no violation in that
-/// seed, which may leave a slow server too few operations, and must be valid under the shrunk plan.
+/// Asserts that one of `seeds` seeds fails with an explanation containing `words`, and shrinks it. The fixed version
+/// must be valid under the shrunk plan. For the original seed it only needs to have no violation, because a slow server
+/// may complete too few operations.
 fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
     let Some(server) = Server::new(version, file) else { return };
     let (seed, cpu_us) =

@@ -1,4 +1,4 @@
-//! Servers with addresses of their own, and their lifecycle from the setup to the restart.
+//! Tests servers that have their own IP addresses, and their lifecycle from setup to restart.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ const CLIENT: &str =
     "[client]\nkind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
 const SCRIPT: &str = concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines/addressed.py");
 
-/// The end of `squall run`.
+/// The outcome of `squall run`.
 struct Ended {
     code: i32,
     text: String,
@@ -21,7 +21,7 @@ fn can_run() -> bool {
     can_simulate_servers() && has_program("python3")
 }
 
-/// Runs the cluster with these keys, under a plan of faults.
+/// Runs a cluster configured by the TOML in `keys` under a fault plan.
 fn run(keys: &str, plan: &str, options: &str) -> Ended {
     let folder = folder();
     fs::write(folder.path().join("cluster.toml"), format!("{keys}\n{CLIENT}")).expect("a file");
@@ -136,7 +136,7 @@ fn a_cluster_that_never_forms_is_unknown_and_says_why() {
 #[test]
 fn a_client_whose_writes_never_succeed_is_no_bug_of_the_server() {
     if can_run() {
-        // This server has no method PUT.
+        // This server does not support PUT.
         let keys = "nodes = 1\nport = 80\nready_timeout_s = 3\ncommand = 'python3 -m http.server 80'";
         let Ended { code, text, history, .. } = run(keys, "", "--duration 100ms");
         assert_eq!(history, "", "clients begin when the cluster takes writes");

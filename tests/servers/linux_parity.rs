@@ -1,4 +1,5 @@
-//! What Linux promises between programs: each case of `machines/promises.py` runs natively and simulated, and observes the same.
+//! Tests Linux's guarantees between processes. Each case in `machines/promises.py` must observe the same behavior
+//! natively and in simulation.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -11,14 +12,14 @@ use crate::common::needs::{can_simulate_servers, has_program};
 
 const MACHINES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines");
 
-/// Returns the observations in some output, in the order of their texts.
+/// Extracts the observations from a program's output and sorts them.
 fn observations(output: &str) -> Vec<&str> {
     let mut all: Vec<_> = output.lines().filter_map(|line| Some(line.split_once("observed: ")?.1)).collect();
     all.sort_unstable();
     all
 }
 
-/// A native program, which ends with the test.
+/// A native child process that is killed on drop.
 struct Native(Child);
 
 impl Drop for Native {
@@ -28,7 +29,8 @@ impl Drop for Native {
     }
 }
 
-/// Runs both sides of a promise on this machine, and returns their output. A peer that is ready is killed and started again.
+/// Runs a case's observer and peer natively, and returns their output. A peer that reports readiness is killed and
+/// restarted.
 fn natively(promise: &str, folder: &Path) -> String {
     let port =
         TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port").port();
@@ -58,7 +60,7 @@ fn natively(promise: &str, folder: &Path) -> String {
     [observed, first].into_iter().chain(lines).chain(again).collect::<Vec<_>>().join("\n")
 }
 
-/// Runs both sides beside a server, and returns the log. The observer is a sidecar of that server, and the peer runs on `host`.
+/// Runs a case in simulation and returns the log. The observer is a server's sidecar, and the peer runs on `host`.
 fn simulated(promise: &str, host: &str, faults: &str, folder: &Path) -> String {
     let side = |role| format!("python3 -S {MACHINES}/promises.py {promise} {role} {host} 7000");
     let (observer, peer) = (side("observer"), side("peer"));

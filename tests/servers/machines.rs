@@ -1,4 +1,5 @@
-//! The machines of servers: no traffic bypasses the faults, no verdict covers a node that never came up, and the evidence is kept.
+//! Tests simulated server machines: no traffic bypasses fault injection, a node that never starts prevents a verdict,
+//! and diagnostic output is stored.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +16,7 @@ fn can_run() -> bool {
     can_simulate_programs() && has_program("python3")
 }
 
-/// Returns the command of the sample server in a mode.
+/// Returns the command that starts the sample server in `mode`.
 fn server(mode: &str) -> String {
     format!(
         "python3 -S {}/tests/machines/server.py {mode} {{client-port}} {{number}}",
@@ -23,7 +24,7 @@ fn server(mode: &str) -> String {
     )
 }
 
-/// Writes the file of a cluster with these commands.
+/// Writes a cluster file with these server commands.
 fn write_cluster(directory: &Path, commands: &[&str]) {
     let client =
         "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
@@ -38,7 +39,7 @@ fn trial(commands: &[&str], nemesis: &str) -> Trial<ServerSystem, KeyValue> {
     squall::trial(ServerSystem::new(cluster), register(1)).nemesis(nemesis).duration_ms(1_000).shrink_s(0)
 }
 
-/// Returns the first of some seeds in which the history is not linearizable.
+/// Tries several seeds, and returns the first whose history is not linearizable.
 fn failing_seed(trial: &Trial<ServerSystem, KeyValue>) -> Option<u64> {
     let is_found = |seed: &u64| {
         trial.clone().seed(*seed).run().checks.iter().any(|check| check.verdict == Verdict::Invalid)

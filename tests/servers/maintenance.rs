@@ -1,4 +1,5 @@
-//! Maintenance, faults exactly at its calls, and the ends of a server that an error of its disk does not excuse.
+//! Tests maintenance commands, faults injected at their system calls, and server crashes that a disk error does not
+//! justify.
 
 use crate::common::replicas::{Replicas, assert_in_order};
 
@@ -7,7 +8,7 @@ const COMPACT: &str = "at 500ms: maintain n1 with compact for 1ms";
 #[test]
 fn a_crash_falls_between_two_calls_without_a_wait() {
     let Some(server) = Replicas::compacting("removes-first", "") else { return };
-    // The calls are: create, sync, remove, rename. Only between the last two is there no log.
+    // The system calls are create, fsync, unlink and rename. The log is missing only between the last two.
     for (event, nth, fails) in
         [("before", 3, false), ("after", 3, true), ("before", 4, true), ("after", 4, false)]
     {
@@ -50,7 +51,7 @@ fn crashes_at_new_calls_get_one_step_further_each_time_and_the_harmful_one_is_pr
             nth * 200
         )
     };
-    // The new calls are: create, resize and sync the new log, and remove the old one.
+    // The new crash points are creating, resizing and fsyncing the new log, and removing the old one.
     let [harmless, harmful] =
         [3, 5].map(|rounds| server.run(&(1..=rounds).map(round).collect::<String>(), ""));
     assert_eq!(harmless.0, 0, "{}", harmless.1);
@@ -77,7 +78,7 @@ fn the_moment_of_a_crash_is_not_blamed_if_any_crash_does_the_harm() {
 fn seeds_repeat_maintenance_whose_sync_has_failed() {
     let run =
         |mode, seed| Some(Replicas::compacting(mode, "")?.squall(&format!("run --seed {seed} --shrink 0s")));
-    // These seeds are of the kind "retry".
+    // These seeds use the "retry" profile.
     for seed in [22, 2, 5, 14, 18] {
         let Some((code, text)) = run("retries-sync", seed) else { return };
         if code == 1 {

@@ -1,4 +1,4 @@
-//! Clusters of many machines in roles: their names in commands, plans, explanations and reports.
+//! Tests large clusters with several roles, and how machine names appear in commands, plans, explanations and reports.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Seeds that stage a situation find the planted bugs that need it.
+//! Tests that seed profiles that set up a specific scenario find the planted bugs that require it.
 
 use std::fs;
 
@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
-/// A seed that strikes the first boot of a single server.
+/// A seed that injects a fault during a single server's first boot.
 const FIRST_BOOT: u64 = 65;
 
-/// Runs the plan of the last run with a rule switched on.
+/// Reruns the latest plan with `rule` enabled.
 fn again_with_rule(server: &Replicas, rule: &str) -> (i32, String) {
     let mut plan: Value = serde_json::from_str(&server.file("plan.json")).expect("a plan");
     plan["config"]["rules"] = json!({rule: true});
@@ -49,7 +49,7 @@ fn a_crash_in_the_first_boot_finds_a_setup_that_cannot_be_repeated() {
 #[test]
 fn a_stall_at_any_call_finds_a_race_around_a_rename() {
     let Some(server) = Replicas::of_command(1, &format!("{SAMPLES}/renaming.py"), "") else { return };
-    // The places of stalls depend on the build of Python, so no single seed finds the race everywhere.
+    // Stall locations depend on the Python build, so no single seed finds the race everywhere.
     let finds_the_race = |seed| {
         let (_, text) = server.run("at 0ms: slow n1 by 100000us for 1900ms", &format!("--seed {seed}"));
         assert!(text.starts_with("valid") || text.starts_with("vacuous"), "{text}");
@@ -65,7 +65,7 @@ fn a_server_is_not_blamed_for_clients_whose_pause_outlasts_the_run() {
     server.squall("run --nemesis none --clients 2 --duration 1s");
     let mut plan: Value = serde_json::from_str(&server.file("plan.json")).expect("a plan");
     plan["minima"] = Value::Null;
-    // Without the first client, the final reads are missing. Without both, the recovery is.
+    // Pausing the first client prevents the final reads. Pausing both also prevents recovery.
     for client in 0..2 {
         plan["script"][client][3]["pause_ms"] = json!(50_000);
         fs::write(server.0.path().join("plan.json"), plan.to_string()).expect("a file");

@@ -1,4 +1,4 @@
-//! Seeds of servers share their boot, and runs resume snapshots. None of that changes a run.
+//! Tests that sharing a server boot across seeds and resuming from snapshots do not change a run.
 
 use std::fs;
 use std::process::Stdio;
@@ -19,7 +19,7 @@ fn stateful(mode: &str, keys: &str) -> Option<Replicas> {
     Replicas::of_command(1, &format!("{SAMPLES}/stateful.py {mode}"), &keys).filter(|_| can_take_snapshots())
 }
 
-/// Runs three seeds, none of which may fail. Returns their lines.
+/// Runs three seeds, asserts that none fails, and returns their result lines.
 fn soak(servers: &Replicas, options: &str) -> Vec<Value> {
     let (_, text) = servers.squall(&format!("soak --seeds 0..3 --shrink 0s {CALM} {options}"));
     let mut lines: Vec<Value> =
@@ -143,7 +143,7 @@ fn a_client_outlives_its_server_unless_it_cannot_connect_again() {
         };
         fs::write(server.0.path().join("faults"), "at 1s: crash n1 for 50ms").expect("a file");
         let (code, text) = server.squall("run --workload append --plan faults --clients 2 --duration 3s");
-        // Two clients may be too few for the verdict valid.
+        // Two clients may be too few for a valid verdict.
         assert!(matches!(code, 0 | 4), "{text}");
         let log = server.file("log.txt");
         let at_ms = |line: &str| line.split_whitespace().next()?.parse::<u64>().ok();

@@ -1,4 +1,4 @@
-//! Test commands and assertions by the conventions of Antithesis, and the output of a client's program.
+//! Tests Antithesis-style test commands and assertions, and the handling of client program output.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -24,7 +24,7 @@ fn can_run() -> bool {
 struct Project(TempDir);
 
 impl Project {
-    /// Creates a project. `keys` are further lines of its file.
+    /// Creates a project, adding the lines in `keys` to its cluster file.
     fn new(keys: &str, scripts: &[(&str, &str)]) -> Self {
         let folder = command::folder();
         fs::create_dir(folder.path().join("tests")).expect("a directory");
@@ -46,7 +46,7 @@ impl Project {
         Self(folder)
     }
 
-    /// Runs a command of squall, and checks its exit code and a part of its text.
+    /// Runs a `squall` command, and asserts its exit code and that its output contains `expected`.
     #[track_caller]
     fn expect(&self, options: &str, code: i32, expected: &str) {
         let output = command::done(self.0.path(), &format!("{options} --shrink 0s --programs cluster.toml"));
@@ -62,7 +62,7 @@ impl Project {
     }
 }
 
-/// Returns the shell command that prints the line of an assertion.
+/// Returns a shell command that prints an assertion as a JSON line.
 fn assertion(kind: &str, message: &str, condition: bool) -> String {
     let fields = format!(r#""hit":true,"must_hit":true,"assert_type":"{kind}","message":"{message}""#);
     format!(r#"echo '{{"antithesis_assert":{{{fields},"condition":{condition}}}}}'"#)

@@ -1,20 +1,20 @@
-//! Writes and reads the certificates of judged histories, and attacks them: a changed file must never prove another verdict
-//! and never cause a panic.
+//! Round-trips certificates and tampers with them. A modified file must never prove a different verdict or cause a
+//! panic.
 
 use squall_checker::format::Recording;
 use squall_checker::judge::{CertifiedVerdict, JudgeOptions, RecordingVerdict};
 use squall_checker::{Bounds, NotProven, Verdict};
 
-/// The largest number of changed files per history, times the number of its operations.
+/// The limit, per history, on the number of tampered files multiplied by the number of operations.
 const ATTACKS_MAX: usize = 2_000;
 
-/// Verifies a verdict from the text of its certificates, and attacks that text.
+/// Verifies a verdict from its serialized certificates, then tries tampered copies of them.
 pub(crate) fn verify(recorded: &Recording<'_>, options: &JudgeOptions, judged: &RecordingVerdict<'_>) {
     let certified = CertifiedVerdict::new(recorded, options, judged);
     let text = serde_json::to_string(&certified).unwrap();
     let answer = verify_text(recorded, &text).expect("it can be read");
     assert!(answer.is_ok() || certified.verdict == Verdict::Unknown, "{answer:?}: {text:.2000}");
-    // The attacks take most of the time, so a run of millions of histories can do without them.
+    // Tampering dominates the run time, so runs with millions of histories can skip it.
     if std::env::var_os("SQUALL_NO_ATTACKS").is_some() {
         return;
     }
@@ -30,14 +30,14 @@ pub(crate) fn verify(recorded: &Recording<'_>, options: &JudgeOptions, judged: &
     changed_numbers(&text, recorded.len()).for_each(|changed| drop(verify_text(recorded, &changed)));
 }
 
-/// Verifies the text of a file. `None` if it cannot be read.
+/// Verifies the contents of a certificate file. Returns `None` if they cannot be parsed.
 fn verify_text(recorded: &Recording<'_>, text: &str) -> Option<Result<(), NotProven>> {
     let certified: CertifiedVerdict = serde_json::from_str(text).ok()?;
     let (_, model) = certified.format_and_model().ok()?;
     certified.verify(recorded, model, &Bounds::default()).ok()
 }
 
-/// Returns texts in which one number is another one.
+/// Returns copies of `text`, each with one number changed.
 fn changed_numbers(text: &str, operations: usize) -> impl Iterator<Item = String> + '_ {
     let is_digit = |at: usize| text.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
     let starts: Vec<usize> = (1..text.len()).filter(|at| is_digit(*at) && !is_digit(at - 1)).collect();

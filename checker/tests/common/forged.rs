@@ -1,4 +1,4 @@
-//! Forges certificates: changes honest ones, or claims the opposite verdict. The verifier must reject every false
+//! Forges certificates by modifying genuine ones or claiming the opposite verdict. The verifier must reject every false
 //! claim.
 
 use squall_checker::certificate::{Certificate, Proof, Reduction};
@@ -8,7 +8,7 @@ use squall_checker::{
 
 use super::random::Random;
 
-/// The number of certificates that were forged, and of those that were rejected.
+/// Counts how many certificates were forged and how many were rejected.
 #[derive(Debug, Default)]
 pub(crate) struct Forged {
     pub(crate) tried: u64,
@@ -82,7 +82,7 @@ fn shuffled(ids: &[OpId], random: &mut Random) -> Vec<OpId> {
     order
 }
 
-/// Changes an order: swaps, removes, doubles, replaces or adds an operation.
+/// Mutates an order by swapping, removing, duplicating, replacing or adding an operation.
 fn perturb(order: &mut Vec<OpId>, ids: &[OpId], random: &mut Random) {
     let any = ids[random.pick(ids.len())];
     let at = random.pick(order.len() + 1);
@@ -122,7 +122,7 @@ fn mild_reductions<S: Spec>(
     all
 }
 
-/// Changes reductions: their order, and what they keep.
+/// Mutates the order of the reductions and the operations that they keep.
 fn perturb_reductions(reductions: &mut Vec<Reduction>, ids: &[OpId], random: &mut Random) {
     for _ in 0..1 + random.below(3) {
         if reductions.is_empty() || random.one_in(8) {

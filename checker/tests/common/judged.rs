@@ -1,4 +1,4 @@
-//! Judges recorded histories and verifies the certificate of every verdict.
+//! Checks recorded histories and verifies the certificate of every verdict.
 
 use squall_checker::Bounds;
 use squall_checker::format::Recording;

@@ -1,4 +1,4 @@
-//! Shared by the property tests: random numbers, brute force, and checks of linearizations and edges.
+//! Helpers for the property tests: random numbers, a brute-force oracle, and assertions on linearizations and edges.
 
 use squall_checker::{Completion, EdgeKind, History, Operation, Spec, Violation};
 
@@ -19,7 +19,7 @@ pub(crate) fn brute_force<S: Spec>(spec: &S, operations: &[Operation<S::Op, S::R
     brute_force_by(&spec.init(), &step, operations)
 }
 
-/// Does the same for operations that may lead to any of several states.
+/// Like `brute_force`, for nondeterministic operations with several possible successor states.
 pub(crate) fn brute_force_by<T, O, R>(
     start: &T,
     step: &impl Fn(&T, &Operation<O, R>) -> Vec<T>,
@@ -88,8 +88,8 @@ pub(crate) fn verify_edges<O, R>(history: &History<O, R>, violation: &Violation)
     }
 }
 
-/// Runs the test of this name in a process of its own, where no other test takes memory or time, and checks that it
-/// passes. Returns true in that process, which has to do the test's work.
+/// Reruns the named test in a child process, so that other tests do not affect its memory or time, and asserts that it
+/// passes. Returns true in the child, which must then run the test body.
 pub(crate) fn is_alone(test: &str) -> bool {
     const ALONE: &str = "SQUALL_TEST_ALONE";
     if std::env::var_os(ALONE).is_some() {

@@ -1,6 +1,6 @@
-//! A random number generator that gives the same numbers on every machine.
+//! A random number generator that produces the same sequence on every machine.
 
-/// SplitMix64, with its seed.
+/// A SplitMix64 generator. The field is initialized with the seed.
 pub(crate) struct Random(pub(crate) u64);
 
 impl Random {

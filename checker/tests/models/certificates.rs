@@ -1,15 +1,15 @@
-//! Tests of the certificates of checks that have verifiers of their own.
+//! Certificate tests for checks that have a dedicated verifier.
 
 use squall_checker::{Bounds, CheckOutcome, NotProven, Proof, Reduction, Verdict};
 
 use crate::common::Random;
 
-/// Returns bounds with which a check makes certificates.
+/// Returns the default bounds with certificates enabled.
 pub(crate) fn with_certificates() -> Bounds<'static> {
     Bounds { certificates: true, ..Bounds::default() }
 }
 
-/// Asserts that the certificates of an outcome prove it, and that none proves a changed outcome.
+/// Asserts that an outcome's certificates prove that outcome and do not prove a modified one.
 pub(crate) fn assert_proven(
     outcome: &CheckOutcome,
     random: &mut Random,

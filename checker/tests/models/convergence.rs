@@ -1,4 +1,4 @@
-//! Sets and counters of which all replicas must show every update in the end.
+//! Tests eventually consistent sets and counters, where every replica must eventually reflect every update.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use squall_checker::{Bounds, Check, Completion, History, Operation, ProcessId, S
 
 type Event<A, R> = (A, Completion<R>);
 
-/// Returns the fault in a history whose operations follow each other, or the verdict.
+/// Checks a sequential history and returns its violation, or the verdict if there is none.
 fn judge<S, A, R>(spec: &S, check: &dyn Check<S>, operations: Vec<Event<A, R>>) -> String
 where
     S: Spec<Op = KeyedAction<A>, Ret = R>,

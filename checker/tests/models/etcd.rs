@@ -1,4 +1,4 @@
-//! etcd's store against brute force, and long histories with many indeterminate writes.
+//! Compares the etcd model with brute force, and tests long histories with many indeterminate writes.
 //!
 //! `SQUALL_ETCD_REPORT=FILE` writes the last long history of the slow test to a file.
 
@@ -12,14 +12,14 @@ use super::versioned::{JsonOperation, porcupine_json};
 use super::{cases, interval};
 use crate::common::{Random, brute_force_by};
 
-/// For each key its value, revision, version and lease.
+/// Maps each key to its value, revision, version and lease.
 type Keys = BTreeMap<String, (Json, usize, u64, i64)>;
 
-/// A correct store.
+/// A reference implementation of the store.
 #[derive(Clone, Default)]
 struct Store {
     keys: Keys,
-    /// The keys at the latest earlier revisions.
+    /// Snapshots of the key space at recent revisions.
     past: BTreeMap<usize, Keys>,
     writes: usize,
     leases: BTreeSet<i64>,
@@ -37,7 +37,7 @@ fn range(keys: &Keys, range: &Json) -> Json {
 }
 
 impl Store {
-    /// Executes a request. `None` if it is refused.
+    /// Executes a request. Returns `None` if the store rejects it.
     fn execute(&mut self, request: &Json) -> Option<Json> {
         let (before, revision) = ((request["Type"] != "range").then(|| self.keys.clone()), self.writes + 1);
         let mut response = match request["Type"].as_str().unwrap() {
@@ -101,17 +101,17 @@ impl Store {
     }
 }
 
-/// The mix of a generated history.
+/// Workload parameters for a generated history.
 #[derive(Clone, Copy)]
 struct Traffic {
     operations: u64,
     keys: u64,
-    /// The number of different values.
+    /// The number of distinct values.
     values: u64,
-    /// One of this many writes begins a series of `burst` indeterminate ones.
+    /// One in this many writes starts a burst of `burst` indeterminate writes.
     indeterminate: u64,
     burst: u64,
-    /// One of this many operations is faulty.
+    /// One in this many operations is faulty.
     faults: u64,
 }
 
@@ -236,7 +236,7 @@ fn the_store_agrees_with_brute_force() {
     assert!(counts.iter().all(|count| *count > 60), "{counts:?}");
 }
 
-/// Judges a correct history, and the same with one response that shows an old value. Returns the correct one and both verdicts.
+/// Checks a correct history and a copy with one stale response. Returns the correct history and both verdicts.
 fn judge_long(seed: u64, traffic: Traffic) -> (String, [Verdict; 2]) {
     let mut operations = random_operations(&mut Random(seed), traffic);
     let text = porcupine_json(&operations);

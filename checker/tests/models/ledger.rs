@@ -1,4 +1,4 @@
-//! The ledger of appends agrees with the exactly-once check on random lists and texts.
+//! Compares the append ledger with the exactly-once check on random lists and strings.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::common::{self, Random, history};
 
 type KvOperation = Operation<KvOp, KvRet>;
 
-/// Draws appends of unique elements, and reads that sometimes return a wrong list.
+/// Generates appends of unique elements, and reads that sometimes return a wrong list.
 fn case(random: &mut Random) -> Vec<KvOperation> {
     let mut list: Vec<i64> = Vec::new();
     let (count, stretch, lies) = (2 + random.below(9), 1 + random.below(6), 4 + random.below(20));
@@ -51,7 +51,7 @@ fn case(random: &mut Random) -> Vec<KvOperation> {
     operations
 }
 
-/// Replaces each element by a token, and each list by the text of its tokens.
+/// Replaces each element with a string token, and each list with the concatenation of its tokens.
 fn as_texts(operations: &[KvOperation]) -> Vec<KvOperation> {
     let token = |value: &Value| format!("<{value}>");
     let changed = |operation: &KvOperation| {
@@ -67,7 +67,7 @@ fn as_texts(operations: &[KvOperation]) -> Vec<KvOperation> {
     operations.iter().map(changed).collect()
 }
 
-/// Returns the status of an append by its definition: compares it with every read.
+/// Computes an append's status from the definition, by comparing the append with every read.
 fn expected_status(history: &History<KvOp, KvRet>, append: &KvOperation) -> AppendStatus {
     let KvOp::Append { value: element, .. } = &append.op else { unreachable!("an append") };
     let read = |operation: &KvOperation| match operation.ret() {
@@ -155,12 +155,12 @@ fn the_ledger_agrees_with_the_exactly_once_check() {
                 .any(|entry| status != AppendStatus::Missing || acknowledged(entry.id))
                 || (status == AppendStatus::Phantom && !ledger.phantoms().is_empty());
             let kind = status.anomaly().unwrap();
-            // An append with two anomalies has only the graver status.
+            // An append with two anomalies gets only the more severe status.
             let graver = ledger.entries().iter().any(|entry| {
                 let other = entry.status.is_anomaly() && entry.status > status;
                 other && (status != AppendStatus::Missing || acknowledged(entry.id))
             });
-            // If a read lacks an element before its append is acknowledged, the check reports a stale read.
+            // If a read misses an element before its append is acknowledged, the check reports a stale read.
             let early = |entry: &LedgerEntry| {
                 let lacks = entry.evidence.map(|read| history.get(read));
                 entry.shown_by.is_some() && !lacks.is_some_and(|lacks| history.get(entry.id).precedes(lacks))
@@ -169,7 +169,7 @@ fn the_ledger_agrees_with_the_exactly_once_check() {
                 ledger.with_status(AppendStatus::Missing).filter(|entry| acknowledged(entry.id));
             let stale = status == AppendStatus::Missing && missing.all(early) && kinds.contains(&"stale");
             assert!(!has || kinds.contains(&kind) || stale, "{kind}: {}", case());
-            // If two reads begin at the same stamp, the check treats the one without the element as the later one.
+            // If two reads start at the same timestamp, the check orders the read without the element last.
             let tied = status == AppendStatus::Missing && reads_begin_at_once(&history);
             assert!(has || !kinds.contains(&kind) || graver || tied, "{kind}: {}", case());
         }

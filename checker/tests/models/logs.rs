@@ -1,4 +1,4 @@
-//! Logs with offsets against brute force: a small log that executes the operations in every order that real time allows.
+//! Compares the models for logs with offsets against brute force, which tries every order consistent with real time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -9,10 +9,10 @@ use squall_checker::{Bounds, Verdict};
 use super::cases;
 use crate::common::{Random, judged};
 
-/// An operation of a client on the only key.
+/// A client operation. All operations use the same key.
 #[derive(Clone, Debug)]
 enum Step {
-    /// Sends a value. The offset is known if the send was acknowledged with it.
+    /// Sends a value. The offset is known only if the acknowledgement included it.
     Send {
         value: u64,
         offset: Option<u64>,
@@ -20,7 +20,7 @@ enum Step {
     Poll {
         records: Vec<(u64, u64)>,
     },
-    /// The poll of an aborted transaction: it shows records, and does not move the consumer.
+    /// A poll in an aborted transaction, which returns records without advancing the consumer.
     AbortedPoll {
         records: Vec<(u64, u64)>,
     },
@@ -39,7 +39,7 @@ struct Event {
     is_transaction: bool,
 }
 
-/// The log of the only key, and the index at which each consumer continues.
+/// The log for the single key, and each consumer's position in it.
 #[derive(Clone, Default)]
 struct Store {
     log: Vec<(u64, u64)>,
@@ -48,7 +48,7 @@ struct Store {
     processed: BTreeSet<u64>,
 }
 
-/// Returns true if the operations that are left can be executed on the store, one after the other.
+/// Returns true if the remaining operations can be executed on the store in some sequential order.
 fn is_possible(events: &[Event], done: u32, store: &Store) -> bool {
     let is_left = |at: usize| done >> at & 1 == 0;
     let is_required = |event: &Event| event.returned.is_some() && !event.failed;
@@ -65,7 +65,7 @@ fn is_possible(events: &[Event], done: u32, store: &Store) -> bool {
     })
 }
 
-/// Returns the states to which an operation may lead. A send may get any offset behind the last one that some operation saw.
+/// Returns an operation's possible successor states. A send may get any observed offset past the end of the log.
 fn outcomes(events: &[Event], event: &Event, store: &Store) -> Vec<Store> {
     let mut next = store.clone();
     match &event.step {
@@ -120,8 +120,8 @@ fn outcomes(events: &[Event], event: &Event, store: &Store) -> Vec<Store> {
     }
 }
 
-/// Replaces failed polls by assignments, because where the consumer continues after one is not known. Only transactions have
-/// recorded what they polled.
+/// Replaces failed polls with assignments, because the consumer's position after a failed poll is unknown. Only
+/// transactions record what they polled.
 fn with_lost_positions(events: &[Event]) -> Vec<Event> {
     let replaced = |event: &Event| match &event.step {
         Step::Poll { records } if event.failed && event.is_transaction && !records.is_empty() => {
@@ -133,7 +133,7 @@ fn with_lost_positions(events: &[Event]) -> Vec<Event> {
     events.iter().map(replaced).collect()
 }
 
-/// Returns the offsets at which a poll shows a value.
+/// Returns the offsets at which a poll returned the value `sent`.
 fn offsets_of(step: &Step, sent: u64) -> Vec<u64> {
     match step {
         Step::Poll { records } | Step::AbortedPoll { records } => {
@@ -157,7 +157,7 @@ fn nothing_is_lost(events: &[Event], store: &Store) -> bool {
     store.log.iter().all(|(offset, _)| Some(offset) > polled.last() || polled.contains(offset))
 }
 
-/// Generates operations on a log that sometimes makes mistakes.
+/// Generates operations on an occasionally faulty log.
 fn random_events(random: &mut Random) -> Vec<Event> {
     let (mut store, mut events) = (Store::default(), Vec::new());
     let mut next_offset = random.below(2);
@@ -255,7 +255,7 @@ fn an_exactly_once_log_agrees_with_brute_force() {
     compare_with_brute_force(Model::EXACTLY_ONCE_LOG, 8);
 }
 
-/// Compares a model with brute force. This number of kinds of violations must occur.
+/// Compares a model with brute force, and expects `kinds_expected` distinct violation kinds.
 fn compare_with_brute_force(model: Model, kinds_expected: usize) {
     let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
     let mut kinds = BTreeMap::<String, u64>::new();
@@ -267,7 +267,7 @@ fn compare_with_brute_force(model: Model, kinds_expected: usize) {
         }
         let text = table(&events);
         let options = JudgeOptions { model: Some(model), ..JudgeOptions::default() };
-        // Shown if the certificate is refused.
+        // Shown if the certificate is rejected.
         println!("case {number}:\n{text}");
         // This also verifies the certificate.
         let (_, judged) = judged::judged("log.csv", &text, &options, &Bounds::default())
@@ -292,7 +292,7 @@ fn compare_with_brute_force(model: Model, kinds_expected: usize) {
     assert_eq!(kinds.len(), kinds_expected, "every kind of fault occurs: {kinds:?}");
 }
 
-/// Judges events `process type f value`, one per line, and returns the verdict and the sentences.
+/// Checks events given as `process type f value`, one per line, and returns the verdict and explanations.
 fn verdict(lines: &str) -> String {
     verdict_of(lines, None)
 }

@@ -1,4 +1,4 @@
-//! Long forks against their definition, which compares any two reads of the same registers.
+//! Compares long fork detection with its definition, which examines every pair of reads of the same registers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use super::certificates::{assert_proven, with_certificates};
 use super::objects::{KEYS, RegisterOperation, int, random_completion, random_operation};
 use crate::common::{Random, history, verify_edges};
 
-/// Returns writes of registers, mostly one for each, and reads of groups of registers. Reads see the writes in one of
-/// two orders, with some errors.
+/// Generates register writes, usually one per register, and multi-register reads. Reads observe the writes in one of
+/// two orders, with occasional errors.
 fn random_history(random: &mut Random) -> Vec<RegisterOperation> {
     let mut operations = Vec::new();
     for (number, key) in (0..).zip(KEYS) {
@@ -56,7 +56,7 @@ fn random_history(random: &mut Random) -> Vec<RegisterOperation> {
     operations
 }
 
-/// Returns the values that each completed read of several registers returned, by register.
+/// Returns a map from register to value for each completed multi-register read.
 fn group_reads(operations: &[RegisterOperation]) -> Vec<BTreeMap<Arc<str>, Value>> {
     let reads = operations.iter().filter(|operation| operation.op.len() > 1);
     let shown = reads.filter_map(|operation| {

@@ -1,5 +1,5 @@
-//! Tests of the models: each specification and each monitor against brute force, on random small histories with ties,
-//! indeterminate and failed operations and wrong returns; and the texts that explain anomalies.
+//! Model tests. Each specification and monitor is compared with brute force on small random histories that include
+//! timestamp ties, indeterminate and failed operations, and wrong return values. Anomaly explanations are also tested.
 //!
 //! `SQUALL_ORACLE_CASES` sets the number of cases.
 
@@ -32,13 +32,13 @@ fn interval(random: &mut Random, moment: u64, stretch: u64) -> (u64, u64) {
     (moment.saturating_sub(random.below(stretch)), moment + random.below(stretch))
 }
 
-/// Returns the stamp of a return. `None` if the operation is indeterminate.
+/// Returns the completion timestamp, or `None` if the operation is indeterminate.
 fn returned<R: PartialEq>(completion: &Completion<R>, stamp: u64) -> Option<u64> {
     (*completion != Completion::Info).then_some(stamp)
 }
 
-/// Asserts that brute force, the search, the monitor and the check agree on whether a history is legal, and that the
-/// verifier refuses forged certificates. Returns true if the monitor decided, and the violations.
+/// Asserts that brute force, the search, the monitor and the full check agree on a history, and that the verifier
+/// rejects forged certificates. Returns whether the monitor reached a verdict, and the violations.
 fn assert_agreement<S: Spec>(
     spec: &S,
     history: &History<S::Op, S::Ret>,

@@ -1,4 +1,4 @@
-//! Explanations of the anomalies of sets, counters, mutexes, ids, banks and registers.
+//! Tests anomaly explanations for sets, counters, mutexes, unique IDs, banks and registers.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ fn numbers(words: &[&str]) -> Vec<i64> {
     words.iter().map(|word| word.parse().unwrap()).collect()
 }
 
-/// Explains a history of sets, with operations like `add 3` and `read 1 2`.
+/// Explains the violations in a set history with operations like `add 3` and `read 1 2`.
 fn set(lines: &str) -> String {
     let read = |words: &[&str]| match (words[0], numbers(&words[1..])) {
         ("add", element) => (SetAction::Add { element: element[0].into() }.into(), SetRet::Done),
@@ -55,7 +55,7 @@ fn anomalies_of_sets_are_explained() {
     insta::assert_snapshot!("early", set("1 20 30 read 1\n0 40 50 add 1"));
 }
 
-/// Explains a history of counters, with operations like `add 3` and `read 3`.
+/// Explains the violations in a counter history with operations like `add 3` and `read 3`.
 fn counter(lines: &str) -> String {
     let read = |words: &[&str]| match (words[0], numbers(&words[1..])[0]) {
         ("add", amount) => (CounterAction::Add { amount }.into(), CounterRet::Done),
@@ -75,7 +75,7 @@ fn anomalies_of_counters_are_explained() {
     insta::assert_snapshot!("torn", counter("0 0 10 add 2\n1 0 - add 2\n2 20 30 read 3"));
 }
 
-/// Explains a history of mutexes, with the operations `acquire` and `release`.
+/// Explains the violations in a mutex history of `acquire` and `release` operations.
 fn mutex(lines: &str) -> String {
     let read = |words: &[&str]| {
         let action = if words[0] == "acquire" { MutexAction::Acquire } else { MutexAction::Release };
@@ -103,7 +103,7 @@ fn duplicate_ids_are_explained() {
     );
 }
 
-/// Explains a history of banks, with operations like `transfer from to amount` and `read balance balance`.
+/// Explains the violations in a bank history of `transfer from to amount` and `read balance balance` operations.
 fn bank(lines: &str) -> String {
     let read = |words: &[&str]| match (words[0], numbers(&words[1..])) {
         ("transfer", numbers) => (
@@ -135,7 +135,7 @@ fn anomalies_of_banks_are_explained() {
     );
 }
 
-/// Reads an operation on several registers, like `write x 1` or `read x 1 y -`.
+/// Parses a multi-register operation, such as `write x 1` or `read x 1 y -`.
 fn registers(words: &[&str]) -> (MultiRegisterOp, Arc<[Value]>) {
     let value = |word: &str| word.parse().map_or(Value::Nil, Value::Int);
     let pairs = words[1..].chunks(2);

@@ -1,5 +1,5 @@
-//! Sets, counters, mutexes, banks, registers and ids against brute force. The tests define each object a second time,
-//! without its specification.
+//! Compares the set, counter, mutex, bank, register and unique ID models with brute force. The tests implement each
+//! object independently of its specification.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) fn int(number: u64) -> Value {
     Value::Int(i64::try_from(number).unwrap())
 }
 
-/// Returns a completion: one operation in `failed` fails, one in `indeterminate` is indeterminate, and 0 means none.
+/// Returns a random completion. One in `failed` fails and one in `indeterminate` is indeterminate; 0 means never.
 pub(crate) fn random_completion<R>(
     random: &mut Random,
     ret: R,
@@ -57,12 +57,12 @@ pub(crate) fn random_operation<O, R: PartialEq>(
     Operation { process: ProcessId(number), op, invoked, returned, completion }
 }
 
-/// Counts of the cases of one object.
+/// Test case statistics for one model.
 #[derive(Debug, Default)]
 struct Tally {
-    /// The illegal and the legal histories, by whether the monitor decided them.
+    /// Counts of illegal and legal histories, keyed by whether the monitor decided them.
     verdicts: BTreeMap<bool, [u64; 2]>,
-    /// The violations by their kind.
+    /// Violation counts by kind.
     kinds: BTreeMap<String, u64>,
 }
 
@@ -393,7 +393,7 @@ fn bank_case(random: &mut Random, count: u64) -> Vec<BankOperation> {
     operations
 }
 
-/// Returns true if a history is legal. The state are the balances; there are none before the first read.
+/// Returns true if a history is legal. The state is the set of balances, which is unknown until the first read.
 fn bank_oracle(bank: Bank, operations: &[BankOperation]) -> bool {
     type Told = Option<BTreeMap<Value, i64>>;
     let step = |balances: &Told, operation: &BankOperation| match (&operation.op, operation.ret()) {
@@ -421,8 +421,7 @@ fn bank_oracle(bank: Bank, operations: &[BankOperation]) -> bool {
     brute_force_by(&None, &step, operations)
 }
 
-/// Returns the verdict by definition: any two reads show the same accounts and totals, and none a balance that may
-/// not be.
+/// Computes the verdict from the definition: all reads show the same accounts and total, and no forbidden balance.
 fn totals_oracle(bank: Bank, operations: &[BankOperation]) -> Verdict {
     let returned = operations.iter().filter_map(|operation| match operation.ret() {
         Some(BankRet::Balances(returned)) => Some(returned.iter().cloned().collect::<BTreeMap<Value, i64>>()),
@@ -490,7 +489,7 @@ fn register_case(random: &mut Random, count: u64) -> Vec<RegisterOperation> {
         let mut returned = Vec::new();
         let mut next = state.clone();
         let steps = (0..1 + random.below(3)).map(|_| {
-            // The last two keys are a group of their own.
+            // The last two keys form a separate group.
             let first = 2 * usize::try_from(number % 2).unwrap();
             let (key, other) = (KEYS[first + random.pick(2)], KEYS[first + random.pick(2)]);
             if random.one_in(4) {
@@ -552,7 +551,7 @@ fn several_registers_agree_with_brute_force() {
             vec![state]
         };
         let legal = brute_force_by(&BTreeMap::new(), &step, &operations);
-        // As one partition, and as one for each group.
+        // Check as a single partition, and then with one partition per group.
         assert_eq!(brute_force(&MultiRegister::default(), &operations), legal);
         tally.judge(&MultiRegister::from_history(&history(&operations)), &operations, legal, number);
     }

@@ -1,4 +1,5 @@
-//! Model programs, as closures: the questions that they get, and their verdicts against brute force.
+//! Tests model programs, implemented as closures: the requests that they receive, and their verdicts against brute
+//! force.
 
 use std::sync::{Arc, Mutex};
 
@@ -67,12 +68,12 @@ fn a_nondeterministic_program_agrees_with_brute_force() {
     assert!(counts.iter().all(|count| *count > 200), "{counts:?}");
 }
 
-/// Returns the calls in the questions for keys, under a model that allows everything and needs no processes or times.
+/// Returns the operations sent in key requests to a model that allows everything and ignores processes and times.
 fn calls(name: &str, text: &str) -> Vec<String> {
     calls_after(r#"{"states":[0],"ignores":["process","times"]}"#, name, text)
 }
 
-/// Returns the calls in the questions for keys, after this answer to the first question.
+/// Returns the operations sent in key requests to a model whose first response is `greeting`.
 fn calls_after(greeting: &'static str, name: &str, text: &str) -> Vec<String> {
     let questions = Arc::new(Mutex::new(Vec::new()));
     let asked = Arc::clone(&questions);
@@ -125,7 +126,7 @@ fn events(invocation: &str, completion: &str) -> String {
     format!("{{:process 1, :type :invoke, {invocation}}}\n{{:process 1, :type :ok, {completion}}}")
 }
 
-/// Asserts that the only operation of each file has this input and this output.
+/// Asserts that the single operation in each file has the expected input and output.
 fn assert_calls(cases: &[(&str, String, Json, Json)]) {
     for (name, text, input, output) in cases {
         let asked: Vec<Json> =
@@ -137,7 +138,7 @@ fn assert_calls(cases: &[(&str, String, Json, Json)]) {
 #[test]
 fn every_result_reaches_the_program() {
     assert_calls(&[
-        // A result is no acknowledgement, and a write may return anything.
+        // A result is not an acknowledgement, and a write may return anything.
         (
             "h.csv",
             row("op,value,result", "enqueue,5,false"),
@@ -193,7 +194,7 @@ fn every_field_reaches_the_program() {
             json!({"f": 3, "key": null, "value": null, "size": 7}),
             json!({"value": null, "size": 7}),
         ),
-        // Further fields, and contents as they are written.
+        // Extra fields and their contents are passed through verbatim.
         (
             "h.edn",
             events(":f :claim, :owner :north", ":f :claim, :token 7"),
@@ -240,7 +241,7 @@ fn questions_have_the_process_and_the_times_as_recorded() {
 
 #[test]
 fn a_program_may_judge_failures() {
-    // The model refuses nothing, so the error is a violation.
+    // The model never rejects an operation, so the error is a violation.
     let text = b"op,value,error,start,end\nenqueue,1,,0,1\nenqueue,2,queue is full,2,3\n";
     let judged = |greeting: &'static str, key: &'static str| {
         let ask = move |question: &str| {

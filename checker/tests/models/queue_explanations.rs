@@ -1,4 +1,4 @@
-//! Explanations of the anomalies of queues, stacks and bags.
+//! Tests anomaly explanations for queues, stacks and bags.
 
 use squall_checker::models::{Queue, QueueAction, QueueRet};
 use squall_checker::{Completion, Operation, ProcessId, Spec, Value};

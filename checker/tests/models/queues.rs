@@ -1,4 +1,4 @@
-//! Queues, stacks and bags against brute force and against the search.
+//! Compares the queue, stack and bag models with brute force and with the general search.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,18 +19,18 @@ type QueueOperation = Operation<QueueOp, QueueRet>;
 
 const QUEUES: [Queue; 3] = [Queue::fifo(), Queue::lifo(), Queue::unordered()];
 
-/// The shares of special operations in a random history, in percent.
+/// The percentage of each kind of special operation in a random history.
 #[derive(Clone, Copy)]
 struct Shares {
-    /// Insertions of a value that may have been inserted before: all of them or none.
+    /// Whether insertions may repeat earlier values.
     repeated: bool,
-    /// Removals that wrongly find nothing.
+    /// The percentage of removals that incorrectly report an empty queue.
     false_empty: u64,
     indeterminate: u64,
     failed: u64,
-    /// Operations whose effect differs from what they returned.
+    /// The percentage of operations whose effect differs from their result.
     wrong: u64,
-    /// Removals of an element that is not next.
+    /// The percentage of removals that take an element out of order.
     out_of_order: u64,
     has_drains: bool,
 }
@@ -73,7 +73,8 @@ const SHARES: [Shares; 7] = [
     DRAINED,
 ];
 
-/// Returns a random history. Apart from the wrong shares, each operation takes effect at one moment of its interval.
+/// Generates a random history. Except for the injected errors, each operation takes effect atomically within its
+/// interval.
 fn random_history(random: &mut Random, queue: Queue, shares: Shares, count: u64) -> Vec<QueueOperation> {
     let percent = |random: &mut Random, share: u64| random.below(100) < share;
     let mut inside: Vec<Value> = Vec::new();
@@ -242,7 +243,7 @@ fn assert_erasing_keeps_legality(queue: Queue, operations: &[&QueueOperation], r
     assert!(is_legal(queue, &left), "only {units:?} of {operations:#?} left {left:#?}");
 }
 
-/// Writes a history as Jepsen does.
+/// Serializes a history in Jepsen's format.
 fn recorded(history: &History<QueueOp, QueueRet>) -> String {
     let mut events = Vec::new();
     for (OpId(id), operation) in history.iter() {
@@ -261,7 +262,7 @@ fn recorded(history: &History<QueueOp, QueueRet>) -> String {
         };
         let event =
             |kind, value: &str| format!("{{:process {id}, :type :{kind}, :f :{function}, :value {value}}}\n");
-        // Operations with equal stamps are concurrent, so invocations come first.
+        // Operations with equal timestamps are concurrent, so invocations come first.
         events.push((operation.invoked, false, event("invoke", &argument)));
         events.push((operation.returned.unwrap_or(u64::MAX), true, event(kind, &returned)));
     }
@@ -269,7 +270,7 @@ fn recorded(history: &History<QueueOp, QueueRet>) -> String {
     events.into_iter().map(|(_, _, event)| event).collect()
 }
 
-/// Replaces each drain by removals. An indeterminate drain becomes as many as there are insertions.
+/// Expands each drain into removals. An indeterminate drain becomes one removal per insertion.
 fn without_drains(operations: &[QueueOperation]) -> Vec<QueueOperation> {
     let inserts = |operation: &&QueueOperation| {
         matches!(operation.op.action, QueueAction::Insert { .. }) && operation.completion != Completion::Fail

@@ -1,4 +1,4 @@
-//! Recorded histories of every model: reading, guessing the model, verdicts and errors.
+//! Tests parsing, model detection, verdicts and errors on recorded histories for every model.
 
 use squall_checker::judge::{JudgeOptions, Model};
 use squall_checker::{Bounds, Verdict};

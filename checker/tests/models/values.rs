@@ -1,4 +1,4 @@
-//! The values and results that recorded operations carry, and the meanings that Jepsen and Maelstrom give to their models.
+//! Tests how recorded values and results are interpreted, and that models match Jepsen's and Maelstrom's semantics.
 
 use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::transactions::IsolationLevel;
@@ -6,8 +6,8 @@ use squall_checker::{Bounds, NotProven};
 
 use super::recorded::events;
 
-/// Judges operations that run one after the other, as `process function input -> output`, separated by semicolons. Without an
-/// arrow the completion repeats the input. `fail` or `info` may stand before the output.
+/// Checks sequential operations, written as `process function input -> output` and separated by semicolons. Without an
+/// arrow, the completion repeats the input. `fail` or `info` may precede the output.
 fn summary(model: &str, operations: &str) -> String {
     let lines = operations.split(';').map(|operation| {
         let (call, result) = operation.trim().split_once(" -> ").unwrap_or((operation.trim(), ""));
@@ -49,7 +49,7 @@ fn summary_of(options: &JudgeOptions, text: &str) -> String {
     )
 }
 
-/// Asserts for each model and history that the summary contains a text.
+/// Asserts that the summary for each model and history contains the expected substring.
 fn assert_summaries(cases: &[(&str, &str, &str)]) {
     let wrong = cases.iter().filter_map(|(model, operations, expected)| {
         let summary = summary(model, operations);

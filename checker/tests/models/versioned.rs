@@ -1,4 +1,4 @@
-//! Versioned registers, as the lab of MIT's 6.5840 records them, against brute force.
+//! Compares the versioned register model, in the format of the MIT 6.5840 lab, with brute force.
 
 use serde_json::{Value as Json, json};
 use squall_checker::judge::JudgeOptions;
@@ -7,10 +7,10 @@ use squall_checker::{Bounds, Completion, Operation, ProcessId, Verdict};
 use super::{cases, interval};
 use crate::common::{Random, brute_force_by, judged};
 
-/// An input and an output in JSON. An indeterminate operation has no output.
+/// An operation with JSON input and output. An indeterminate operation has no output.
 pub(super) type JsonOperation = Operation<Json, Json>;
 
-/// Writes operations as Porcupine's, one per line.
+/// Serializes operations in Porcupine's format, one per line.
 pub(super) fn porcupine_json(operations: &[JsonOperation]) -> String {
     let line = |it: &JsonOperation| {
         let (client, returned) = (it.process.0, it.returned.map_or(json!(i64::MAX), |stamp| json!(stamp)));
@@ -31,7 +31,7 @@ fn execute(state: &mut (Json, u64), input: &Json) -> Json {
     json!({"Value": "", "Version": 0, "Err": if matches { "OK" } else { "ErrVersion" }})
 }
 
-/// Generates operations on a register that sometimes forgets a put.
+/// Generates operations on a register that sometimes loses a put.
 fn random_operations(random: &mut Random, count: u64, faults: u64) -> Vec<JsonOperation> {
     let (mut state, stretch) = ((json!(""), 0_u64), 1 + random.below(12));
     let operation = |number: u64| {

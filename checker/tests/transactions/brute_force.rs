@@ -18,7 +18,7 @@ fn is_committed(transaction: &Transaction) -> bool {
     transaction.completion == Completion::Ok(())
 }
 
-/// Returns the state after a transaction; `None` if a read of the transaction does not fit the state.
+/// Returns the state after a transaction, or `None` if one of its reads is inconsistent with the state.
 pub(crate) fn apply(transaction: &Transaction, state: &State) -> Option<State> {
     let mut state = state.clone();
     for step in &transaction.micro_operations {

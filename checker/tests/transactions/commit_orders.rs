@@ -1,5 +1,5 @@
-//! Compares the levels that a commit order decides with their definitions: tries every order of the transactions, and
-//! asks of each read whether it could observe what it did. No value is written twice.
+//! Compares the isolation levels defined by a commit order with their definitions, by trying every transaction order
+//! and validating each read against it. Written values are unique.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +13,10 @@ use super::random_history::{history, random_transactions};
 use super::verified::check_verified;
 use crate::common::{Random, cases};
 
-/// A transaction by its index in the history.
+/// The index of a transaction in the history.
 type TransactionIndex = usize;
 
-/// The levels that a commit order decides.
+/// The isolation levels that are defined by a commit order.
 const COMMIT_LEVELS: [IsolationLevel; 10] = [
     IsolationLevel::ReadUncommitted,
     IsolationLevel::ReadCommitted,
@@ -30,7 +30,7 @@ const COMMIT_LEVELS: [IsolationLevel; 10] = [
     IsolationLevel::Causal,
 ];
 
-/// Returns the written values of a transaction, each with its key, in order.
+/// Returns the key-value pairs that a transaction writes, in order.
 fn writes(transaction: &Transaction) -> impl Iterator<Item = (&str, &Value)> {
     transaction.micro_operations.iter().filter_map(|step| match step {
         MicroOperation::Append { key, element: value } | MicroOperation::Write { key, value } => {
@@ -53,22 +53,22 @@ fn is_committed(transaction: &Transaction) -> bool {
     transaction.completion == Completion::Ok(())
 }
 
-/// A read in an order of transactions.
+/// A read, resolved against a candidate transaction order.
 struct OrderedRead<'a> {
-    /// The place of the reader, from 0.
+    /// The 0-based position of the reading transaction.
     place: usize,
     key: &'a str,
-    /// The place of the transaction that left the observed version, from 1; 0 for the initial state.
+    /// The 1-based position of the transaction that wrote the observed version, or 0 for the initial state.
     version: usize,
-    /// The same with the reader's own writes on top.
+    /// Like `version`, but taking the reader's own writes into account.
     last: usize,
-    /// True if the read observed all that its transaction had written to the key before.
+    /// True if the read observed all of its transaction's earlier writes to the key.
     shows_own: bool,
     /// True if the read observed the reader's own write to a register.
     is_own: bool,
 }
 
-/// A history under one level, whose definition is tried on every order.
+/// A brute-force checker that evaluates one isolation level's definition on every order of a history.
 struct Definition<'a> {
     datatype: Datatype,
     level: IsolationLevel,
@@ -76,8 +76,7 @@ struct Definition<'a> {
 }
 
 impl Definition<'_> {
-    /// Returns the values that the transactions of an order left in a key, one state after each of them, and the initial
-    /// one first.
+    /// Returns a key's initial state, followed by its state after each transaction in `order`.
     fn versions(&self, order: &[TransactionIndex], key: &str) -> Vec<Vec<Value>> {
         let mut versions = vec![Vec::new()];
         for index in order {
@@ -93,8 +92,7 @@ impl Definition<'_> {
         versions
     }
 
-    /// Returns true if the transaction at a place of the order could observe this value of a key, after it had written `own`
-    /// to the key.
+    /// Returns true if the transaction at the given position could read this value after writing `own` to the key.
     fn allows(
         &self,
         order: &[TransactionIndex],
@@ -120,7 +118,7 @@ impl Definition<'_> {
         }
     }
 
-    /// Returns true if the read observed only what was written, and committed elements in the order.
+    /// Returns true if the read observed only written values, with committed elements in commit order.
     fn allows_uncommitted(
         &self,
         order: &[TransactionIndex],
@@ -147,7 +145,7 @@ impl Definition<'_> {
                 || last.starts_with(&committed.cloned().collect::<Vec<_>>()))
     }
 
-    /// Returns what the reads of an order observed. `None` if one could not observe it.
+    /// Resolves every read against an order. Returns `None` if any read is impossible in that order.
     fn reads(&self, order: &[TransactionIndex]) -> Option<Vec<OrderedRead<'_>>> {
         let mut reads = Vec::new();
         for (place, index) in order.iter().enumerate() {
@@ -189,13 +187,13 @@ impl Definition<'_> {
         Some(reads)
     }
 
-    /// Returns true if an order explains every read, and no read misses what the level lets it not miss.
+    /// Returns true if an order explains every read, and each read observes all writes that the level requires.
     fn is_commit_order(&self, order: &[TransactionIndex]) -> bool {
         let Some(reads) = self.reads(order) else { return false };
         let has = |level: IsolationLevel| self.level.implies(level);
         let all = |place: usize| &self.all[order[place]];
         let writes_key = |place: usize, key: &str| writes(all(place)).any(|(written, _)| written == key);
-        // The process of both issued the first transaction before the second, and the first one committed.
+        // Session order: the same process issued the first transaction before the second, and the first committed.
         let precedes = |first: usize, second: usize| {
             order[first] < order[second]
                 && all(first).process == all(second).process
@@ -207,7 +205,7 @@ impl Definition<'_> {
         let observes = |reader: usize, writer: usize| {
             reads.iter().any(|read| read.place == reader && read.version == writer + 1)
         };
-        // Transactions that lead to others, over processes and reads.
+        // Causal order: reachability through session and write-read edges.
         let mut leads: BTreeSet<(usize, usize)> = pairs()
             .filter(|(first, second)| precedes(*first, *second) || observes(*second, *first))
             .collect();
@@ -280,7 +278,7 @@ impl Definition<'_> {
     }
 }
 
-/// Returns true if a history has a level that a commit order decides, by trying all orders.
+/// Returns true if a history satisfies a level defined by a commit order. Tries all orders.
 pub(crate) fn has_commit_order(datatype: Datatype, all: &[Transaction], level: IsolationLevel) -> bool {
     Definition { datatype, level, all }.extend(&mut Vec::new())
 }

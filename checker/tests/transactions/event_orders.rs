@@ -1,5 +1,5 @@
-//! Compares serializability and snapshot isolation, each alone, with sessions and with real time, with a brute force that
-//! runs a store in every possible way. No verdict may differ or be unknown, and each has a verified certificate.
+//! Compares serializability and snapshot isolation, including their session and real-time variants, with a brute-force
+//! enumeration of store executions. Every verdict must be decided, match, and have a verified certificate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ use crate::common::{Random, cases};
 
 const KEYS: [&str; 4] = ["w", "x", "y", "z"];
 
-/// The levels, each with whether it has snapshots, and 1 if it keeps the order of sessions or 2 if also real time.
+/// Each level's name, whether it uses snapshots, and its ordering constraint (1 for session order, 2 for real time
+/// too).
 const LEVELS: [(&str, bool, u8); 6] = [
     ("snapshot-isolation", true, 0),
     ("strong-session-snapshot-isolation", true, 1),
@@ -25,13 +26,13 @@ const LEVELS: [(&str, bool, u8); 6] = [
     ("strict-serializable", false, 2),
 ];
 
-/// The values of all keys: a register, 0 for nil; or a list with five bits for each element.
+/// The value of each key: either a register (0 is nil) or a list encoded with five bits per element.
 type Store = [u128; KEYS.len()];
 
-/// A transaction in plain numbers.
+/// A transaction with integer keys and values.
 #[derive(Clone, Debug)]
 struct Plain {
-    /// For each step, true if it writes, the key, and the value.
+    /// The steps, as `(is_write, key, value)`.
     steps: Vec<(bool, usize, u128)>,
     completion: Completion<()>,
     process: u64,
@@ -59,7 +60,7 @@ impl Plain {
             .for_each(|(_, key, value)| write(store, datatype, *key, *value));
     }
 
-    /// Returns this transaction with the values that it reads from a snapshot.
+    /// Executes the transaction on a snapshot, and returns its steps with the values read.
     fn run(&self, datatype: Datatype, mut snapshot: Store) -> impl Iterator<Item = (bool, usize, u128)> {
         self.steps.iter().map(move |(writes, key, value)| {
             if *writes {
@@ -93,8 +94,8 @@ impl Plain {
     }
 }
 
-/// Returns true if a store can have run the transactions. It tries every order in which they begin and commit, except that
-/// a transaction which would have to abort for a conflict does not begin.
+/// Returns true if a store could have executed the transactions. Tries every order of begin and commit events, but
+/// never begins a transaction that would have to abort on a conflict.
 fn can_run(all: &[Plain], datatype: Datatype, has_snapshots: bool, scope: u8) -> bool {
     let set = |is_in: &dyn Fn(usize, &Plain) -> bool| {
         (0..all.len()).filter(|at| is_in(*at, &all[*at])).fold(0u16, |set, at| set | 1 << at)
@@ -132,7 +133,7 @@ fn can_run(all: &[Plain], datatype: Datatype, has_snapshots: bool, scope: u8) ->
     false
 }
 
-/// Returns the transactions of a store whose snapshots may be old, and which may miss conflicts or return older values.
+/// Generates transactions from a store that may use stale snapshots, miss conflicts or return old values.
 fn random_run(random: &mut Random, datatype: Datatype) -> Vec<Plain> {
     let (count, keys, age) = (3 + random.below(5), 1 + random.pick(KEYS.len()), 2 + random.pick(4));
     let values = if datatype == Datatype::Register && random.one_in(2) { 2 + random.below(3) } else { 0 };
@@ -223,8 +224,9 @@ fn a_million_histories_agree_with_brute_force() {
     compare_with_brute_force(cases(1_000_000));
 }
 
-/// Returns transactions that have an order exactly if a formula has a solution. For each variable, one of two transactions
-/// takes a lock and marks the clauses that it satisfies. The lock is released only after all clauses were read as marked.
+/// Encodes a 3-SAT formula as transactions that have a valid order if and only if it is satisfiable. For each variable,
+/// one of two transactions takes a lock and marks the clauses that it satisfies. The lock is released only after all
+/// clauses are read as marked.
 fn formula_as_history(variables: usize, clauses: &[[(usize, bool); 3]]) -> TransactionHistory {
     let read = |key: String, value: Value| MicroOperation::read(key, value);
     let write = |key: String, value: Value| MicroOperation::write(key, value);
@@ -249,7 +251,7 @@ fn formula_as_history(variables: usize, clauses: &[[(usize, bool); 3]]) -> Trans
     history(Datatype::Register, &all.into_iter().zip(0..).map(transaction).collect::<Vec<_>>())
 }
 
-/// Small histories need few assumptions. These need many, and many conflicts between them.
+/// Unlike small random histories, these force the solver through many decisions and conflicts.
 #[test]
 fn histories_of_formulas_have_an_order_if_the_formula_has_a_solution() {
     const VARIABLES: usize = 8;

@@ -1,5 +1,5 @@
-//! Snapshots of the explanation of each anomaly and of the levels that it violates, and minimal histories in which one
-//! detail decides the verdict.
+//! Snapshot tests for each anomaly's explanation and violated levels, plus minimal histories whose verdict depends on a
+//! single detail.
 
 use std::fmt::Write;
 
@@ -9,7 +9,7 @@ use squall_checker::{Bounds, EdgeKind, OpId, Verdict};
 use super::script::script;
 use super::verified::check_verified;
 
-/// Returns the explanation of the only violation of a history, and its levels in words.
+/// Returns the explanation of a history's single violation and a summary of its isolation levels.
 fn explanation(datatype: Datatype, kind: &str, lines: &str) -> String {
     let history = script(datatype, lines);
     let checked = check_verified(&history, IsolationLevel::StrictSerializable);
@@ -199,7 +199,7 @@ fn a_false_edge_is_refuted() {
         EdgeKind::Process,
         EdgeKind::RealTime,
     ];
-    // The snapshot lists the edges that the history proves. The verifier must refuse all others.
+    // The snapshot lists the edges that the history proves. The verifier must reject all others.
     let mut accepted = Vec::new();
     for (from, to) in ids().flat_map(|from| ids().map(move |to| (from, to))) {
         for kind in kinds {
@@ -209,8 +209,7 @@ fn a_false_edge_is_refuted() {
             violation.kind = "G2-item-realtime".to_owned();
             let mut edge = violation.edges[0].clone();
             (edge.from, edge.to, edge.kind, edge.evidence) = (from, to, kind, ids().collect());
-            // A second edge closes the cycle. The verifier names the first wrong edge, so the second one does not
-            // matter.
+            // A second edge closes the cycle. The verifier reports the first wrong edge, so the second does not matter.
             let mut back = edge.clone();
             (back.from, back.to) = (to, from);
             violation.edges = vec![edge, back];

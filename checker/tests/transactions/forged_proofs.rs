@@ -1,5 +1,5 @@
-//! Forged proofs about transactions: the verifier must refuse every claim against a level that the history has, and
-//! every wrong serial order. Only the verifier protects a verdict from a mistake of the inference.
+//! Forged transaction proofs. The verifier must reject every wrong serial order, and every claimed violation of a level
+//! that the history satisfies. It is the only safeguard against bugs in dependency inference.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ const READ_ANOMALIES: [&str; 9] = [
     "future-read",
     "rewritten-list",
 ];
-/// The anomalies of reads that miss a write, and of cycles of such reads.
+/// Anomalies in which a read misses a write, including cycles of such reads.
 const MISSED_WRITES: [&str; 8] = [
     "non-monotonic-read",
     "non-monotonic-write",
@@ -64,7 +64,7 @@ const EDGE_KINDS: [EdgeKind; 6] = [
     EdgeKind::MustPrecede,
 ];
 
-/// Returns a claim that names all transactions of a history.
+/// Returns a claimed violation that cites every transaction in a history.
 fn claim(history: &TransactionHistory, kind: &str, key: Option<&str>, edges: Vec<Edge>) -> Violation {
     Violation {
         check: "transactions".to_owned(),
@@ -92,7 +92,7 @@ fn random_cycle(history: &TransactionHistory, random: &mut Random, through: &[Op
     edges.collect()
 }
 
-/// Returns the levels that a history certainly has, by brute force.
+/// Returns the levels that brute force proves a history to satisfy.
 fn proven_levels(datatype: Datatype, all: &[Transaction], repeats: bool) -> Vec<IsolationLevel> {
     let holds = |level: &IsolationLevel| match level {
         level if level.has_commit_order() => !repeats && has_commit_order(datatype, all, *level),
@@ -140,7 +140,7 @@ fn the_verifier_refuses_all_claims_against_levels_that_a_history_has() {
     println!("{tried} claims");
 }
 
-/// Each claim is false, and an earlier verifier accepted it.
+/// Regression cases: false claims that the verifier must not accept.
 #[test]
 fn the_verifier_refuses_known_false_claims() {
     use EdgeKind::{ReadWrite, RealTime, WriteWrite};
@@ -236,7 +236,7 @@ fn the_verifier_refuses_wrong_names_and_unknown_transactions() {
     }
 }
 
-/// Returns true if an order is a serial order of the history at this level, by plain loops.
+/// Naively checks whether `order` is a valid serial order for the history at this level.
 fn is_serial_order(all: &[Transaction], level: IsolationLevel, order: &[OpId]) -> bool {
     let mut state = BTreeMap::new();
     let is_committed = |id: &OpId| all[id.index()].completion == Completion::Ok(());

@@ -1,4 +1,4 @@
-//! Tests the levels that Elle names beyond `IsolationLevel`: their names, the histories that tell them apart, and their
+//! Tests Elle's consistency levels beyond `IsolationLevel`: their names, histories that distinguish them, and
 //! certificates.
 
 use std::collections::BTreeSet;
@@ -80,7 +80,7 @@ fn textbook_histories_tell_the_levels_apart() {
     insta::assert_snapshot!(histories.map(describe).join("\n"));
 }
 
-/// Returns true if some order of the transactions is a commit order of `base` that keeps sessions, or real time too.
+/// Returns true if some commit order for `base` also respects session order and, if required, real-time order.
 fn has_timely_order(
     history: &TransactionHistory,
     base: IsolationLevel,
@@ -111,7 +111,7 @@ fn strong_levels_without_snapshots_agree_with_brute_force() {
         let random = &mut Random(number);
         let datatype = if random.one_in(3) { Datatype::Register } else { Datatype::ListAppend };
         let mut all = random_transactions(random, datatype, 4, false);
-        // The store ran the transactions in their order. Two of them change places in time.
+        // The store ran the transactions in order. Swap the timestamps of two of them.
         let (one, other) = (random.pick(all.len()), random.pick(all.len()));
         if all[one].completion == all[other].completion {
             let steps = all[one].micro_operations.clone();
@@ -166,7 +166,7 @@ fn no_level_holds_without_those_that_it_implies() {
 
 #[test]
 fn an_element_with_several_appends_proves_no_rewritten_list() {
-    // The first append of 2 may have been read, and then undone.
+    // The first append of 2 may have been read and then rolled back.
     let undone = "0 0 - a x 2\n1 1 2 r x 2\n1 3 4 a x 5, r x 5\n1 5 6 a x 2";
     let committed = "0 0 1 a x 2, r x 2\n1 6 7 a x 5, r x 5\n0 8 9 a x 2";
     for (lines, wrong) in [(undone, Verdict::Invalid), (committed, Verdict::Valid)] {
@@ -179,7 +179,7 @@ fn an_element_with_several_appends_proves_no_rewritten_list() {
     }
 }
 
-/// Returns true if the verifier accepts a proof about a history of registers.
+/// Returns true if the verifier accepts a proof for a register history.
 fn proves(lines: &str, name: &str, proof: Proof) -> bool {
     let history = script(Datatype::Register, lines);
     let mut outcome = check_level_verified(&history, level("read-uncommitted")).outcome;
@@ -222,7 +222,7 @@ fn the_verifier_refuses_anomalies_that_a_level_allows() {
     };
     assert!(proves(READ_SKEW, "consistent-view", renamed(READ_SKEW, "consistent-view", "G-single")));
     assert!(!proves(READ_SKEW, "cursor-stability", renamed(READ_SKEW, "consistent-view", "lost-update")));
-    // Only with snapshots does a write stand right behind the version that its transaction read.
+    // Only snapshot levels require a write to directly follow the version that its transaction read.
     let blind = "0 0 1 w x 1\n0 2 3 r x, w x 2";
     let forged = renamed(blind, "strong-session-snapshot-isolation", "G0-process");
     assert!(proves(blind, "strong-session-snapshot-isolation", forged.clone()));

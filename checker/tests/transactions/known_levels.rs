@@ -1,5 +1,5 @@
-//! Small histories in which one detail decides the level, each with the strongest levels that it has. Several are from the test
-//! suites of other checkers.
+//! Small histories whose isolation level depends on a single detail, with the strongest levels that each satisfies.
+//! Several come from other checkers' test suites.
 
 use squall_checker::Verdict;
 use squall_checker::transactions::{Datatype, IsolationLevel};
@@ -7,7 +7,7 @@ use squall_checker::transactions::{Datatype, IsolationLevel};
 use super::script::script;
 use super::verified::check_verified;
 
-/// Returns the levels that a commit order decides and that a history has, without those that another one implies.
+/// Returns the strongest commit-order levels that a history satisfies, omitting implied levels.
 fn strongest(datatype: Datatype, lines: &str) -> String {
     let history = script(datatype, lines);
     let is_held = |level: &IsolationLevel| {
@@ -32,14 +32,14 @@ fn registers() {
         "0 0 9 w x 1, r x",
         // Two processes read what the other one wrote later.
         "0 0 1 r y 1\n0 2 3 w x 1\n1 0 1 r x 1\n1 2 3 w y 1",
-        // A read is not repeated.
+        // A non-repeatable read.
         "0 0 9 w x 1\n1 0 9 w x 2\n2 0 9 r x 1, r x 2",
-        // One of two writes was missed, after the other one was observed; or before.
+        // A transaction misses one of two writes, either after or before observing the other.
         "0 0 9 w x 1, w y 2\n1 0 9 r x 1, r y",
         "0 0 9 w x 1, w y 2\n1 0 9 r y, r x 1",
-        // A process forgets its own write.
+        // A process misses its own write.
         "0 0 1 w x 1\n0 2 3 r x",
-        // The values that were observed in between are forgotten.
+        // A read misses a write that it depends on transitively.
         "0 0 1 w x 1\n0 2 3 w x 2\n1 0 9 r x 2, w y 3\n2 0 9 r x 1, r y 3",
         "0 0 9 w x 1\n1 0 9 r x 1, w y 2\n2 0 9 r y 2\n2 10 19 r x",
         // Two processes see two writes in different orders.
@@ -57,11 +57,11 @@ fn lists() {
     let cases = [
         // The indeterminate transaction may have aborted, and its element was removed.
         "0 0 1 a x 1, r x 2 1\n0 2 - a x 2, a x 3",
-        // The appends of one process change places.
+        // Appends from one process are reordered.
         "0 0 1 a x 1\n0 2 3 a x 2\n1 0 9 r x 2 1",
         // A process appends after it has read, but its append comes before what it read.
         "0 0 9 a x 1, a y 3\n1 0 1 r x 1\n1 2 3 a y 2\n2 0 9 r y 2 3",
-        // A list becomes shorter, for one process or between two.
+        // A list shrinks between two reads, by the same process or by different ones.
         "0 0 9 a x 1\n1 0 1 r x 1\n1 2 3 r x",
         "0 0 9 a x 1\n1 0 1 r x 1\n2 2 3 r x",
         "0 0 1 a x 1\n0 2 3 r x",

@@ -1,4 +1,4 @@
-//! Tests of the isolation of transactions: against brute force, against forged proofs, and snapshots of explanations.
+//! Transaction isolation tests: comparisons with brute force, forged proofs, and explanation snapshots.
 
 mod brute_force;
 mod commit_orders;

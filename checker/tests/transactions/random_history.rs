@@ -1,6 +1,6 @@
-//! Random small histories of transactions. A simulated store runs the transactions one by one, on old snapshots or
-//! interleaved, and some reads return wrong values. Some transactions abort or stay indeterminate; some stamps are
-//! equal.
+//! Generates small random transaction histories. A simulated store runs transactions serially, on stale snapshots or
+//! interleaved, and some reads return wrong values. Some transactions abort or are indeterminate, and timestamps may
+//! tie.
 
 use std::collections::BTreeMap;
 
@@ -13,21 +13,21 @@ const KEYS: [&str; 3] = ["x", "y", "z"];
 
 type State = BTreeMap<&'static str, Value>;
 
-/// A step that a transaction requests: true for a read, the key, and the value for a write.
+/// A requested transaction step, as `(is_read, key, value_to_write)`.
 type Request = (bool, &'static str, i64);
 
-/// The faults of the simulated store.
+/// The faults to inject into the simulated store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct StoreFaults {
-    /// The greatest age of a snapshot that reads come from, in transactions.
+    /// The maximum staleness of a read snapshot, in transactions.
     snapshot_age_max: usize,
-    /// One of this many reads returns a wrong value; 0 for none.
+    /// One in this many reads returns a wrong value; 0 means never.
     wrong_read_every: u64,
     /// True if the steps of two neighbouring transactions are interleaved.
     interleaved: bool,
 }
 
-/// Returns the largest number of steps of a transaction: 3, or `SQUALL_ORACLE_STEPS`.
+/// Returns the maximum number of steps per transaction: `SQUALL_ORACLE_STEPS`, or 3 by default.
 fn steps_max() -> usize {
     std::env::var("SQUALL_ORACLE_STEPS").map_or(3, |steps| steps.parse().expect("a number"))
 }
@@ -71,7 +71,7 @@ pub(crate) fn random_transactions(
     transactions
 }
 
-/// Gives each transaction a process that is idle, or a new one.
+/// Assigns each transaction to an idle process, or to a new one.
 fn assign_processes(random: &mut Random, transactions: &mut [Transaction]) {
     transactions.sort_by_key(|transaction| (transaction.invoked, transaction.returned.unwrap_or(u64::MAX)));
     let mut busy: Vec<u64> = Vec::new();

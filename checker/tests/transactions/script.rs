@@ -1,4 +1,4 @@
-//! Reads a history from a few lines, one transaction per line: process, invocation, return, steps.
+//! Parses a history with one transaction per line: process, invocation time, return time, steps.
 //!
 //! ```text
 //! 0 0 9 a x 1, r x 1     process 0 appends 1 to x, and then observes the list [1]

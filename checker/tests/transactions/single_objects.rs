@@ -1,5 +1,5 @@
-//! Judges operations on single objects at levels below linearizability, and compares the verdicts with brute force over all
-//! orders. `SQUALL_ORACLE_CASES` sets the number of random histories.
+//! Checks single-object operations at consistency levels weaker than linearizability, and compares the verdicts with
+//! brute force. `SQUALL_ORACLE_CASES` sets the number of random histories.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ fn options(level: IsolationLevel, initial: &Value, model: &str) -> JudgeOptions 
 
 #[test]
 fn registers_have_levels_below_linearizability() {
-    // For each history: whether it is linearizable, sequentially and causally consistent, and whether reads never go back.
+    // Per history: whether it is linearizable, sequentially consistent, causally consistent, and has monotonic reads.
     let cases = [
         ("a stale read", "0 0 1 w x 1|1 2 3 w x 2|2 4 5 r x 1", [false, true, true, true]),
         ("two orders", "0 0 1 w x 1|1 0 1 w x 2|2 2 3 r x 1|2 4 5 r x 2|3 2 3 r x 2|3 4 5 r x 1", [false; 4]),
@@ -65,7 +65,7 @@ fn a_model_without_levels_refuses_them() {
     assert!(matches!(refused, Err(JudgeError::Level { .. })), "{refused:?}");
 }
 
-/// Returns true if an order that keeps the order of each process is legal. Tries them all.
+/// Returns true if some legal order respects process order. Tries all orders.
 fn has_process_order<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>) -> bool {
     fn extend<S: Spec>(
         spec: &S,
@@ -152,7 +152,7 @@ fn random_events(random: &mut Random, functions: &[&str], keys: u64, repeats: bo
     lines
 }
 
-/// Compares the verdict on sequential consistency with brute force. Returns it, unless it is vacuous.
+/// Compares the sequential consistency verdict with brute force, and returns it unless it is vacuous.
 fn compare<S: RecordedSpec>(
     text: &str,
     model: &str,
@@ -221,7 +221,7 @@ fn sequential_consistency_agrees_with_brute_force() {
     );
 }
 
-/// Returns an operation on a register or a list as a transaction. A register that holds its initial value is nil.
+/// Converts a register or list operation to a transaction. A register's initial value maps to nil.
 fn as_transaction(operation: &squall_checker::Operation<KvOp, KvRet>, initial: &Value) -> Transaction {
     let step = match &operation.op {
         KvOp::Get { key } => MicroOperation::Read {

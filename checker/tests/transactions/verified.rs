@@ -1,4 +1,4 @@
-//! Checks a history, and has the verifier confirm everything that the result claims.
+//! Checks a history and verifies every claim in the result.
 
 use squall_checker::Bounds;
 use squall_checker::transactions::{
@@ -10,7 +10,7 @@ pub(crate) fn check_verified(history: &TransactionHistory, level: IsolationLevel
     check_level_verified(history, level.into())
 }
 
-/// Does the same for any level.
+/// Like `check_verified`, for any consistency level.
 pub(crate) fn check_level_verified(
     history: &TransactionHistory,
     level: ConsistencyLevel,

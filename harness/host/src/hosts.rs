@@ -1,7 +1,7 @@
-//! The hosts of a run: each has a real tokio runtime, whose clock advances by one millisecond per step.
+//! Simulated hosts. Each has a real tokio runtime whose clock advances by one millisecond per step.
 //!
-//! Hosts run one after the other, in a fixed order. A host that is paused or slow does not run in some steps. Its clock then
-//! jumps, as for a process that was stopped: timers that became due in the meantime fire together.
+//! Hosts run sequentially in a fixed order. A paused or slow host skips some steps. Its clock then jumps, as it does
+//! for a suspended process, and all timers that expired in the meantime fire together.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -17,35 +17,35 @@ use crate::links::Links;
 use crate::process::launch_here;
 pub use crate::process::{Ending, Launch, Process, Software};
 
-/// The end of a host's software by a fault.
+/// The kind of crash to inject into a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// The process ends. Its system closes the connections and keeps what was written to disk.
+    /// The process is killed. The kernel closes its connections and keeps the data that it wrote.
     Process,
-    /// The machine loses its power. Its connections end without a word, and the disk loses what was not synced.
+    /// The machine loses power. Its connections drop without notifying peers, and the disk loses unsynced data.
     Machine(Loss),
 }
 
-/// Damage to a disk while its host is down.
+/// Corruption applied to a disk while its host is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskDamage {
     /// One bit of a file flips.
     BitFlip,
-    /// Everything on the disk is gone.
+    /// The entire disk is erased.
     Wipe,
 }
 
-/// The settings of the hosts of a run.
+/// The configuration for all hosts in a run.
 pub struct HostsConfig {
-    /// The names of all hosts, also of those without a runtime of their own, such as clients.
+    /// The names of all hosts, including those without their own runtime, such as clients.
     pub names: Vec<String>,
-    /// The key of everything random. Equal keys give equal runs.
+    /// The seed for all randomness. The same key produces the same run.
     pub key: u64,
     /// The network between the hosts.
     pub links: Box<dyn Links>,
-    /// The source of other random decisions.
+    /// The source of random decisions other than the network's.
     pub draw: Draw,
-    /// The shortest and longest duration of a sync of a disk without faults, in milliseconds.
+    /// The minimum and maximum fsync latency on a healthy disk, in milliseconds.
     pub sync_ms: (u64, u64),
 }
 
@@ -55,18 +55,18 @@ impl std::fmt::Debug for HostsConfig {
     }
 }
 
-/// A host and what runs on it.
+/// A host and the software that it runs.
 struct Host {
     name: String,
     software: Rc<dyn Fn() -> Software>,
     process: Option<Box<dyn Process>>,
-    /// The time that has passed on the clock of the host, in milliseconds.
+    /// The elapsed time on the host's clock, in milliseconds.
     clock_ms: u64,
-    /// True if the software has ended by itself.
+    /// True if the software has exited on its own.
     has_ended: bool,
 }
 
-/// The hosts of a run and the clients that use them. The thread has one such value at a time.
+/// All server and client hosts in a run. A thread can have only one instance at a time.
 pub struct Hosts {
     hosts: Vec<Host>,
     key: u64,
@@ -81,16 +81,17 @@ impl std::fmt::Debug for Hosts {
 }
 
 impl Hosts {
-    /// Creates hosts, on which nothing runs yet.
+    /// Creates the hosts without starting any software.
     ///
     /// # Panics
     ///
-    /// If the thread has hosts already.
+    /// If the current thread already has a `Hosts` instance.
     pub fn new(config: HostsConfig) -> Self {
         Self::with(config, &DiskConfig::default(), None)
     }
 
-    /// Creates hosts with these disks. `launch` starts their software; without it, software runs on the current thread.
+    /// Creates hosts with the given disk configuration. `launch` starts their software; if it is `None`, software runs
+    /// on the current thread.
     pub fn with(
         config: HostsConfig,
         disks: &DiskConfig,
@@ -101,7 +102,7 @@ impl Hosts {
         Self { hosts: Vec::new(), key, starts: 0, launch: launch.unwrap_or(launch_here) }
     }
 
-    /// Adds the software of the next host, and starts it. `start` is called at every start.
+    /// Installs and starts the software for the next host. `start` is called again on every restart.
     pub fn add(&mut self, name: &str, start: Box<dyn FnMut() -> Software>) {
         let start = RefCell::new(start);
         let software = Rc::new(move || start.borrow_mut()());
@@ -109,26 +110,27 @@ impl Hosts {
         self.start(self.hosts.len() - 1, 0);
     }
 
-    /// Returns true if the software of a host runs or has ended by itself.
+    /// Returns true if the host is up, even if its software has exited on its own.
     pub fn is_up(&self, host: usize) -> bool {
         self.hosts[host].process.is_some()
     }
 
-    /// Returns true if the software of a host has ended by itself.
+    /// Returns true if the host's software has exited on its own.
     pub fn has_ended(&self, host: usize) -> bool {
         self.hosts[host].has_ended
     }
 
-    /// Begins a step: everything arrives that is due at this time.
+    /// Begins a simulation step by delivering all events that are due at `now_ms`.
     pub fn begin_step(&mut self, now_ms: u64) {
         in_kernel(|kernel| kernel.advance(now_ms));
     }
 
-    /// Lets the software of a host run until its clock shows `until_ms`. Its clock jumps over all but the last millisecond.
+    /// Runs a host until its clock reaches `until_ms`. Only the last millisecond is executed; the clock skips earlier
+    /// ones.
     ///
     /// # Errors
     ///
-    /// The error with which the software has ended.
+    /// Returns a message if the software exits with an error or panics.
     pub fn run(&mut self, host: usize, until_ms: u64) -> Result<(), String> {
         let Host { name, process, clock_ms, has_ended, .. } = &mut self.hosts[host];
         let Some(process) = process.as_mut().filter(|_| until_ms > *clock_ms) else { return Ok(()) };
@@ -138,18 +140,18 @@ impl Hosts {
         *has_ended = true;
         match ending {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(format!("the software of {name} ended with an error: {error}")),
-            Err(panic) => Err(format!("the software of {name} panicked: {panic}")),
+            Ok(Err(error)) => Err(format!("{name} exited with an error: {error}")),
+            Err(panic) => Err(format!("{name} panicked: {panic}")),
         }
     }
 
-    /// Ends the software of a host. Its destructors run, but reach neither the network nor the disk.
+    /// Crashes a host's software. Destructors run, but cannot affect the network or the disk.
     pub fn crash(&mut self, host: usize, crash: Crash) {
         self.stop(host, if let Crash::Machine(loss) = crash { Some(loss) } else { None });
     }
 
-    /// Ends the software of a host like [`crash`](Self::crash), with a power loss if there is a `loss`. Returns true if that has hit
-    /// a disk with data.
+    /// Like [`crash`](Self::crash), with a power loss if `loss` is set. Returns true if the power loss hit a disk that
+    /// contains data.
     pub fn stop(&mut self, host: usize, loss: Option<Loss>) -> bool {
         let mut process = self.hosts[host].process.take();
         self.hosts[host].has_ended = false;
@@ -167,19 +169,20 @@ impl Hosts {
         has_hit_data
     }
 
-    /// Returns the changes that the last crash of a host has lost, in words, if the disk keeps the places of changes.
+    /// Drains the descriptions of the disk changes lost in a host's last crash. Empty unless the disk records source
+    /// locations.
     pub fn take_lost_changes(&mut self, host: usize) -> Vec<String> {
         in_kernel(|kernel| std::mem::take(&mut kernel.disk_of(host).lost))
     }
 
-    /// Returns the host and the port of a socket on a loopback address that another host has tried to reach.
+    /// Returns the host and port of a loopback-bound socket that another host tried to reach, if any.
     pub fn unreachable_port(&self) -> Option<(usize, u16)> {
         in_kernel(|kernel| kernel.unreachable_port)
     }
 
-    /// Starts the software of a host that is down. Its clock begins at this time.
+    /// Starts the software on a host that is down, with its clock at `now_ms`.
     pub fn start(&mut self, host: usize, now_ms: u64) {
-        assert!(!self.is_up(host), "host {host} runs already");
+        assert!(!self.is_up(host), "host {host} is already running");
         in_kernel(|kernel| {
             kernel.boot(host);
             kernel.select(host);
@@ -190,22 +193,22 @@ impl Hosts {
         self.hosts[host].process = Some((self.launch)(Launch { host, now_ms, runtime, software }));
     }
 
-    /// Sets the faults of a host's disk that are active.
+    /// Sets the active faults on a host's disk.
     pub fn set_disk_faults(&mut self, host: usize, faults: DiskFaults) {
         in_kernel(|kernel| kernel.disk_of(host).faults = faults);
     }
 
-    /// Returns the number of operations that faults of a host's disk have changed since the last call.
+    /// Returns the number of operations on a host that disk faults have affected since the last call.
     pub fn take_disk_strikes(&mut self, host: usize) -> u64 {
         in_kernel(|kernel| kernel.disk_of(host).take_strikes())
     }
 
-    /// Returns true if a fault of the disk has given the software of a host an error. Software may then end.
+    /// Returns true if the host's software has received an injected disk error, after which it is allowed to exit.
     pub fn has_failed_disk(&self, host: usize) -> bool {
         in_kernel(|kernel| kernel.disk_of(host).has_failed)
     }
 
-    /// Damages the disk of a host that is down. Returns false if there was nothing to damage.
+    /// Corrupts the disk of a host that is down. Returns false if there was nothing to corrupt.
     pub fn damage_disk(&mut self, host: usize, damage: DiskDamage, pick: impl FnMut(u64) -> u64) -> bool {
         in_kernel(|kernel| match damage {
             DiskDamage::BitFlip => kernel.disk_of(host).flip_bit(pick),
@@ -228,7 +231,7 @@ fn in_kernel<R>(act: impl FnOnce(&mut kernel::Kernel) -> R) -> R {
     kernel::with(act).expect("the kernel runs as long as its hosts")
 }
 
-/// Returns the builder of a host's runtime.
+/// Returns a builder for a host's tokio runtime.
 #[cfg_attr(not(tokio_unstable), expect(unused_variables, reason = "only unstable tokio takes a seed"))]
 fn runtime(key: u64, start: u64) -> Builder {
     let mut builder = Builder::new_current_thread();
@@ -238,7 +241,7 @@ fn runtime(key: u64, start: u64) -> Builder {
     builder
 }
 
-/// A future that runs on a host without a runtime of its own, such as a client: its sockets belong to this host.
+/// A future whose sockets belong to a given host. Used for hosts without their own runtime, such as clients.
 #[derive(Debug)]
 pub struct OnHost<F> {
     host: usize,
@@ -246,7 +249,7 @@ pub struct OnHost<F> {
 }
 
 impl<F: Future> OnHost<F> {
-    /// Lets a future run on this host.
+    /// Wraps a future so that it runs on `host`.
     pub fn new(host: usize, future: F) -> Self {
         Self { host, future: Box::pin(future) }
     }

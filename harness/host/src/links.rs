@@ -1,6 +1,6 @@
 //! The interface to the simulated network, which decides how each message arrives.
 
-/// A message between two hosts: what one write sent, or a part of the protocol.
+/// A message between two hosts: the data from one write, or a TCP control message.
 #[derive(Clone, Copy, Debug)]
 pub struct Message<'a> {
     /// The index of the host that sent the message.
@@ -9,11 +9,11 @@ pub struct Message<'a> {
     pub to: usize,
     /// The kind of the message: `tcp-connect`, `tcp-accept`, `tcp-data`, `tcp-end`, `tcp-reset` or `udp`.
     pub kind: &'static str,
-    /// The content, which is empty for parts of the protocol.
+    /// The payload, which is empty for control messages.
     pub bytes: &'a [u8],
 }
 
-/// The arrival of a message.
+/// Describes when a message is delivered and whether it is corrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
     /// The time from sending to arrival, in milliseconds.
@@ -22,11 +22,12 @@ pub struct Arrival {
     pub corrupt: Option<u64>,
 }
 
-/// The links between all hosts.
+/// The network links between all hosts.
 pub trait Links {
-    /// Decides how a message arrives that is sent now. It is lost if there is no arrival; a duplicate has one of its own.
+    /// Decides how to deliver a message sent now. Returns one arrival per delivered copy, or none if the message is
+    /// lost.
     fn send(&mut self, message: Message<'_>) -> Vec<Arrival>;
 
-    /// Returns true if a message that would arrive now gets through. A link may have been cut in the meantime.
+    /// Returns true if a message that is due now can be delivered. A partition may have started since it was sent.
     fn arrive(&mut self, message: Message<'_>) -> bool;
 }

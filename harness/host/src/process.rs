@@ -1,7 +1,7 @@
-//! The software of a host from one start to the next crash, and the way to run it that works on every platform.
+//! The interface to a running instance of a host's software, and a portable implementation of it.
 //!
-//! That way is a tokio runtime with a paused clock on the thread of the run, which advances by one millisecond per step. The clock
-//! of an idle host may stay behind, but it catches up before any task can see it.
+//! The implementation runs a tokio runtime on the simulation thread, and advances its paused clock by one millisecond
+//! per step. An idle host's clock may lag, but catches up before any task can observe it.
 
 use std::error::Error;
 use std::future::{Future, poll_fn};
@@ -18,22 +18,22 @@ use tokio::time::{Instant, Sleep};
 
 use crate::wakeups::{STEP, Wakeups, unreported};
 
-/// The software of a host, as a future. An error ends it as failed.
+/// A host's software, as a future. Returning an error counts as a failure.
 pub type Software = Pin<Box<dyn Future<Output = Result<(), Box<dyn Error>>>>>;
 
-/// The end of a host's software: its result, or its panic.
+/// How a host's software exited: with a result or a panic.
 pub type Ending = Result<Result<(), String>, JoinError>;
 
-/// Everything that starts the software of a host.
+/// The parameters for starting a host's software.
 #[non_exhaustive]
 pub struct Launch {
     /// The index of the host.
     pub host: usize,
-    /// The time on the clock of the host, in milliseconds.
+    /// The current time on the host's clock, in milliseconds.
     pub now_ms: u64,
-    /// The builder of a runtime with timers and a seed.
+    /// A seeded runtime builder with timers enabled.
     pub runtime: Builder,
-    /// Returns the software. It is called within the runtime.
+    /// Creates the software's main future. Called inside the runtime.
     pub software: Rc<dyn Fn() -> Software>,
 }
 
@@ -43,12 +43,13 @@ impl std::fmt::Debug for Launch {
     }
 }
 
-/// The software of a host, from one start to the next crash. Dropping it runs the destructors of the software.
+/// A running instance of a host's software, from start to crash. Dropping it runs the software's destructors.
 pub trait Process {
-    /// Runs the millisecond before `until_ms`. The clock jumps over earlier ones. Returns the end of the software, once.
+    /// Runs the millisecond before `until_ms`, skipping the clock over earlier ones. Returns the exit result once, when
+    /// the software finishes.
     fn run(&mut self, until_ms: u64) -> Option<Ending>;
 
-    /// Hands everything to the disk that a system would keep if the process ended now.
+    /// Passes to the disk any data that the kernel would keep if the process were killed now.
     fn before_crash(&mut self) {}
 }
 
@@ -68,7 +69,7 @@ pub(crate) fn launch_here(Launch { now_ms, mut runtime, software, .. }: Launch) 
     Box::new(SteppedProcess(Some(running)))
 }
 
-/// Software on the current thread; `None` only while it is dropped.
+/// Software that runs on the current thread. The field is `None` only during drop.
 struct SteppedProcess(Option<RunningSoftware>);
 
 impl Process for SteppedProcess {
@@ -94,24 +95,24 @@ impl Drop for SteppedProcess {
     }
 }
 
-/// The runtime of a host, from one start to the next crash.
+/// A host's tokio runtime and tasks, which last until the next crash.
 #[derive(Debug)]
 struct RunningSoftware {
     tasks: LocalSet,
     signal: Arc<TaskSignal>,
-    /// The timer that ends a step. Setting it again costs less than a new timer for each step.
+    /// The timer that ends a step. Resetting it is cheaper than creating a timer per step.
     end_of_step: Pin<Box<Sleep>>,
     runtime: Runtime,
-    /// `None` after the software has ended.
+    /// The main task, or `None` once it has finished.
     main: Option<JoinHandle<Result<(), String>>>,
     wakeups: Wakeups,
-    /// The time that has passed on the clock of the host, in milliseconds.
+    /// The elapsed time on the host's clock, in milliseconds.
     clock_ms: u64,
-    /// The time by which the clock of the runtime is behind that of the host.
+    /// How far the runtime's clock lags behind the host's clock.
     lag: Duration,
 }
 
-/// The waker of a host's local tasks. In most steps none of them is awake, and then they are not polled.
+/// The waker for a host's local tasks. It avoids polling them in the many steps where none has been woken.
 #[derive(Debug, Default)]
 struct TaskSignal {
     is_idle: AtomicBool,
@@ -127,12 +128,12 @@ impl Wake for TaskSignal {
 }
 
 impl RunningSoftware {
-    /// Returns true if no task would run while the clock of the runtime catches up.
+    /// Returns true if no task would run while the runtime's clock catches up.
     fn is_idle(&self) -> bool {
         self.signal.is_idle.load(Ordering::Relaxed) && self.wakeups.is_idle_for(self.lag, &self.runtime)
     }
 
-    /// Lets the clock of the runtime catch up. It jumps over all but the last millisecond, in which the tasks run.
+    /// Advances the runtime's clock to the host's time, running tasks only in the last millisecond.
     fn step(&mut self) {
         let Self { tasks, signal, end_of_step, runtime, wakeups, lag, .. } = self;
         let jump = std::mem::take(lag) - STEP;

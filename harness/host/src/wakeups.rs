@@ -1,8 +1,9 @@
-//! The reasons for which the runtime of a host must run: timers that are due, and tasks that were woken.
+//! Tracks whether a host's runtime has work to do: expired timers or woken tasks.
 //!
-//! Most hosts have nothing to do in most steps, and such a step costs tokio more than a message does. Tokio does not say when
-//! its next timer is due, so a host normally runs in every step. The copy of tokio that `squall test` makes reports every
-//! deadline to [`report_deadline`], and there idle hosts are skipped. Tasks run at the same times in both cases.
+//! Most hosts are idle in most steps, and an idle step costs tokio more than a message does. Tokio does not expose its
+//! next timer deadline, so a host normally runs in every step. The patched tokio that `squall test` builds reports
+//! every deadline to [`report_deadline`], which allows idle hosts to be skipped. Tasks run at the same times in both
+//! cases.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -11,7 +12,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
-/// The simulated time of one step.
+/// The simulated duration of one step.
 pub(crate) const STEP: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -19,10 +20,10 @@ thread_local! {
     static REPORTED: RefCell<Option<Vec<Instant>>> = const { RefCell::new(None) };
 }
 
-/// Records the deadline of a timer of the running host.
+/// Records a timer deadline for the running host.
 #[expect(dead_code, reason = "only the patched tokio calls it")]
 pub(crate) fn report_deadline(deadline: Instant) {
-    // Timers may be set while the thread ends.
+    // Timers may be set during thread teardown.
     let _ = REPORTED.try_with(|reported| reported.borrow_mut().as_mut().map(|all| all.push(deadline)));
 }
 
@@ -34,31 +35,32 @@ pub(crate) fn unreported<R>(act: impl FnOnce() -> R) -> R {
     result
 }
 
-/// Returns the number of tasks that were woken while a runtime did not run, if tokio reports its deadlines.
+/// Returns the number of tasks woken since the runtime last ran, or `None` if tokio is not patched.
 ///
 /// `squall test` replaces the body of this function.
 fn woken_tasks(_runtime: &Runtime) -> Option<usize> {
     None
 }
 
-/// The timers of one runtime.
+/// Tracks one runtime's timer deadlines.
 #[derive(Debug)]
 pub(crate) struct Wakeups {
-    /// The deadlines that have not come yet, also those of timers that were cancelled.
+    /// Future deadlines, including those of cancelled timers.
     deadlines: BTreeSet<Instant>,
-    /// The time on the clock of the runtime.
+    /// The current time on the runtime's clock.
     now: Instant,
-    /// True if tasks may be ready that only the runtime knows of. A timer that fires at the end of a step leaves such a task.
+    /// True if the runtime may have runnable tasks that are not tracked here, such as one woken by a timer at the end
+    /// of a step.
     has_ready_tasks: bool,
 }
 
 impl Wakeups {
-    /// Returns the timers of a runtime that has not run yet. Its clock shows `now`.
+    /// Creates a tracker for a runtime that has not run yet and whose clock is at `now`.
     pub(crate) fn new(now: Instant) -> Self {
         Self { deadlines: BTreeSet::new(), now, has_ready_tasks: true }
     }
 
-    /// Calls `act` on behalf of the runtime, and keeps the deadlines that it sets.
+    /// Calls `act` on behalf of the runtime, and records the deadlines that it sets.
     pub(crate) fn record<R>(&mut self, act: impl FnOnce() -> R) -> R {
         REPORTED.set(Some(Vec::new()));
         let result = act();
@@ -66,7 +68,7 @@ impl Wakeups {
         result
     }
 
-    /// Notes that the runtime has run all its tasks up to the last millisecond before `now`.
+    /// Records that the runtime has run all its tasks through the millisecond before `now`.
     pub(crate) fn end_step(&mut self, now: Instant) {
         (self.now, self.has_ready_tasks) = (now, false);
         while let Some(deadline) = self.deadlines.first().copied().filter(|first| *first <= now) {
@@ -75,7 +77,7 @@ impl Wakeups {
         }
     }
 
-    /// Returns true if the runtime certainly has nothing to do for this time after its last step.
+    /// Returns true if the runtime is guaranteed to be idle for `span` after its last step.
     pub(crate) fn is_idle_for(&self, span: Duration, runtime: &Runtime) -> bool {
         !self.has_ready_tasks
             && woken_tasks(runtime) == Some(0)

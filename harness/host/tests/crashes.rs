@@ -1,4 +1,4 @@
-//! A host that loses its power sends nothing more, whatever its software does when it is dropped.
+//! A host that loses power sends no more messages, regardless of what its destructors do.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! The errors that software on TCP gets from a link that is cut, and from a peer that has crashed.
+//! Tests the TCP errors that software sees after a partition or a peer crash.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, ErrorKind};
@@ -17,11 +17,11 @@ const CLIENT: usize = 1;
 /// The state that the test shares with the network and the software.
 #[derive(Default)]
 struct Shared {
-    /// The host whose messages do not arrive.
+    /// The host whose outgoing messages are dropped.
     muted: Cell<Option<usize>>,
     /// True if the client has received the server's greeting.
     is_greeted: Cell<bool>,
-    /// The error of the client's connection, and then that of its next attempt to connect.
+    /// The error on the client's connection, followed by the error from its reconnection attempt.
     errors: RefCell<Vec<ErrorKind>>,
 }
 
@@ -68,7 +68,7 @@ fn client(shared: Rc<Shared>) -> Software {
     })
 }
 
-/// Runs both hosts for half a minute. `fault` is called in every millisecond.
+/// Runs both hosts for 30 seconds, calling `fault` every millisecond.
 fn run(fault: impl Fn(u64, &mut Hosts, &Shared)) -> Rc<Shared> {
     let shared = Rc::<Shared>::default();
     let (names, links) = (vec!["n1".into(), "n2".into()], Box::new(Network(Rc::clone(&shared))));

@@ -1,31 +1,32 @@
-//! The rules of a confined run, and the ways in which it or one of its nodes ends early.
+//! Settings for a confined run, whose system calls are intercepted, and the reasons why a run or node can stop early.
 
 use std::fmt::{self, Display, Formatter};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The remedy for everything that only a process of its own gives a node.
-pub const OWN_PROCESSES: &str = "add .as_processes() to the trial, which gives each node a process of its own and needs the feature `programs`";
+/// The hint shown when a node does something that requires a separate process.
+pub const OWN_PROCESSES: &str = "add .as_processes() to the trial, which runs each node in its own process and requires the `programs` feature";
 
-/// The rules of a confined run.
+/// Settings for a confined run, in which system calls are intercepted and simulated.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Confinement {
-    /// The escapes that are allowed: paths of real files and directories, `thread`, `thread-local`, `socket`, `process` and `system-calls`.
+    /// The real resources that the software may use: file and directory paths, `thread`, `thread-local`, `socket`,
+    /// `process` and `system-calls`.
     pub allowed: Vec<String>,
-    /// The directory in which relative paths begin.
+    /// The base directory for relative paths.
     pub working_directory: PathBuf,
-    /// The wall time without progress after which the run is given up.
+    /// The wall-clock time without progress after which the run is abandoned.
     pub stall_max: Duration,
-    /// True if a thread remembers the place from which it got its work. That costs time.
+    /// Whether to record the source location that handed each thread its work. This slows down the run.
     pub records_places: bool,
-    /// True if the seed may interrupt a thread at a call that does not wait.
+    /// Whether threads may be preempted at non-blocking system calls, as determined by the seed.
     #[doc(hidden)]
     pub preempts: bool,
-    /// Returns the index of the node whose software runs. A signal handler calls it, so it must neither allocate nor lock.
+    /// Returns the index of the running node. It is called from a signal handler, so it must not allocate or lock.
     pub node: fn() -> Option<usize>,
-    /// Returns a function that gives the state of the current thread to a new thread, which calls it.
+    /// Returns a closure that a new thread calls to inherit the current thread's state.
     pub inherit: fn() -> Box<dyn FnOnce()>,
 }
 
@@ -44,37 +45,37 @@ impl Default for Confinement {
     }
 }
 
-/// A call with which software has left the simulation.
+/// An attempt by the software under test to use a resource outside the simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Escape {
     /// The index of the node, if it is known.
     pub node: Option<usize>,
-    /// The call in words, without a subject: `starts a program`.
+    /// What the software did, as a verb phrase such as `starts a program`.
     pub act: String,
-    /// The place in the user's code; empty if it is unknown.
+    /// The source location in the user's code, or an empty string if unknown.
     pub place: String,
-    /// The things that help, in sentences without the last full stop.
+    /// Advice on how to fix the problem, without a trailing period.
     pub remedy: String,
-    /// True if the node has only used a thread-local variable, so that it can run on the thread of the run.
+    /// True if the node only accessed a thread-local variable, so it can run on the simulation thread instead.
     #[doc(hidden)]
     pub is_of_thread_local: bool,
 }
 
-/// The place at which a run has stopped to make progress.
+/// Describes where a run stopped making progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stall {
     /// The index of the node, if it is known.
     pub node: Option<usize>,
-    /// The place in the user's code; empty if it is unknown.
+    /// The source location in the user's code, or an empty string if unknown.
     pub place: String,
-    /// The call with which software on the thread of the run has tried to end the program there, if it has.
+    /// Set if the run stopped because software on the simulation thread called `exit` or `abort`.
     #[doc(hidden)]
     pub termination: Option<Termination>,
 }
 
-/// A call that ends a process.
+/// A function call that terminates the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Termination {
     /// `exit`, with any status. The standard library hides the status if two runs call the function at once.
@@ -92,11 +93,11 @@ impl Display for Termination {
     }
 }
 
-/// The end of a node by its own call.
+/// Records that a node terminated itself.
 pub struct NodeExit {
-    /// The call.
+    /// Whether the node called `exit` or `abort`.
     pub termination: Termination,
-    /// Its place in the user's code. The text is empty if that is unknown.
+    /// The call site in the user's code. It displays as an empty string if unknown.
     pub place: Rc<dyn Display>,
 }
 
@@ -106,13 +107,13 @@ impl fmt::Debug for NodeExit {
     }
 }
 
-/// The wait of a thread for a lock.
+/// Describes a thread that is blocked on a lock.
 #[derive(Clone, Debug)]
 pub struct LockWait {
     /// The index of the thread's host.
     pub host: usize,
-    /// The time of the run at which the wait began.
+    /// The simulated time at which the thread blocked.
     pub since: Duration,
-    /// The place in the user's code; empty if it is unknown.
+    /// The source location in the user's code, or an empty string if unknown.
     pub place: String,
 }

@@ -1,9 +1,8 @@
-//! Makes software reproducible that asks the operating system for the time or for random numbers.
+//! Makes software deterministic by intercepting its libc calls for time and randomness.
 //!
-//! Real software does so everywhere: `HashMap` draws the keys of its order, `rand` its seed, an HTTP server writes the
-//! date. Two runs of one seed then differ. With this crate in the program, a thread can belong to a simulated run. Its
-//! random numbers then follow from the seed of the run, and its clocks show the simulated time. All other threads get
-//! what the operating system says.
+//! Such calls are everywhere: `HashMap` randomizes its hash keys, `rand` seeds itself, and HTTP servers send the date.
+//! Two runs with the same seed then differ. With this crate linked in, a thread can join a simulated run. Its random
+//! numbers then derive from the run's seed, and its clocks show simulated time. Other threads are unaffected.
 //!
 //! ```
 //! use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -25,27 +24,27 @@
 //!
 //! # Rules
 //!
-//! - **Give every run a fresh thread.** `HashMap` and `rand::rng()` ask for random numbers once per thread and keep
-//!   them. On a thread that has been used before, they continue where the previous run ended.
-//! - **Call [`self_check`] before the first run.** The functions are replaced when the program is linked. If that did
-//!   not happen, runs are not reproducible, and nothing else says so.
-//! - Set the time at every simulated step. Between two steps, each reading moves the clocks by 50 ns, and a sleep moves
-//!   them by its length without waiting. A loop that waits for a time therefore ends.
+//! - **Give every run a fresh thread.** `HashMap` and `rand::rng()` seed themselves once per thread. On a reused
+//!   thread, they continue from the previous run's state.
+//! - **Call [`self_check`] before the first run.** The functions are replaced at link time. If that fails, runs
+//!   silently become nondeterministic.
+//! - Set the time at every simulation step. Between steps, each clock read advances the clocks by 50 ns, and a sleep
+//!   advances them by its duration without blocking. A loop that waits for a deadline therefore terminates.
 //!
-//! In a *confined* run, the nodes also have simulated files, sockets and threads, and other calls that reach the real machine are
-//! noticed. `linux/confined/mod.rs` says how.
+//! In a *confined* run, files, sockets and threads are also simulated, and other system calls that reach the real
+//! machine are detected. See `linux/confined/mod.rs`.
 //!
 //! # Limits
 //!
-//! [`COVERAGE`] says what is simulated on this platform, and what is not.
+//! [`COVERAGE`] describes what is and is not simulated on this platform.
 //!
 //! # How it works
 //!
-//! The crate defines functions of the C library under their own names: `getrandom`, `getentropy`, `clock_gettime`,
-//! `gettimeofday`, `time`, `nanosleep`, `clock_nanosleep` and `syscall`. The linker prefers the definitions of the program
-//! to those of a shared library.
+//! The crate interposes these libc functions: `getrandom`, `getentropy`, `clock_gettime`, `gettimeofday`, `time`,
+//! `nanosleep`, `clock_nanosleep` and `syscall`. The linker prefers symbols in the executable over those in a shared
+//! library.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
+//! This crate is internal to Squall. Depend on `squall` instead, which exposes the user-facing parts.
 
 mod confinement;
 mod not_simulated;
@@ -58,7 +57,7 @@ mod not_simulated;
         target_env = "gnu",
         not(target_feature = "crt-static")
     )),
-    expect(dead_code, reason = "only the replaced functions read the clocks and draw numbers")
+    expect(dead_code, reason = "only the interposed functions read the clocks and generate random numbers")
 )]
 mod simulated;
 
@@ -106,9 +105,9 @@ pub use simulated::EPOCH_S;
 ///
 /// # Errors
 ///
-/// The reason why they are not. Runs then still work, but two runs of one seed may differ.
+/// Returns the reason if they are not simulated. Runs still work, but two runs with the same seed may differ.
 pub fn self_check() -> Result<(), NotSimulated> {
-    // A thread of its own, so that the check takes no random numbers from a run of the caller.
+    // Use a separate thread, so that the check does not consume random numbers from the caller's run.
     std::thread::spawn(|| {
         let _run = Run::enter(0);
         platform::self_check()
@@ -117,7 +116,7 @@ pub fn self_check() -> Result<(), NotSimulated> {
     .expect("the check does not panic")
 }
 
-/// A simulated run, to which the current thread belongs until this value is dropped.
+/// A guard that keeps the current thread in a simulated run until it is dropped.
 #[derive(Debug)]
 #[must_use = "the thread leaves the run when this value is dropped"]
 pub struct Run {
@@ -126,9 +125,9 @@ pub struct Run {
 }
 
 impl Run {
-    /// Lets the current thread belong to a new run, whose random numbers follow from `seed`.
+    /// Enters a new run on the current thread, with random numbers derived from `seed`.
     ///
-    /// The clocks stand at the start of the run until [`set_time`].
+    /// The clocks stay at the run's start time until [`set_time`] is called.
     ///
     /// # Panics
     ///
@@ -146,20 +145,20 @@ impl Drop for Run {
     }
 }
 
-/// Sets the clocks of the run to which the current thread belongs. Does nothing on other threads.
+/// Sets the simulated clocks for the current thread's run. Does nothing outside a run.
 ///
-/// `elapsed` is the simulated time since the start of the run. `Instant` never goes back: if readings and sleeps have
-/// moved the clocks further than this, they stand until the simulated time has caught up. `SystemTime` shows in addition
-/// `wall_offset_us`, the microseconds by which the wall clock is ahead (or behind, if negative).
+/// `elapsed` is the simulated time since the start of the run. `Instant` is monotonic: if clock reads and sleeps have
+/// advanced the clocks past `elapsed`, they hold until simulated time catches up. `SystemTime` also includes
+/// `wall_offset_us`, the wall clock's skew in microseconds (positive if ahead).
 ///
-/// The random numbers after this call depend only on the seed, on `elapsed` and on how many have been drawn since. A step
-/// that draws more of them than before leaves those of later steps as they were.
+/// Random numbers after this call depend only on the seed, `elapsed` and how many have been generated since the call.
+/// Consuming extra numbers in one step therefore does not affect later steps.
 pub fn set_time(elapsed: Duration, wall_offset_us: i64) {
     let elapsed_ns = u64::try_from(elapsed.as_nanos()).expect("a run lasts less than 584 years");
     simulated::set_time(elapsed_ns, wall_offset_us.saturating_mul(1_000));
 }
 
-/// Returns the time since the start of the current thread's run, as [`set_time`] has set it. This does not move the clocks.
+/// Returns the elapsed simulated time last passed to [`set_time`], without advancing the clocks.
 pub fn elapsed() -> Duration {
     Duration::from_nanos(simulated::elapsed_ns())
 }

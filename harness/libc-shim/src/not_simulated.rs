@@ -5,13 +5,14 @@
 pub enum NotSimulated {
     /// The crate does nothing on this platform.
     #[error(
-        "the clocks and random numbers of the operating system are simulated on Linux only (x86-64, aarch64)"
+        "system clocks and random numbers are simulated on Linux only (x86-64, aarch64)"
     )]
     Platform,
-    /// The program calls a function of the C library instead of its replacement.
+    /// The program calls the original libc function instead of its replacement.
     #[error(
-        "the program calls {function} of the C library instead of Squall's: link glibc as a shared library (no \
-         `+crt-static`), and squall-libc-shim into the program, not into a library that it loads later"
+        "the program calls libc's {function} instead of Squall's: link glibc as a shared library (no \
+         `+crt-static`), and link squall-libc-shim into the executable, not into a dynamically loaded \
+         library"
     )]
     Linking {
         /// The name of the function.

@@ -1,11 +1,11 @@
-//! The platforms on which nothing is simulated.
+//! The fallback for unsupported platforms, where nothing is simulated.
 
 use crate::NotSimulated;
 pub(crate) use crate::unconfined as confined;
 
-/// A text for people: what is simulated on this platform, and what is not.
-pub const COVERAGE: &str = "Simulated: nothing. On this platform, clocks and random numbers are those of the operating \
-    system, so two runs of one seed may differ.";
+/// A human-readable summary of what is and is not simulated on this platform.
+pub const COVERAGE: &str = "Simulated: nothing. On this platform, clocks and random numbers come from the operating system, so \
+ two runs with the same seed may differ.";
 
 pub(crate) fn self_check() -> Result<(), NotSimulated> {
     Err(NotSimulated::Platform)

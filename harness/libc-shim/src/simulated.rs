@@ -1,50 +1,50 @@
-//! The clocks and the random numbers of the run to which the current thread belongs.
+//! The simulated clocks and random number generator for the current thread's run.
 //!
-//! The replaced functions of the C library read this state at any moment: before `main`, in signal handlers, and while a
-//! thread ends. It therefore needs no memory from the allocator and no destructor, and every field is a word of its own.
+//! The interposed libc functions may read this state at any time: before `main`, in signal handlers and during thread
+//! teardown. It therefore has no heap allocations or destructor, and each field is a separate word.
 
 use std::cell::Cell;
 
 /// The wall clock at the start of every run, in seconds since 1970: 14 November 2023, 22:13:20 UTC.
 pub const EPOCH_S: u64 = 1_700_000_000;
 
-/// The time by which each reading moves the clocks, so that a loop that waits for a time ends.
+/// How far each clock read advances the clocks, so that busy-wait loops terminate.
 pub(crate) const READING_NS: u64 = 50;
 
-/// The number of readings in a step for which the monotonic clock of a node stands still. Tokio rounds deadlines up, so its timers
-/// are exact only on a clock that shows whole milliseconds.
+/// The number of reads per step that do not advance a node's monotonic clock. Tokio rounds deadlines up, so its timers
+/// are exact only while the clock is on a whole millisecond.
 const STILL_READINGS_MAX: u64 = 10_000;
 
-/// What `Instant` shows at the start of a run. It is less than the time since any machine has started: the kernel then
-/// regards deadlines that C code computes from it as past, and does not wait for days.
+/// The monotonic clock's value at the start of a run. It is below any real uptime, so the kernel treats deadlines that
+/// C code derives from it as expired instead of waiting for days.
 const MONOTONIC_START_NS: u64 = 1_000_000_000;
 
 const NS_PER_S: u64 = 1_000_000_000;
 
-/// A clock of the operating system.
+/// A kind of system clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clock {
-    /// The time since some start, which never goes back. `Instant` shows it.
+    /// The clock behind `Instant`, which has an arbitrary origin and never goes backwards.
     Monotonic,
-    /// The time since 1970, which may be wrong. `SystemTime` shows it.
+    /// The clock behind `SystemTime`, which counts from the Unix epoch and may be skewed.
     Wall,
 }
 
 struct State {
     is_in_run: Cell<bool>,
     seed: Cell<u64>,
-    /// The simulated time that was set last.
+    /// The simulated time most recently passed to `set_time`.
     elapsed_ns: Cell<u64>,
-    /// The seed of the random numbers that the run draws until its simulated time changes.
+    /// The seed for random numbers in the current step. It changes whenever the simulated time does.
     key: Cell<u64>,
-    /// The number of random words since then.
+    /// The number of random words generated since `key` last changed.
     drawn: Cell<u64>,
-    /// The time that the clocks show: at least `elapsed_ns`.
+    /// The current clock value, which is at least `elapsed_ns`.
     now_ns: Cell<u64>,
     wall_offset_ns: Cell<i64>,
-    /// The monotonic clock of the node whose thread has its turn, if there is one.
+    /// The monotonic clock of the currently running node, if any.
     node_ns: Cell<Option<u64>>,
-    /// The number of times that this node has read it in this step.
+    /// The number of times that the running node has read its monotonic clock in this step.
     node_readings: Cell<u64>,
 }
 
@@ -67,25 +67,25 @@ thread_local! {
 }
 
 fn with_state<R>(act: impl FnOnce(&State) -> R) -> R {
-    // SAFETY: the threads of nodes run only within calls of the driving thread, on its kernel thread.
+    // SAFETY: node threads run only during calls from the simulation thread, on its kernel thread.
     match unsafe { SHARED.get().as_ref() } {
         Some(shared) => act(shared),
         None => STATE.with(act),
     }
 }
 
-/// Returns a function that gives the state of the current thread to the thread of a node, which calls it.
+/// Returns a closure that a node's thread calls to share the current thread's clocks and random state.
 pub(crate) fn share() -> impl FnOnce() {
     let state = with_state(std::ptr::from_ref);
     move || SHARED.set(state)
 }
 
-/// Ends the share of the current thread.
+/// Detaches the current thread from the shared simulation state.
 pub(crate) fn unshare() {
     SHARED.set(std::ptr::null());
 }
 
-/// Lets the monotonic clock be that of a node, which has read it so many times in this step.
+/// Switches to a node's monotonic clock. `readings` is how often the node has read it in this step.
 pub(crate) fn enter_node(now_ns: u64, readings: u64) {
     with_state(|state| {
         state.node_ns.set(Some(now_ns));
@@ -93,7 +93,7 @@ pub(crate) fn enter_node(now_ns: u64, readings: u64) {
     });
 }
 
-/// Lets the monotonic clock be that of the run again. Returns the number of the node's readings.
+/// Switches back to the run's monotonic clock. Returns how often the node has read its clock in this step.
 pub(crate) fn leave_node() -> u64 {
     with_state(|state| {
         state.node_ns.set(None);
@@ -101,7 +101,7 @@ pub(crate) fn leave_node() -> u64 {
     })
 }
 
-/// Returns the time on the monotonic clock of the node whose thread has its turn.
+/// Returns the running node's monotonic time.
 pub(crate) fn node_ns() -> u64 {
     with_state(|state| state.node_ns.get().unwrap_or(0))
 }
@@ -129,7 +129,7 @@ pub(crate) fn leave() {
 
 pub(crate) fn set_time(elapsed_ns: u64, wall_offset_ns: i64) {
     with_state(|state| {
-        // Several hosts may set the same time, each with its own offset. They must not draw the same numbers.
+        // Several hosts may set the same time with different offsets. They must not get the same random numbers.
         if state.elapsed_ns.replace(elapsed_ns) != elapsed_ns {
             state.key.set(mix(state.seed.get() ^ mix(elapsed_ns)));
             state.drawn.set(0);
@@ -143,7 +143,7 @@ pub(crate) fn elapsed_ns() -> u64 {
     with_state(|state| state.elapsed_ns.get())
 }
 
-/// Returns the next random word of the run.
+/// Returns the run's next random 64-bit word.
 pub(crate) fn next_word() -> u64 {
     with_state(|state| {
         let drawn = state.drawn.get().wrapping_add(1);
@@ -152,7 +152,7 @@ pub(crate) fn next_word() -> u64 {
     })
 }
 
-/// Returns what a clock shows, in nanoseconds, and moves the clocks a little.
+/// Reads a clock in nanoseconds, and advances the clocks slightly.
 pub(crate) fn read(clock: Clock) -> i64 {
     with_state(|state| match state.node_ns.get().filter(|_| clock == Clock::Monotonic) {
         Some(now_ns) => {
@@ -166,7 +166,7 @@ pub(crate) fn read(clock: Clock) -> i64 {
     peek(clock)
 }
 
-/// Returns the time that a simulated clock shows, in nanoseconds, without moving the clock.
+/// Reads a simulated clock in nanoseconds without advancing it.
 pub(crate) fn peek(clock: Clock) -> i64 {
     with_state(|state| {
         let start_ns = match clock {
@@ -182,7 +182,7 @@ pub(crate) fn peek(clock: Clock) -> i64 {
     })
 }
 
-/// Moves the clocks, because the thread has read them or has slept.
+/// Advances the clocks after a clock read or a sleep.
 pub(crate) fn pass(ns: u64) {
     with_state(|state| state.now_ns.set(state.now_ns.get().saturating_add(ns)));
 }

@@ -1,4 +1,4 @@
-//! The stand-ins for confined runs where there are none: on other platforms, and with a C library that is linked statically.
+//! Stubs for targets that do not support confined runs: other platforms, and builds with a statically linked libc.
 
 use std::fmt::Display;
 use std::panic::resume_unwind;
@@ -11,7 +11,7 @@ use crate::confinement::{Confinement, Escape, LockWait, NodeExit, Stall};
 ///
 /// # Errors
 ///
-/// None on this platform.
+/// Never fails on this platform.
 pub fn confine<T: Send>(
     _: Confinement,
     stack_bytes: usize,
@@ -19,80 +19,80 @@ pub fn confine<T: Send>(
 ) -> Result<T, Stall> {
     thread::scope(|scope| {
         let thread = thread::Builder::new().stack_size(stack_bytes).spawn_scoped(scope, act);
-        Ok(thread.expect("the system has threads").join().unwrap_or_else(|panic| resume_unwind(panic)))
+        Ok(thread.expect("failed to spawn the simulation thread").join().unwrap_or_else(|panic| resume_unwind(panic)))
     })
 }
 
-/// Returns false: no run is confined.
+/// Always returns false, because this platform does not support confined runs.
 pub fn is_confined() -> bool {
     false
 }
 
-/// Does nothing.
+/// Does nothing, because this platform has no watchdog.
 pub fn beat() {}
 
-/// Does nothing.
+/// Does nothing, because this platform does not detect escapes.
 pub fn watch(_: bool) {}
 
 /// Does nothing: all software shares one thread.
 pub fn notice_thread_locals(_: [&str; 2]) {}
 
-/// Returns `None`: no escape is noticed.
+/// Always returns `None`, because this platform does not detect escapes.
 pub fn escape() -> Option<Escape> {
     None
 }
 
-/// Returns false: no thread is watched.
+/// Always returns false, because this platform does not track threads.
 pub fn has_met_static_thread() -> bool {
     false
 }
 
-/// Does nothing.
+/// Does nothing, because this platform does not preempt threads.
 pub fn interrupt_allocations(_: fn() -> u64) {}
 
-/// Returns no waits: no thread is watched.
+/// Always returns an empty list, because this platform does not track threads.
 pub fn lock_waits() -> Vec<LockWait> {
     Vec::new()
 }
 
-/// The values of static variables, which this platform does not read.
+/// A stub for the snapshot of static variables, which this platform does not support.
 #[derive(Debug)]
 pub struct StaticVariables(());
 
 impl StaticVariables {
-    /// Copies nothing.
+    /// Returns an empty snapshot.
     pub fn now() -> Self {
         Self(())
     }
 
-    /// Returns no names.
+    /// Always returns an empty list on this platform.
     pub fn changed(&self, _: &[&str]) -> Vec<String> {
         Vec::new()
     }
 }
 
-/// Returns an unknown place.
+/// Returns an empty source location.
 pub fn place() -> Rc<dyn Display> {
     Rc::new("")
 }
 
-/// The threads of a node, which this platform does not have.
+/// A stub for a node's simulated process, which this platform does not support.
 #[derive(Debug)]
 pub struct Process(());
 
 impl Process {
-    /// Panics, because no run is confined.
+    /// Always panics, because this platform does not support confined runs.
     pub fn start(_: usize, _: u64, _: Box<dyn FnOnce()>) -> Self {
-        panic!("a confined run starts processes")
+        panic!("only a confined run can start processes")
     }
 
-    /// Does nothing.
+    /// Does nothing on this platform.
     pub fn run(&mut self, _: u64) {}
 
-    /// Does nothing.
+    /// Does nothing on this platform.
     pub fn write_back(&self) {}
 
-    /// Returns `None`.
+    /// Always returns `None` on this platform.
     pub fn take_exit(&self) -> Option<NodeExit> {
         None
     }

@@ -1,5 +1,6 @@
-//! The cases of calls that programs have, in a node of a Rust system. Each sees what it sees natively, or leaves the simulation,
-//! which makes a run unknown. So the two simulations of Linux cannot differ in silence.
+//! Runs the tracer's system call test cases inside a node of a Rust system. Each case must either behave as it does
+//! natively or be reported as an escape, which makes the verdict unknown. The two Linux simulations therefore cannot
+//! silently diverge.
 #![cfg(all(
     target_os = "linux",
     target_arch = "x86_64",
@@ -23,19 +24,19 @@ use common::{STACK_BYTES, one_host};
 const CASE_VARIABLE: &str = "SQUALL_TEST_CASE";
 /// The simulated time after which a case counts as stuck.
 const CASE_MS_MAX: u64 = 1_000;
-/// The beginning of the line that says how a case has left the simulation.
+/// The prefix of the output line that reports how a case escaped the simulation.
 const ESCAPE: &str = "escape: ";
-/// The cases that need more than a node of a Rust system has, such as programs and signals.
+/// The cases that need features unavailable to a Rust node, such as child processes and signals.
 #[rustfmt::skip]
 const ESCAPING: [&str; 14] = [
     "locks", "fifos", "system_v", "shared_futex", "inherited_priority", "interruptions", "awaited_signals", "kills", "executions",
     "posix_timers", "timer_descriptors", "asynchronous_io", "restricted_paths", "idle_loops",
 ];
-/// The cases that fail in a node, as the manual says: `splice`, `sendfile` and `close_range` give the error after which libraries do
-/// without them, simulated descriptors are too high for `select`, and a bad address is a segmentation fault.
+/// The cases that are documented to fail in a node. `splice`, `sendfile` and `close_range` return errors that make
+/// libraries fall back, simulated descriptors are too high for `select`, and a bad address causes a segmentation fault.
 const FAILING: [&str; 4] = ["splices", "closing_all", "selects", "bad_addresses"];
 
-/// Calls the `main` of the library `calls.so` with the name of a case, as the software of a node.
+/// Runs the named case inside a node, by calling `main` in `calls.so`.
 fn run_in_node(library: &Path, name: &str) {
     let [library, name] =
         [library.to_str().expect("a text"), name].map(|text| CString::new(text).expect("a text"));
@@ -50,7 +51,7 @@ fn run_in_node(library: &Path, name: &str) {
     let run = || {
         let (_run, mut hosts, has_ended) = (Run::enter(1), one_host(), Rc::new(Cell::new(false)));
         let reported = Rc::clone(&has_ended);
-        // SAFETY: there are two words.
+        // SAFETY: `argv` has two entries.
         let software = move || reported.set(unsafe { main(2, [name.as_ptr(); 2].as_ptr()) } == 0);
         let mut process = Process::start(0, 0, Box::new(software));
         for now_ms in
@@ -61,7 +62,7 @@ fn run_in_node(library: &Path, name: &str) {
             hosts.begin_step(now_ms);
             process.run(now_ms);
         }
-        // Its threads must not go on.
+        // Leak the process so that its threads do not resume.
         std::mem::forget(process);
         squall_libc_shim::escape().map(|escape| escape.act)
     };
@@ -70,7 +71,7 @@ fn run_in_node(library: &Path, name: &str) {
     }
 }
 
-/// Runs a command in an empty directory. Returns the lines that show calls, and its standard error.
+/// Runs a command in an empty directory. Returns the output lines that report system calls, and its stderr.
 fn observe(command: &mut Command) -> (Vec<String>, String) {
     let directory = tempfile::tempdir().expect("a directory");
     let output = command.current_dir(directory.path()).output().expect("it runs");

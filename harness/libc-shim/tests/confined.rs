@@ -1,4 +1,4 @@
-//! The unsafe parts of a confined run: the memory of calls, the locks of the C library, and a thread that is frozen.
+//! Tests the unsafe parts of confined runs: system call buffers, libc locks and frozen threads.
 #![cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
 
 mod common;
@@ -20,7 +20,7 @@ use squall_libc_shim::{Confinement, Process, Run, Stall, confine};
 
 use common::{STACK_BYTES, one_host};
 
-/// An allocator that can get stuck, and notices a thread that enters it twice.
+/// An allocator that hangs on demand and detects reentrant calls.
 struct Watchful;
 
 #[global_allocator]
@@ -33,7 +33,7 @@ thread_local! {
     static IS_STUCK: Cell<bool> = const { Cell::new(false) };
 }
 
-// SAFETY: all memory is that of the system's allocator.
+// SAFETY: all memory comes from the system allocator.
 unsafe impl GlobalAlloc for Watchful {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
@@ -50,7 +50,7 @@ unsafe impl GlobalAlloc for Watchful {
     }
 }
 
-/// Calls a function as the software of a node, and returns its result; `None` if it has not ended in 100 simulated milliseconds.
+/// Runs a function inside a node. Returns its result, or `None` if it does not finish within 100 ms of simulated time.
 fn in_node<T: Send + 'static>(software: fn() -> T) -> Result<Option<T>, Stall> {
     let mut rules = Confinement::default();
     rules.stall_max = Duration::from_secs(2);
@@ -70,7 +70,7 @@ fn in_node<T: Send + 'static>(software: fn() -> T) -> Result<Option<T>, Stall> {
     })
 }
 
-/// Makes calls that have vectors, addresses and arrays, and returns what they have shown.
+/// Makes system calls that take `iovec`s, socket addresses and arrays, and returns their results.
 fn use_memory_of_calls() -> std::io::Result<Vec<String>> {
     let mut seen = Vec::new();
     let path = std::env::temp_dir().join(format!("squall-confined-{}", std::process::id()));
@@ -111,7 +111,7 @@ fn use_memory_of_calls() -> std::io::Result<Vec<String>> {
     let (sender, receiver) = (UdpSocket::bind("127.0.0.1:0")?, UdpSocket::bind("127.0.0.1:0")?);
     sender.connect(receiver.local_addr()?)?;
     let mut piece = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
-    // SAFETY: a message is valid with zeros, and both have one piece. The received one has room for its name.
+    // SAFETY: a zeroed message is valid, and each has one `iovec`. The received message has a buffer for its name.
     unsafe {
         let mut messages: [libc::mmsghdr; 2] = std::mem::zeroed();
         for message in &mut messages {
@@ -175,7 +175,7 @@ fn a_thread_is_frozen_within_the_allocator_without_entering_it_again() {
 
 const PAGE: usize = 4_096;
 
-/// Creates a durable file of four pages, and maps some of them for all to see.
+/// Creates a durable four-page file, and maps some of its pages with `MAP_SHARED`.
 fn map(name: &str, first: usize, pages: usize, access: i32) -> *mut u8 {
     let file =
         File::options().read(true).write(true).create(true).truncate(false).open(name).expect("a file");
@@ -188,7 +188,7 @@ fn map(name: &str, first: usize, pages: usize, access: i32) -> *mut u8 {
     }
 }
 
-/// Lets software run, and takes the power away. Returns the first byte of each page of the file `/data/a` after that.
+/// Runs `software`, then simulates a power loss. Returns the first byte of each page of `/data/a`.
 fn after_power_loss(software: fn()) -> Vec<u8> {
     let run = || {
         let (_run, mut hosts) = (Run::enter(1), one_host());
@@ -221,7 +221,7 @@ fn msync_covers_what_the_kernel_maps_in_its_range() {
     ///
     /// The pages must be mapped for writing.
     unsafe fn store(start: *mut u8, pages: usize, synced: std::ops::Range<usize>) {
-        // SAFETY: the caller promises the pages.
+        // SAFETY: the caller guarantees that the pages are writable.
         unsafe {
             start.write_bytes(7, pages * PAGE);
             assert_eq!(
@@ -256,7 +256,7 @@ fn msync_covers_what_the_kernel_maps_in_its_range() {
             ),
             (
                 || {
-                    // The address then shows another file than before.
+                    // The address now maps a different file.
                     let (start, used) = (map("/data/a", 0, 1, WRITABLE), map("/data/z", 0, 1, WRITABLE));
                     libc::mremap(start.cast(), PAGE, PAGE, libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED, used);
                     store(used, 1, 0..1);
@@ -270,7 +270,7 @@ fn msync_covers_what_the_kernel_maps_in_its_range() {
     }
 }
 
-/// An allocator that makes such a call while it starts would call itself for ever.
+/// Allocating here would recurse forever if an allocator made such a call during initialization.
 #[test]
 fn a_call_outside_of_runs_allocates_nothing_although_its_argument_looks_like_a_descriptor() {
     let before = ALLOCATIONS.get();

@@ -1,5 +1,5 @@
-//! Runs of one seed see the same time and the same randomness, within a process and between processes. Threads outside a
-//! run see those of the operating system.
+//! Runs with the same seed see the same time and randomness, within and across processes. Threads outside a run see
+//! real time and randomness.
 #![cfg(target_os = "linux")]
 #![expect(clippy::disallowed_methods, reason = "the software under test reads wall clocks")]
 #![expect(clippy::disallowed_types, reason = "the software under test iterates over hash maps")]
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use squall_libc_shim::{EPOCH_S, Run, self_check, set_time};
 
-/// Draws random numbers and reads clocks in every way that Rust software does.
+/// Generates random numbers and reads clocks through every API that Rust software commonly uses.
 fn observe() -> String {
     let order: Vec<u32> = (0..12).map(|key| (key, ())).collect::<HashMap<_, _>>().into_keys().collect();
     let mut bytes = [0; 13];
@@ -28,7 +28,7 @@ fn observe() -> String {
     )
 }
 
-/// Draws a random number as getrandom 0.2 does, which rand 0.8 and ring use.
+/// Generates a random number through `syscall`, like getrandom 0.2, which rand 0.8 and ring use.
 fn by_number() -> u64 {
     let mut number = 0_u64;
     // SAFETY: the system call writes eight bytes.
@@ -148,7 +148,7 @@ fn loops_that_wait_for_a_time_end() {
     while start.elapsed() < HOUR {
         thread::sleep(Duration::from_secs(1));
     }
-    // The kernel waits for these by its own clock: ten milliseconds, not an hour.
+    // These waits take real time in the kernel, so use ten milliseconds instead of an hour.
     let (_sender, receiver) = mpsc::channel::<()>();
     let start = Instant::now();
     assert!(receiver.recv_timeout(Duration::from_millis(10)).is_err());
@@ -164,7 +164,7 @@ fn a_run_within_a_run_panics() {
     let _inner = Run::enter(8);
 }
 
-/// Threads enter and leave runs while others start, end, wait for locks, and ask for time and randomness at their end.
+/// Threads enter and leave runs while others start, exit, wait for locks, and read time and randomness during teardown.
 #[test]
 fn many_threads_enter_and_leave_runs() {
     struct AtEnd;

@@ -1,7 +1,7 @@
-//! A small client for a browser without a window, over the DevTools protocol.
+//! A minimal DevTools protocol client for a headless browser.
 //!
-//! The protocol is JSON over a WebSocket. A client library would take minutes to compile for these few calls. Each browser
-//! has its own profile and ends with the test that started it.
+//! The protocol is JSON over a WebSocket. A client library would take minutes to compile for these few calls. Each
+//! browser has its own profile and is killed when its test ends.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -17,7 +17,7 @@ use tungstenite::stream::MaybeTlsStream;
 use tungstenite::{Message, WebSocket};
 
 const STEP: Duration = Duration::from_millis(50);
-/// The number of steps to wait: a minute in total, because test machines are busy.
+/// The maximum number of polling attempts. They add up to a minute, because test machines can be busy.
 const STEPS_MAX: usize = 1_200;
 
 /// A running browser, which is killed when this value is dropped.
@@ -31,13 +31,13 @@ pub(crate) struct Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // This fails if the browser has already ended.
+        // This fails if the browser has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// Returns the path of the browser: `$CHROMIUM`, or the one of Debian.
+/// Returns the browser's path: `$CHROMIUM`, or Debian's default location.
 fn executable() -> PathBuf {
     let path = std::env::var_os("CHROMIUM").map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);
     assert!(
@@ -74,7 +74,8 @@ impl Browser {
         }
     }
 
-    /// Calls a method of the browser, or of the page that `session` names. Events that arrive meanwhile are stored.
+    /// Calls a DevTools method on the browser, or on the page identified by `session`. Buffers events that arrive in
+    /// the meantime.
     fn call(&self, session: Option<&str>, method: &str, parameters: Value) -> Value {
         *self.calls.borrow_mut() += 1;
         let id = *self.calls.borrow();
@@ -108,7 +109,7 @@ impl Browser {
         }
         page.resize(width, height);
         let scheme = if dark { "dark" } else { "light" };
-        // Without animations, scrolling ends at once.
+        // Disable animations so that scrolling finishes immediately.
         let features = json!([
             { "name": "prefers-color-scheme", "value": scheme },
             { "name": "prefers-reduced-motion", "value": "reduce" },
@@ -132,7 +133,7 @@ fn address(file: &Path) -> String {
     panic!("the browser did not start listening: {} is missing or empty", file.display());
 }
 
-/// A page of the browser.
+/// An open browser tab.
 pub(crate) struct Page<'a> {
     browser: &'a Browser,
     session: String,
@@ -150,7 +151,7 @@ impl Page<'_> {
         self.call("Emulation.setDeviceMetricsOverride", metrics);
     }
 
-    /// Evaluates an expression.
+    /// Evaluates a JavaScript expression.
     pub(crate) fn evaluate(&self, expression: &str) -> Value {
         let parameters = json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
         let result = self.call("Runtime.evaluate", parameters);
@@ -158,7 +159,7 @@ impl Page<'_> {
         result["result"]["value"].clone()
     }
 
-    /// Evaluates an expression whose value is a text.
+    /// Evaluates a JavaScript expression that returns a string.
     pub(crate) fn text(&self, expression: &str) -> String {
         let value = self.evaluate(expression);
         value.as_str().unwrap_or_else(|| panic!("{expression} is {value}, not a text")).to_owned()
@@ -212,7 +213,7 @@ impl Page<'_> {
         own.filter_map(problem).collect()
     }
 
-    /// Saves the whole page as a picture.
+    /// Saves a full-page screenshot.
     pub(crate) fn screenshot(&self, file: &Path) {
         self.settle();
         let height = self.evaluate("document.documentElement.scrollHeight").as_f64().expect("a height");
@@ -223,7 +224,7 @@ impl Page<'_> {
         save(file, picture["data"].as_str().expect("a picture"));
     }
 
-    /// Shows the page in its style for printing, at the width of the window.
+    /// Applies the page's print stylesheet at the current window width.
     pub(crate) fn as_paper(&self) {
         self.evaluate("dispatchEvent(new Event('beforeprint'))");
         self.call("Emulation.setEmulatedMedia", json!({ "media": "print" }));

@@ -1,7 +1,8 @@
-//! The report in a real browser: counts, keyboard, links, and no errors, requests or injected markup.
+//! Tests the report in a real browser: counts, keyboard shortcuts and links, with no errors, network requests or markup
+//! injection.
 //!
-//! These tests need Chromium: `cargo test --features browser-tests --test all browser::`. They save pictures in `tmp/report`
-//! of the target directory.
+//! These tests need Chromium: `cargo test --features browser-tests --test all browser::`. They save screenshots to
+//! `tmp/report` in the target directory.
 
 mod client;
 mod picture;
@@ -14,7 +15,7 @@ use client::{Browser, Page};
 use squall::report::ReportData;
 use squall::report::render;
 
-/// Returns the directory for pages and pictures.
+/// Returns the output directory for pages and screenshots.
 fn folder() -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report");
     std::fs::create_dir_all(&folder).expect("a directory for pages and pictures");
@@ -169,7 +170,7 @@ fn filters_links_and_clicks_select_operations() {
         "document.getElementById('view-all').click(); document.getElementById('lanes').scrollIntoView()",
     );
     page.settle();
-    // The middle of the first fault lane's last third holds the delay of links between servers.
+    // The server link delay is drawn in the middle of the last third of the first fault lane.
     let corner = |side: &str| {
         page.evaluate(&format!("document.getElementById('lanes').getBoundingClientRect().{side}"))
             .as_f64()

@@ -1,4 +1,4 @@
-//! The picture of a failure in a real browser: what it draws, the moment, causes and effects, and hostile text.
+//! Tests the failure diagram in a real browser: its contents, time cursor, cause and effect highlighting, and escaping.
 
 use squall::experiment::Experiment;
 use squall::mutants::planted_failures;
@@ -62,7 +62,7 @@ fn the_keyboard_moves_the_moment_and_shows_causes_and_effects() {
     assert_ne!(text(&page, "moment-event"), answer);
     page.press("ArrowLeft");
     assert_eq!(text(&page, "moment-event"), answer);
-    // The election is a cause of the answer. The late execution comes after it.
+    // The election causally precedes the response. The late execution comes afterwards.
     let highlighted = || {
         let titles = page.text("[...document.querySelectorAll('#picture .number:not(.outside) title')].map((one) => one.textContent).join()");
         ["becomes leader", "executes"].map(|words| titles.contains(words))

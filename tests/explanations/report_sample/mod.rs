@@ -1,4 +1,4 @@
-//! An artificial run for tests of the report: a stale read from a deposed leader, with faults, leader changes and messages.
+//! A synthetic run for report tests: a stale read from a deposed leader, with faults, leader changes and messages.
 
 mod world;
 
@@ -69,7 +69,7 @@ pub(crate) fn recorded() -> ReportData {
     data
 }
 
-/// Texts that change a page which does not escape them.
+/// Strings that inject markup into a page unless they are escaped.
 pub(crate) const HOSTILE: [&str; 4] = [
     "</script><img src=x onerror=alert(1)>",
     "<!--<script>",
@@ -77,7 +77,7 @@ pub(crate) const HOSTILE: [&str; 4] = [
     "</title></style><svg onload=alert(1)>&quot;'\"`",
 ];
 
-/// Returns a run with a hostile text in every value that a run can choose.
+/// Returns a run with a malicious string in every field that a run controls.
 pub(crate) fn hostile() -> ReportData {
     let mut data = stale_read(120);
     for (position, operation) in data.operations.iter_mut().enumerate() {
@@ -186,13 +186,13 @@ fn script(operations: usize, end_us: u64) -> Vec<ReportOperation> {
     made
 }
 
-/// Formats the elements of a key as `[1, 2, 3]`, up to the last 40.
+/// Formats a key's list as `[1, 2, 3]`, keeping at most the last 40 elements.
 fn listed(last: u64) -> String {
     let words: Vec<String> = (last.saturating_sub(39).max(1)..=last).map(|value| value.to_string()).collect();
     format!("[{}]", words.join(", "))
 }
 
-/// Returns the latency and outcome of an operation that begins at this time in a run of six seconds.
+/// Returns the latency and outcome of an operation that starts at `at_ms` in a six-second run.
 fn fate(random: &mut Random, at_ms: u64) -> (u64, OperationOutcome) {
     let usual_us = 1_900 + random.below(5_000) + random.below(6_000);
     match at_ms {
@@ -248,8 +248,7 @@ fn plant(operations: &mut Vec<ReportOperation>) -> Violation {
     proof(ids)
 }
 
-/// Assigns ids in the order of invocation, and sequence numbers in the order of time. At the same time, invocations come
-/// before completions.
+/// Assigns IDs in invocation order and sequence numbers in time order. On ties, invocations come before completions.
 fn number(operations: &mut [ReportOperation]) {
     let mut ends: Vec<(u64, bool, usize)> = Vec::new();
     for (position, operation) in operations.iter_mut().enumerate() {

@@ -1,4 +1,4 @@
-//! The faults, node events and messages of the artificial run. Times are given for a run of six seconds and scaled to its
+//! Faults, node events and messages for the synthetic run. Times assume a six-second run and are scaled to the actual
 //! length.
 
 use squall::report::data::{FaultSpan, MessageCount, NodeMark, ReportTime};

@@ -1,6 +1,6 @@
-//! Reads the first line as a certificate and the rest as its history.
+//! Fuzz target that parses the first line as a certificate and the rest as its history.
 //!
-//! The verifier must refuse the proof of a verdict that the checker contradicts.
+//! The verifier must reject any proof whose verdict contradicts the checker's.
 
 #![no_main]
 

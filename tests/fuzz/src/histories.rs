@@ -1,4 +1,4 @@
-//! Reads bytes as a recorded history, and judges, proves and converts what can be read.
+//! Fuzz target that parses the input as a recorded history, then checks, verifies and converts it.
 //!
 //! The first byte chooses the format. A verdict must come with a proof that the verifier accepts, and a converted history
 //! must get the verdict of the original.
@@ -24,11 +24,11 @@ fuzz_target!(|input: &[u8]| {
     }
 });
 
-/// Returns the model and the verdict of a history, after the verifier has accepted its proof. `None` if no model fits, or if
-/// a bound was reached.
+/// Checks a history, verifies the proof, and returns the model and verdict. Returns `None` if no model fits or a limit
+/// is reached.
 fn judged(recording: &Recording<'_>, model: Option<Model>) -> Option<(Model, Verdict)> {
     let options = JudgeOptions { model, ..JudgeOptions::default() };
-    // Small histories reach all code, and keep many of them per second.
+    // Small histories reach all code paths and keep fuzzing throughput high.
     let bounds = Bounds { steps_max: 2_000, memory_bytes_max: 1 << 24, certificates: true, ..Bounds::default() };
     let judged = judge_recording(recording, &options, &bounds).ok()?;
     if judged.outcome.verdict == Verdict::Unknown {

@@ -1,13 +1,13 @@
-//! Reads bytes as a stored plan, and runs it twice if it is small.
+//! Fuzz target that parses the input as a stored plan, and runs it twice if it is small.
 //!
-//! Every plan that is accepted must run without a panic, and give the same digest again.
+//! Every accepted plan must run without panicking and produce the same digest both times.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use squall::experiment::{ClusterPlan, Experiment};
 
-/// Longer plans take too much time to be worth it.
+/// The maximum plan duration. Longer plans are too slow to fuzz.
 const DURATION_MS_MAX: u64 = 300;
 const CLIENTS_MAX: u32 = 3;
 

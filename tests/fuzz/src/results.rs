@@ -1,4 +1,4 @@
-//! Reads bytes as the files of a soak, and merges them into a new directory.
+//! Fuzz target that treats the input as a soak's result files and merges them into a new directory.
 //!
 //! The input holds `soak.json`, `seeds.jsonl` and the `run.json` of a failure, separated by zero bytes.
 

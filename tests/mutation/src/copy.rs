@@ -1,12 +1,12 @@
-//! Makes a copy of the checker, in the target directory, in which mutants can be switched on.
+//! Creates an instrumented copy of the checker in the target directory, with mutants that can be enabled at run time.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::schemata::{Mutant, with_mutants};
 
-/// The module with the switches. `SQUALL_MUTANT` has the number of the mutant that is on. With 0, none is on, and the numbers of
-/// all switches that the tests reach are appended to the file that `SQUALL_REACHED` names.
+/// The source of the module that selects mutants. `SQUALL_MUTANT` is the number of the enabled mutant. If it is 0, none
+/// is enabled, and every mutant that the tests reach is appended to the file at `SQUALL_REACHED`.
 const SWITCH: &str = r#"
 /// Mutants.
 pub mod mutation {
@@ -35,11 +35,11 @@ pub mod mutation {
 }
 "#;
 
-/// The copy of the checker.
+/// The instrumented copy of the checker.
 pub(crate) struct Copy {
-    /// The root of the copy, a workspace of its own.
+    /// The root directory of the copy, which is a separate Cargo workspace.
     pub(crate) root: PathBuf,
-    /// All mutants of the copy.
+    /// All mutants in the copy.
     pub(crate) mutants: Vec<Mutant>,
 }
 
@@ -80,7 +80,7 @@ impl Copy {
                 }
                 continue;
             }
-            // Pictures are left out.
+            // Skip binary files such as images.
             let Ok(text) = fs::read_to_string(&path) else { continue };
             let source = path.to_str().and_then(|path| path.split_once("/checker/src/"));
             let text = match source {

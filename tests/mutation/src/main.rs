@@ -1,11 +1,11 @@
 //! Mutation tests: changes each comparison, boundary and negation in the code that decides verdicts, and checks that
 //! a test fails.
 //!
-//! One build of a copy of the checker contains all mutants, each behind a switch (Untch, Offutt and Harrold,
+//! A single build of the checker contains all mutants, each behind a run-time switch (Untch, Offutt and Harrold,
 //! "Mutation analysis using mutant schemata", 1993). `survivors.txt` lists the mutants that change no verdict, with
-//! the reason. Run `cargo run` in `tests/mutation`. `SQUALL_MUTANTS=N` tries one of N mutants, and `SQUALL_MUTANTS_FROM=M`
-//! another such sample. A mutant's name decides whether it is in a sample, so a change elsewhere leaves the sample as it is.
-//! `SQUALL_MUTANTS_IN=search` takes only mutants whose names begin like that.
+//! reasons. Run `cargo run` in `tests/mutation`. `SQUALL_MUTANTS=N` samples one in N mutants, and
+//! `SQUALL_MUTANTS_FROM=M` selects a different sample. Sampling hashes the mutant's name, so unrelated changes do not
+//! affect it. `SQUALL_MUTANTS_IN=search` selects only mutants whose names have that prefix.
 
 mod copy;
 mod run;
@@ -27,7 +27,7 @@ const DECIDING: [&str; 8] = [
     "transactions/",
     "verify.rs",
 ];
-/// Parts of the names of files among them that only explain verdicts, or are tests.
+/// File name substrings that exclude a source from mutation: explanation code and tests.
 const NOT_DECIDING: [&str; 2] = ["explain", "tests"];
 
 /// Returns the mutants that change no verdict, with the reason.
@@ -38,13 +38,13 @@ fn known_survivors() -> BTreeMap<&'static str, &'static str> {
     lines.map(|line| line.rsplit_once(" :: ").expect("`mutant :: reason`")).collect()
 }
 
-/// The share of mutants that tests notice at least, not counting those that are known to change nothing.
+/// The minimum fraction of mutants that the tests must kill, excluding known equivalent mutants.
 const NOTICED_SHARE: f64 = 0.8;
 
-/// Returns false if a sample contradicts [`NOTICED_SHARE`]: with that share, so few of `tried` mutants would be noticed in
-/// less than one sample of a thousand.
+/// Returns false if a sample contradicts [`NOTICED_SHARE`], meaning that the probability of killing so few of the
+/// `tried` mutants is below 0.001.
 fn is_plausible(noticed: usize, tried: usize) -> bool {
-    // The terms of the binomial distribution, beginning with no noticed mutant.
+    // The terms of the binomial distribution, starting at zero kills.
     let mut term = (1.0 - NOTICED_SHARE).powi(i32::try_from(tried).expect("few mutants"));
     let mut sum = term;
     for (done, left) in (1..=noticed).zip((1..=tried).rev()) {
@@ -54,7 +54,7 @@ fn is_plausible(noticed: usize, tried: usize) -> bool {
     sum >= 0.001
 }
 
-/// Returns the sample, of so many, to which a mutant belongs.
+/// Assigns a mutant to one of `samples` samples by hashing its name.
 fn sample_of(name: &str, samples: usize) -> usize {
     crc32fast::hash(name.as_bytes()) as usize % samples
 }

@@ -1,5 +1,5 @@
-//! Builds the tests of the copy once, and runs them for every mutant until one fails. A module of tests that never reaches a
-//! mutant cannot notice it, and is left out.
+//! Builds the instrumented tests once, and runs them for each mutant until one fails. Test modules that never reach a
+//! mutant cannot kill it, and are skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,13 +15,14 @@ use std::time::{Duration, Instant};
 use super::copy::Copy;
 use super::schemata::Mutant;
 
-/// The tests of a module hang if they take longer than without a mutant by this factor and this time. That counts as a failure.
+/// A test module counts as hung, and therefore failed, once it exceeds its baseline time by this factor plus
+/// `SLOWER_BY_MAX`.
 const SLOWER_MAX: u32 = 4;
 const SLOWER_BY_MAX: Duration = Duration::from_secs(10);
-/// The longest time of the tests of a module without a mutant.
+/// The timeout for a test module's baseline run, with no mutant enabled.
 const TIME_MAX: Duration = Duration::from_secs(600);
-/// The test modules that run, with their numbers of random cases. Those that fail for most mutants come first. The
-/// other modules need other directories or much time, or do not check verdicts.
+/// The test modules to run and their random case counts, with those that kill the most mutants first. The remaining
+/// modules need other directories, are slow, or do not check verdicts.
 const MODULES: [(&str, u64); 12] = [
     ("boundaries", 1),
     ("zones", 20_000),
@@ -36,7 +37,7 @@ const MODULES: [(&str, u64); 12] = [
     ("rows", 2_000),
     ("models", 10_000),
 ];
-/// The number of random cases of the unit tests.
+/// The number of random cases for the unit tests.
 const UNIT_TEST_CASES: u64 = 2_000;
 
 /// The result of running the tests with a mutant.
@@ -50,7 +51,7 @@ pub(crate) enum Fate {
     Survived,
 }
 
-/// The tests of the copy.
+/// The test suite of the instrumented checker.
 pub(crate) struct Suite {
     runs: Vec<TestRun>,
     folder: PathBuf,
@@ -59,13 +60,13 @@ pub(crate) struct Suite {
 /// The tests of one module.
 struct TestRun {
     program: PathBuf,
-    /// The name of the module. Empty for all tests of the program.
+    /// The module name, or empty to run every test in the binary.
     module: String,
     /// The number of random cases.
     cases: u64,
 }
 
-/// A [`TestRun`] without a mutant.
+/// The result of a [`TestRun`] with no mutant enabled.
 struct Baseline {
     time: Duration,
     /// The numbers of the mutants whose code the tests execute.
@@ -190,7 +191,7 @@ fn side_by_side<T: Sync, R: Send>(items: &[T], call: impl Fn(&T) -> R + Sync) ->
     results.into_inner().unwrap_or_else(PoisonError::into_inner).into_values().collect()
 }
 
-/// Reads the output of the tests until one fails, they hang, or they end. `None` if they end.
+/// Reads test output until a test fails or hangs. Returns `None` if the output ends first.
 fn watch(child: &mut Child, end: Instant) -> Option<Fate> {
     let stdout = child.stdout.take().expect("it is piped");
     let (sender, receiver) = channel();

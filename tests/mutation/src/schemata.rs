@@ -12,7 +12,7 @@ use syn::{
 /// A mutant of the checker.
 #[derive(Clone, Debug)]
 pub(crate) struct Mutant {
-    /// The number of the switch.
+    /// The number that enables this mutant at run time.
     pub(crate) number: usize,
     /// The file, relative to `checker/src`.
     pub(crate) file: String,
@@ -20,7 +20,7 @@ pub(crate) struct Mutant {
     pub(crate) name: String,
 }
 
-/// Returns the source with its mutants, and adds these to `mutants`.
+/// Returns the instrumented source, and appends its mutants to `mutants`.
 pub(crate) fn with_mutants(file: &str, source: &str, mutants: &mut Vec<Mutant>) -> String {
     let mut parsed: File = syn::parse_str(source).unwrap_or_else(|error| panic!("{file}: {error}"));
     Switches { file, functions: Vec::new(), mutants }.visit_file_mut(&mut parsed);
@@ -59,7 +59,7 @@ impl Switches<'_> {
     }
 }
 
-/// Returns the changed versions of an expression.
+/// Returns the mutations of an expression.
 fn mutations(expr: &Expr) -> Vec<Expr> {
     match expr {
         Expr::Binary(binary) if !holds_let(&binary.left) && !holds_let(&binary.right) => {

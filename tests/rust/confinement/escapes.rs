@@ -1,4 +1,4 @@
-//! A node that reaches the real machine makes its run unknown, unless the trial allows that. So does a mistake in the setup.
+//! A node that accesses the real machine makes the verdict unknown, unless the trial allows it. So does a setup error.
 
 use std::cell::Cell;
 use std::io::Write;
@@ -145,10 +145,10 @@ fn a_pool_in_a_static_variable_is_named() {
         Ok(POOL.lock().expect("no panic").get_or_insert_with(start).send(())?)
     });
     assert_valid(&trial.run());
-    assert!(doubt(&trial.run()).contains("hands work to a thread of an earlier run"));
+    assert!(doubt(&trial.run()).contains("hands work to a thread from an earlier run"));
 }
 
-/// A sans-IO node that does something in each tick.
+/// A sans-IO node that calls a function on every tick.
 struct Ticking(fn());
 
 impl DrivenNode for Ticking {

@@ -1,4 +1,4 @@
-//! A node that ends its process ends only itself, and is judged like a server that does so.
+//! A node that exits terminates only itself, and is treated like a server process that exits.
 
 use std::io::Write;
 use std::sync::{Arc, Mutex};
@@ -8,7 +8,7 @@ use std::{fs, process, thread};
 use super::*;
 use crate::common::command::{self, run_test, stderr, stdout};
 
-/// Returns the message with which a trial fails.
+/// Runs a trial and returns its failure message.
 pub(super) fn failure<S: SystemUnderTest<W>, W: squall::workloads::Workload + Clone + Send>(
     trial: Trial<S, W>,
 ) -> String {
@@ -70,7 +70,8 @@ fn an_exit_on_the_thread_of_the_run_gives_no_verdict() {
     assert!(doubt(&outcome).contains("has called exit"), "{:?}", outcome.remarks);
 }
 
-/// The standard library lets only one thread of a process exit, and the program of the tests must be that one.
+/// The standard library lets only one thread call `exit`. The test binary must still be able to exit after nodes have
+/// done so.
 #[test]
 fn the_program_of_the_tests_reports_a_failure_after_nodes_have_exited() {
     if std::env::var_os("SQUALL_TEST_EXITS").is_some() {

@@ -1,4 +1,5 @@
-//! The nodes of a Rust system have simulated files, sockets and threads, and every way out of the simulation is noticed.
+//! Tests that Rust nodes get simulated files, sockets and threads, and that every escape from the simulation is
+//! detected.
 #![expect(clippy::disallowed_methods, reason = "the software under test starts threads and reads clocks")]
 #![expect(clippy::unit_arg, reason = "servers of one line end with `Ok(call())`")]
 
@@ -21,7 +22,7 @@ use squall::workloads::NoWorkload;
 
 type Served = Result<(), Box<dyn Error>>;
 
-/// Servers without clients, whose software is a function.
+/// A system with no clients, whose servers each run the given function.
 struct Servers<F>(u32, F);
 
 impl<F: AsyncFn(NodeContext) -> Served + 'static> System for Servers<F> {
@@ -36,7 +37,7 @@ impl<F: AsyncFn(NodeContext) -> Served + 'static> System for Servers<F> {
     }
 }
 
-/// Returns a short trial without faults of so many servers.
+/// Returns a short, fault-free trial with `count` servers.
 fn servers<F>(count: u32, serve: F) -> Trial<impl SystemUnderTest<NoWorkload>, NoWorkload>
 where
     F: AsyncFn(NodeContext) -> Served + Clone + Send + Sync + 'static,
@@ -47,9 +48,11 @@ where
         .seeds(0..2)
 }
 
-/// Returns true if the current test has a program to itself. Otherwise runs it so, and asserts that it passes.
+/// Returns true if the current test is running in its own process. Otherwise reruns it in one, and asserts that it
+/// passes.
 ///
-/// A test needs that if it leaves a static thread behind, because later trials of the program then doubt every hang.
+/// Tests that leave a thread in a static variable need this, because later trials in the process would then treat every
+/// hang as inconclusive.
 fn is_alone() -> bool {
     if std::env::var_os("SQUALL_TEST_ALONE").is_some() {
         return true;
@@ -63,7 +66,7 @@ fn is_alone() -> bool {
     false
 }
 
-/// Returns the reason why a run is unknown.
+/// Returns the reason for a run's unknown verdict.
 #[track_caller]
 fn doubt(outcome: &Outcome) -> &str {
     assert_eq!(
@@ -80,7 +83,7 @@ fn assert_valid(outcome: &Outcome) {
     assert_eq!(outcome.verdict, Verdict::Valid, "{:?} {:?}", outcome.violations, outcome.remarks);
 }
 
-/// Returns the values that the servers have shown in a valid run.
+/// Returns the values that the servers reported in a valid run.
 #[track_caller]
 fn shown(outcome: &Outcome) -> Vec<&str> {
     assert_valid(outcome);

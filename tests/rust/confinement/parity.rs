@@ -1,5 +1,5 @@
-//! One program runs on the real system and on a simulated host, and must see the same. It is compiled for tokio's types, and
-//! for those of `squall::host`.
+//! Runs the same program natively and on a simulated host, and compares the results. The program is compiled against
+//! both tokio's types and those in `squall::host`.
 
 use std::fmt::Debug;
 use std::io::{self, Read, Seek, Write};
@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt, Interest};
 
 use super::{servers, shown};
 
-/// The results of the calls of a program.
+/// The recorded results of a program's I/O calls.
 #[derive(Default)]
 struct Seen(Vec<String>);
 
@@ -71,7 +71,7 @@ macro_rules! common_calls {
 common_calls!(with_tokio, tokio);
 common_calls!(with_host, squall::host);
 
-/// Makes the calls that only tokio and std have.
+/// Also exercises the APIs that tokio and std provide but `squall::host` does not.
 async fn further_calls(folder: &Path, seen: &mut Seen) -> io::Result<()> {
     with_tokio(folder, seen).await?;
     let at = |path: &str| folder.join(path);
@@ -117,7 +117,7 @@ async fn further_calls(folder: &Path, seen: &mut Seen) -> io::Result<()> {
     Ok(())
 }
 
-/// Compares what a program sees on the real system with what another sees on a host.
+/// Compares one program's results on the real system with another's on a simulated host.
 fn compare(
     real: impl AsyncFn(&Path, &mut Seen) -> io::Result<()>,
     simulated: impl AsyncFn(&Path, &mut Seen) -> io::Result<()> + Clone + Send + Sync + 'static,

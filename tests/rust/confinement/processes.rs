@@ -1,4 +1,5 @@
-//! Static variables: in one process they are named as the likely mistake, and with `as_processes` each node has its own.
+//! Tests static variables. In a shared process they are reported as a likely cause of failure, and with `as_processes`
+//! each node has its own.
 
 use std::io::Write;
 use std::sync::{LazyLock, Mutex, OnceLock, mpsc};
@@ -19,14 +20,14 @@ const REMEDY: &str = "add .as_processes() to the trial";
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Starts a thread that does jobs, as a library with a global pool does.
+/// Spawns a worker thread, like a library with a global thread pool.
 fn pool() -> mpsc::Sender<Job> {
     let (sender, jobs) = mpsc::channel::<Job>();
     thread::spawn(move || jobs.into_iter().for_each(|job| job()));
     sender
 }
 
-/// Lists in a log, which a thread in a static variable writes. Its node has a name of its own.
+/// A list store whose log is written by a thread held in a static variable. Its node has a custom name.
 struct Lists {
     folder: tempfile::TempDir,
     pool: &'static LazyLock<mpsc::Sender<Job>>,
@@ -99,7 +100,7 @@ fn lists(pool: &'static LazyLock<mpsc::Sender<Job>>) -> Trial<impl SystemUnderTe
 #[test]
 fn a_static_thread_works_in_processes_and_a_lost_write_is_found_there() {
     static POOL: LazyLock<mpsc::Sender<Job>> = LazyLock::new(pool);
-    // The processes of the nodes run this test too, and must not try to simulate.
+    // The node processes also run this test, and must not start a simulation.
     let (right, wrong) = (lists(&POOL).as_processes(), lists(&POOL).bug("no-sync").as_processes());
     if !can_simulate_servers() {
         return;

@@ -12,7 +12,7 @@ use super::processes::Session;
 use super::*;
 use crate::common::needs::can_simulate_servers;
 
-/// Lists in memory, with a thread for each request. It calls the function between reading and writing them.
+/// An in-memory list store with a thread per request. It calls the given function between reading and writing a list.
 struct Lists(fn());
 
 fn answer(log: &Mutex<String>, request: &str, between: fn()) -> String {

@@ -1,4 +1,5 @@
-//! `std::fs` and `tokio::fs` use the simulated disk: a crash loses what was not synced, and the explanation names the write.
+//! `std::fs` and `tokio::fs` use the simulated disk: a crash loses unsynced data, and the explanation identifies the
+//! lost write.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
@@ -16,11 +17,11 @@ use tokio::io::AsyncWriteExt;
 use super::{Served, servers};
 use crate::common::command;
 
-/// The ways in which a server stores a counter.
+/// How the server persists its counter.
 #[derive(Clone, Copy, Debug)]
 enum Way {
     Synced,
-    /// Its buffer is flushed and synced only by a destructor.
+    /// The write buffer is flushed and fsynced only by a destructor.
     InDestructor,
     Unsynced,
     UnsyncedInTokio,
@@ -95,7 +96,7 @@ fn counter(way: Way) -> Trial<impl SystemUnderTest<NoWorkload>, NoWorkload> {
     trial(system, workloads::none()).nemesis("lose-unsynced").duration_ms(2_000).seeds(0..4).shrink_s(0)
 }
 
-/// Returns the message with which a trial fails.
+/// Runs a trial and returns its failure message.
 fn failure(trial: Trial<impl SystemUnderTest<NoWorkload>, NoWorkload>) -> String {
     let folder = command::folder();
     let trial = trial.results(folder.path());

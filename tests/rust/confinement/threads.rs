@@ -1,4 +1,5 @@
-//! Blocking work and threads take turns inside a run: time passes for them, their panics count, and runs are reproducible.
+//! Tests simulated scheduling of threads and blocking tasks: time advances, panics are reported, and runs are
+//! reproducible.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,6 @@
-//! Two servers: `n1` has the data, and `n2` answers reads from a copy while it holds a lease. `n1` changes nothing before the
-//! lease is over. Without a mistake it survives every fault; each mistake shows under one effect of faults only.
+//! A two-server lease system. `n1` owns the data, and `n2` serves reads from a copy while it holds a lease. `n1` delays
+//! writes until the lease expires. The correct version survives every fault, and each planted bug is exposed by exactly
+//! one fault effect.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -18,26 +19,26 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::checksums::{sealed, unsealed};
 
-/// The time for which `n2` may use its copy, from the moment at which it asked for it.
+/// How long `n2` may use its copy, measured from when it requested the lease.
 const LEASE: Duration = Duration::from_millis(200);
-/// The time for which `n1` changes nothing after it granted a lease. Clocks may be wrong by a tenth.
+/// How long `n1` delays writes after granting a lease. This allows for 10% clock drift.
 const GUARD: Duration = Duration::from_millis(260);
 
-/// A mistake in the handling of leases.
+/// A planted bug in lease handling.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeaseMistake {
-    /// A timer ends the lease. A server that was stopped answers the first requests before its timer fires.
+    /// Expires the lease with a timer. After a pause, the server handles requests before that timer fires.
     TrustsTimer,
-    /// The server counts the milliseconds of its lease. It notices when it was stopped, but not when it is slow.
+    /// Measures the lease by counting millisecond ticks. The server detects a pause, but not a slowdown.
     CountsTicks,
-    /// The end of the lease is a time of day, and the clocks of the servers may differ.
+    /// Uses a wall-clock expiry time, although the servers' clocks may be skewed.
     ComparesClocks,
-    /// The owner waits only as long as the lease lasts by its own clock, and the clock of the holder may be slower.
+    /// The owner waits only for the lease duration on its own clock, although the holder's clock may run slower.
     AssumesEqualRates,
 }
 
-/// Returns the [`LEASE`] and the [`GUARD`] of servers with a mistake. Only over a long lease does a wrong rate add up to more than
-/// the time that messages take.
+/// Returns the [`LEASE`] and [`GUARD`] durations for a planted bug. Clock drift exceeds message latency only over a
+/// long lease.
 fn lease_and_guard(mistake: Option<LeaseMistake>) -> (Duration, Duration) {
     if mistake == Some(LeaseMistake::AssumesEqualRates) { (4 * LEASE, 4 * LEASE) } else { (LEASE, GUARD) }
 }
@@ -48,7 +49,7 @@ type Lists = BTreeMap<String, Vec<i64>>;
 #[derive(Debug, Default)]
 pub(crate) struct LeasedCopies {
     pub(crate) mistake: Option<LeaseMistake>,
-    /// The data of `n1`, on a disk that loses nothing.
+    /// The data stored by `n1`, which survives every crash.
     disk: Rc<RefCell<Lists>>,
 }
 
@@ -64,13 +65,13 @@ struct Server {
     mistake: Option<LeaseMistake>,
     is_owner: bool,
     lists: Rc<RefCell<Lists>>,
-    /// The end of the last lease that this server granted or got.
+    /// The expiry time of the last lease that this server granted or received.
     lease_end: RefCell<Instant>,
-    /// The end of the lease as a time of day.
+    /// The lease's wall-clock expiry time, in milliseconds.
     lease_end_ms: RefCell<u128>,
-    /// The number of milliseconds that are left of the lease, as a timer counts them.
+    /// The milliseconds remaining on the lease, counted down by a timer.
     ticks_left: RefCell<u128>,
-    /// The number of changes that wait for the end of the lease.
+    /// The number of writes waiting for the lease to expire.
     waiting: RefCell<usize>,
 }
 
@@ -98,7 +99,7 @@ impl Server {
         }
     }
 
-    /// Asks `n1` for a lease again and again.
+    /// Requests leases from `n1` in a loop.
     async fn renew_lease(self: Rc<Self>) -> std::io::Result<()> {
         let socket = UdpSocket::bind("0.0.0.0:7001").await?;
         let mut buffer = vec![0; 60_000];
@@ -123,7 +124,7 @@ impl Server {
         Ok(())
     }
 
-    /// Ends the lease by a timer, as the mistakes do.
+    /// Counts down the lease with a timer, for use by the planted bugs.
     async fn count_down(self: Rc<Self>) {
         loop {
             let end = *self.lease_end.borrow();
@@ -184,7 +185,7 @@ impl Server {
     }
 }
 
-/// Sends a request to a server, and returns the answer.
+/// Sends a request to a server and returns the response.
 async fn ask(server: &str, request: &str) -> std::io::Result<String> {
     let mut stream = BufReader::new(TcpStream::connect((server, 7_000)).await?);
     stream.write_all(format!("{request}\n").as_bytes()).await?;
@@ -216,7 +217,7 @@ impl System for LeasedCopies {
             mistake: self.mistake,
             is_owner,
             lists: if is_owner { Rc::clone(&self.disk) } else { Rc::default() },
-            // A lease of an earlier start may not be over.
+            // A lease granted before the restart may still be valid.
             lease_end: RefCell::new(
                 Instant::now() + if is_owner { lease_and_guard(self.mistake).1 } else { Duration::ZERO },
             ),
@@ -241,7 +242,7 @@ impl System for LeasedCopies {
         }
     }
 
-    /// Most pauses strike the leader, so the holder of the lease has this role.
+    /// Reports the lease holder as the leader, because most pauses target the leader.
     fn role(&self, node: &NodeName) -> Option<Cow<'static, str>> {
         (node.as_str() == "n2").then(|| "leader".into())
     }
@@ -251,7 +252,7 @@ impl System for LeasedCopies {
     }
 }
 
-/// A client of one server, with a connection for each operation.
+/// A client that opens a new connection to its server for each operation.
 #[derive(Debug)]
 pub(crate) struct LeaseClient(String);
 

@@ -1,6 +1,6 @@
-//! Three servers with the same log: `n1` answers clients, and the others are its mirrors. An append counts when all three have
-//! synced it. Without a mistake they survive every fault, also the damage of one disk; each mistake shows under one kind of
-//! damage only.
+//! A log replicated on three servers. `n1` serves clients, and the other two mirror it. An append commits once all
+//! three have fsynced it. The correct version survives every fault, including corruption of one disk, and each planted
+//! bug is exposed by exactly one kind of corruption.
 
 use std::error::Error;
 use std::io;
@@ -20,15 +20,15 @@ use tokio::time::{sleep, timeout};
 
 use super::checksums::{sealed, unsealed};
 
-/// The time after which a server gives up a connection.
+/// The connection timeout.
 const PATIENCE: Duration = Duration::from_millis(600);
 
-/// A mistake in the recovery of `n1`. A correct server asks its mirrors at every start, and takes the longest log.
+/// A planted bug in `n1`'s recovery. A correct server queries its mirrors on every start and adopts the longest log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecoveryMistake {
-    /// The server asks only if its log is missing or damaged. A log that has lost its last records looks intact.
+    /// The server queries its mirrors only if its log is missing or corrupt, although a truncated log looks intact.
     TrustsIntactLog,
-    /// The server checks that the last record is complete, but it checks no checksums.
+    /// The server checks that the last record is complete, but does not verify checksums.
     SkipsChecksums,
     /// A server without a log believes that the cluster is new.
     TrustsEmptyDisk,
@@ -48,7 +48,7 @@ enum Found {
     Intact,
 }
 
-/// Returns the records of the log up to the first damaged one. Each is `KEY=ELEMENT`.
+/// Returns the log's records up to the first corrupt one. Each has the form `KEY=ELEMENT`.
 async fn read_log(is_trusted: bool) -> (Vec<String>, Found) {
     let Ok(bytes) = fs::read("/data/log").await else { return (Vec::new(), Found::Missing) };
     let mut records = Vec::new();
@@ -61,7 +61,7 @@ async fn read_log(is_trusted: bool) -> (Vec<String>, Found) {
     (records, Found::Intact)
 }
 
-/// Replaces the log, and returns its file. A disk error ends the server.
+/// Replaces the log and returns its file. Panics on a disk error.
 async fn write_log(records: &[impl AsRef<str>]) -> File {
     let mut log = File::create("/data/log.new").await.expect("the disk works");
     append(&mut log, records).await;
@@ -70,7 +70,7 @@ async fn write_log(records: &[impl AsRef<str>]) -> File {
     log
 }
 
-/// Appends records to the log, and syncs it. A disk error ends the server.
+/// Appends records to the log and fsyncs it. Panics on a disk error.
 async fn append(log: &mut File, records: &[impl AsRef<str>]) {
     let lines: String = records.iter().map(|record| sealed(record.as_ref()) + "\n").collect();
     log.write_all(lines.as_bytes()).await.expect("the disk works");
@@ -116,7 +116,7 @@ async fn mirror() -> io::Result<()> {
     }
 }
 
-/// Tells `n1` the records of this mirror, takes its records in their place, and then appends what it sends.
+/// Sends this mirror's log to `n1`, replaces it with `n1`'s log, and then appends each record that `n1` sends.
 async fn follow(mut primary: Connection) -> io::Result<()> {
     primary.send(&read_log(false).await.0.join(" ")).await?;
     let mut log = write_log(&primary.receive().await?.split_whitespace().collect::<Vec<_>>()).await;
@@ -135,7 +135,7 @@ struct Session {
 }
 
 impl Session {
-    /// Gives all three servers the longest of their logs.
+    /// Copies the longest log to all three servers.
     async fn recover(mistake: Option<RecoveryMistake>) -> io::Result<Self> {
         let (mut records, found) = read_log(mistake == Some(RecoveryMistake::SkipsChecksums)).await;
         let ignores_mirrors = matches!(
@@ -167,7 +167,7 @@ impl Session {
         Ok(())
     }
 
-    /// Answers clients until a mirror fails. `KEY=` reads a list, and `KEY=ELEMENT` appends to it.
+    /// Serves clients until a mirror fails. `KEY=` reads a list, and `KEY=ELEMENT` appends to it.
     async fn serve(mut self) -> io::Result<()> {
         let listener = TcpListener::bind("0.0.0.0:7000").await?;
         let (sender, mut requests) = mpsc::unbounded_channel();
@@ -210,7 +210,7 @@ impl System for Mirrors {
             return Ok(mirror().await?);
         }
         loop {
-            // After an error of a connection, only a new session can tell what the mirrors have.
+            // After a connection error, the mirrors' state is unknown until a new session recovers it.
             if let Ok(session) = Session::recover(self.mistake).await {
                 let _ = session.serve().await;
             }
@@ -223,7 +223,7 @@ impl System for Mirrors {
     }
 }
 
-/// A client of `n1`, with a connection for each operation.
+/// A client that opens a new connection to `n1` for each operation.
 #[derive(Debug)]
 pub(crate) struct MirrorsClient;
 

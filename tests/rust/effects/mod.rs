@@ -1,9 +1,9 @@
-//! What software on simulated hosts sees under each fault, shown by mistakes that one effect alone reveals.
+//! Tests each fault's effect on simulated hosts, using planted bugs that only that effect exposes.
 //!
-//! Each mistake fails under all faults. It passes when the faults with its effect are taken out of the same plans, and the
-//! same software without the mistake passes under all of them. The tests run short samples with few kinds of faults;
-//! `SQUALL_EFFECT_SEEDS=300 cargo test --test all effects:: -- --nocapture` runs so many seeds of all faults, and prints in
-//! how many of them each mistake was found.
+//! Each bug must be found with all faults enabled, and must stay hidden when the faults with its effect are removed
+//! from the same plans. The correct software must pass all of these plans. By default, the tests run short samples with
+//! a few fault kinds. `SQUALL_EFFECT_SEEDS=300 cargo test --test all effects:: -- --nocapture` runs 300 seeds with all
+//! faults, and prints how many of them found each bug.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,10 +24,10 @@ use leases::{LeaseMistake, LeasedCopies};
 use mirrors::{Mirrors, RecoveryMistake};
 use store::{Mistake, Store};
 
-/// The number of seeds of a sample in which a mistake must be found.
+/// The number of seeds within which the short sample must find a bug.
 const SAMPLE_SEEDS: u64 = 40;
 
-/// Replaces a fault by one without some effect; `None` if nothing is left of it.
+/// A function that removes one effect from a fault, or returns `None` to drop the fault entirely.
 type Replace = fn(&Fault) -> Option<Fault>;
 
 /// Leaves every fault as it is.
@@ -35,8 +35,8 @@ fn every_fault(fault: &Fault) -> Option<Fault> {
     Some(fault.clone())
 }
 
-/// Returns true if a run is invalid. `replace` changes the faults of its plan. A system of three servers must also survive
-/// the damage of one disk.
+/// Returns true if a run is invalid after `replace` is applied to its faults. A three-server system must also survive
+/// corruption of one disk.
 fn fails<S>(
     system: &(impl Fn() -> S + Clone + Send + Sync + 'static),
     nemesis: &str,
@@ -58,7 +58,7 @@ where
         replaced.map(|fault| planned.fault = fault).is_some()
     });
     let options = RunOptions { simulator: Simulator::Tokio, ..RunOptions::default() };
-    // On ext4, the next sync of the log would cover the name of the log.
+    // On ext4, the log's next fsync would also persist its directory entry.
     let mut rules = squall::trial::TrialRules::default();
     rules.has_strict_disks = true;
     system.run_by(&append(2), &plan, options, &rules).verdict > Verdict::Vacuous
@@ -90,8 +90,8 @@ where
     found.len()
 }
 
-/// Checks that a mistake is found, that only this effect reveals it, and that the same runs pass without it. `effect` names
-/// faults that have the effect, for the sample.
+/// Asserts that a bug is found, that only one effect exposes it, and that the same runs pass without the bug. `effect`
+/// lists the faults with that effect to use in the short sample.
 fn check<S, F>(name: &str, effect: &str, flawed: F, correct: F, without: Replace)
 where
     F: Fn() -> S + Clone + Send + Sync + 'static,
@@ -113,7 +113,7 @@ fn unless(is_removed: bool, fault: &Fault) -> Option<Fault> {
     (!is_removed).then(|| fault.clone())
 }
 
-/// Replaces the losses of all crashes.
+/// Sets the disk loss mode of a crash fault.
 fn with_loss(fault: &Fault, new: DiskLoss) -> Fault {
     let mut fault = fault.clone();
     if let Fault::Process(
@@ -128,14 +128,14 @@ fn with_loss(fault: &Fault, new: DiskLoss) -> Fault {
     fault
 }
 
-/// Replaces losses of power by ends of processes.
+/// Replaces power losses with process crashes.
 fn without_power_loss(fault: &Fault) -> Option<Fault> {
     unless(["lose-unsynced", "torn-write"].contains(&fault.name()), &with_loss(fault, DiskLoss::Nothing))
 }
 
-/// Replaces ends of processes by losses of power.
+/// Replaces process crashes with power losses.
 fn without_process_crash(fault: &Fault) -> Option<Fault> {
-    // These errors end the process, too.
+    // These errors also crash the process.
     unless(["failed-sync", "disk-full"].contains(&fault.name()), &with_loss(fault, DiskLoss::Unsynced))
 }
 

@@ -1,5 +1,5 @@
-//! A server that keeps lists in a log on its disk, and clients that repeat their requests until it answers. Without a mistake
-//! it survives every fault. Each mistake is one that real software has, and shows under one effect of faults only.
+//! A list server with an on-disk log, and clients that retry until it responds. The correct version survives every
+//! fault. Each planted bug occurs in real software, and is exposed by exactly one fault effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -19,39 +19,39 @@ use tokio::time::{sleep, timeout};
 
 use super::checksums::{sealed, unsealed};
 
-/// The time after which a client repeats its request.
+/// The timeout after which a client retries its request.
 const PATIENCE: Duration = Duration::from_millis(60);
 
-/// The time within which every message arrives if no fault acts on its link.
+/// The maximum message latency on a fault-free link.
 const TRANSIT: Duration = Duration::from_millis(30);
 
-/// A mistake of the server or its clients.
+/// A planted bug in the server or its clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
-    /// A client believes that a request has arrived, because the server has answered heartbeats before and after it, without a
-    /// restart.
+    /// A client assumes that a request arrived because the server acknowledged heartbeats before and after it, without
+    /// restarting.
     TrustsHeartbeats,
-    /// The server recognizes requests that a client repeats, but not those that the network doubles.
+    /// The server deduplicates client retries, but not requests that the network duplicates.
     AcceptsDuplicates,
-    /// The server recognizes the last request of a client, but not older ones that arrive late.
+    /// The server deduplicates a client's latest request, but not older requests that arrive late.
     AcceptsOldRequests,
-    /// Nothing checks whether a datagram is damaged.
+    /// Datagrams are not checked for corruption.
     NoChecksum,
-    /// The server forgets a request soon after it has written the answer.
+    /// The server forgets a request soon after sending the response.
     ForgetsAnswered,
     /// A client believes that a request had no effect, because the connection was reset.
     TrustsResets,
-    /// The server answers before the log is synced.
+    /// The server responds without fsyncing the log.
     NeverSyncs,
-    /// The server never syncs the directory in which its log is.
+    /// The server never fsyncs the log's parent directory.
     NeverSyncsDirectory,
-    /// The server goes on after a sync has failed.
+    /// The server continues after a failed fsync.
     IgnoresFailedSyncs,
-    /// The server answers if a sync takes longer than 30 ms.
+    /// The server responds without waiting for an fsync that takes longer than 30 ms.
     GivesUpSlowSyncs,
     /// The server reads the last record of its log without checking that it is complete.
     TrustsTornTail,
-    /// The server goes on after a write has failed.
+    /// The server continues after a failed write.
     IgnoresFullDisk,
 }
 
@@ -63,26 +63,26 @@ pub(crate) struct Store {
     pub(crate) tcp: bool,
 }
 
-/// The last request of a client that took effect.
+/// A client's most recently applied request.
 #[derive(Clone, Copy, Debug)]
 struct Session {
     sequence: u64,
     attempt: u64,
 }
 
-/// The state of the server, which follows from its log.
+/// The server's state, which is rebuilt from its log.
 #[derive(Debug)]
 struct State {
     lists: BTreeMap<String, Vec<String>>,
     sessions: BTreeMap<u64, Session>,
     log: File,
-    /// The number of earlier starts.
+    /// The number of times that the server has restarted.
     boot: u64,
     mistake: Option<Mistake>,
 }
 
 impl State {
-    /// Reads the log, and writes it anew: what an earlier process could not sync may be in memory only.
+    /// Replays and rewrites the log, because data that the previous process failed to fsync may exist only in memory.
     async fn open(mistake: Option<Mistake>, boot: u64) -> io::Result<Self> {
         let bytes = fs::read("/data/log").await.unwrap_or_default();
         let mut kept = String::new();
@@ -131,7 +131,7 @@ impl State {
         last.sequence == sequence || last.sequence > sequence && !self.has(Mistake::AcceptsOldRequests)
     }
 
-    /// Carries out a request and returns the answer.
+    /// Executes a request and returns the response.
     async fn handle(&mut self, request: &str) -> Result<String, Box<dyn Error>> {
         let words: Vec<&str> = request.split(' ').collect();
         match words[..] {
@@ -178,7 +178,7 @@ async fn serve_datagrams(mut state: State) -> Result<(), Box<dyn Error>> {
         let reply = match unsealed(&text, state.has(Mistake::NoChecksum)) {
             Some(request) => {
                 state.handle(request).await.unwrap_or_else(|error| match error.downcast::<io::Error>() {
-                    // The log is no longer reliable: only a new start can tell what is in it.
+                    // The log's contents are unknown until the server restarts.
                     Ok(error) => panic!("the log failed: {error}"),
                     Err(_) => "? damaged".into(),
                 })
@@ -208,7 +208,7 @@ async fn serve_stream(stream: TcpStream, state: &Mutex<State>) -> io::Result<()>
     while stream.read_line(&mut line).await? > 0 {
         let reply = state.lock().await.handle(line.trim_end()).await;
         let reply = reply.unwrap_or_else(|error| panic!("the log failed: {error}"));
-        // Another node would be asked here. The server may crash before it answers.
+        // Stands in for a call to another node. The server may crash before it responds.
         sleep(Duration::from_millis(3)).await;
         stream.write_all(format!("{reply}\n").as_bytes()).await?;
         if state.lock().await.has(Mistake::ForgetsAnswered) {
@@ -244,13 +244,13 @@ impl System for Store {
     }
 }
 
-/// A client, which repeats a request until it is answered. The harness ends it after a second.
+/// A client that retries each request until it gets a response. The harness times it out after one second.
 #[derive(Debug)]
 pub(crate) struct StoreClient {
     store: Store,
     id: u64,
     sequence: u64,
-    /// The number of damaged datagrams that the client has noticed.
+    /// The number of corrupt datagrams that the client has detected.
     damaged: u64,
     socket: UdpSocket,
     stream: Option<BufReader<TcpStream>>,
@@ -261,7 +261,7 @@ impl StoreClient {
         self.store.mistake == Some(mistake)
     }
 
-    /// Repeats a request until the server answers. `request` gets the number of the attempt.
+    /// Retries a request until the server responds. `request` receives the attempt number.
     async fn exchange(&mut self, request: impl Fn(u64) -> String) -> Result<String, OpError> {
         self.sequence += 1;
         for attempt in 0.. {
@@ -273,7 +273,7 @@ impl StoreClient {
             };
             match reply {
                 Ok(Ok(Some(reply))) => {
-                    // The next request must not overtake the last repetition of this one.
+                    // The next request must not overtake the last retry of this one.
                     if attempt > 0 {
                         sleep(TRANSIT).await;
                     }
@@ -314,7 +314,7 @@ impl StoreClient {
         for step in 0..3 {
             let beat = format!("beat-{sequence}-{step}");
             boots.insert(self.send_datagram(&beat, &beat, PATIENCE).await?);
-            // The request follows the first heartbeat. After the second one, the client waits for a late answer.
+            // The request follows the first heartbeat. After the second, the client waits for a late response.
             let reply = match step {
                 0 => self.send_datagram(request, &sequence, TRANSIT).await?,
                 1 => self.receive_datagram(&sequence, PATIENCE * 12).await?,
@@ -337,7 +337,7 @@ impl StoreClient {
         self.receive_datagram(tag, patience).await
     }
 
-    /// Waits for the answer whose first word is `tag`, and returns the rest of it.
+    /// Waits for the response that starts with `tag`, and returns the rest of it.
     async fn receive_datagram(&mut self, tag: &str, patience: Duration) -> io::Result<Option<String>> {
         let mut buffer = [0; 1_000];
         while let Ok(received) = timeout(patience, self.socket.recv_from(&mut buffer)).await {

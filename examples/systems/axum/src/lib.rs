@@ -1,4 +1,5 @@
-//! An HTTP service that keeps lists in a write-ahead log, with axum, `tokio::net` and `tokio::fs`. It knows nothing of Squall.
+//! An HTTP service that stores lists in a write-ahead log, built on axum, `tokio::net` and `tokio::fs`. It does not
+//! depend on Squall.
 //!
 //! `GET /KEY` returns a list, and `POST /KEY/ELEMENT` appends to it.
 
@@ -17,12 +18,13 @@ use tokio::sync::{Mutex, Notify};
 
 struct Store {
     lists: HashMap<String, Vec<i64>>,
-    /// `None` after a disk error: only a new start can tell what is in the file.
+    /// `None` after a disk error, because the file's contents are unknown until the service restarts.
     log: Option<File>,
 }
 
 impl Store {
-    /// Reads the log up to a torn line, and writes it anew: after a failed sync, a part of it may be in the page cache only.
+    /// Replays the log up to the first torn line and rewrites it, because after a failed fsync some of it may exist
+    /// only in the page cache.
     async fn open() -> io::Result<Self> {
         let bytes = if fs::try_exists("log").await? { fs::read("log").await? } else { Vec::new() };
         let (mut lists, mut log) = (HashMap::<String, Vec<i64>>::new(), File::create("log.new").await?);
@@ -50,7 +52,7 @@ impl Store {
     }
 }
 
-/// Tokio writes in the background, and only `flush` reports that this has failed.
+/// Flushes and fsyncs a file. Tokio writes in the background, and only `flush` reports write errors.
 async fn sync(file: &mut File) -> io::Result<()> {
     file.flush().await?;
     file.sync_all().await
@@ -62,7 +64,7 @@ struct Service {
     is_cancellable: bool,
 }
 
-/// Serves on port 8080 until the disk fails. `is_cancellable` switches on a common mistake: see the handler `append`.
+/// Serves on port 8080 until the disk fails. `is_cancellable` enables a common bug; see the `append` handler.
 pub async fn serve(is_cancellable: bool) -> io::Result<()> {
     let service =
         Arc::new(Service { store: Mutex::new(Store::open().await?), failed: Notify::new(), is_cancellable });
@@ -95,7 +97,7 @@ async fn append(
         service.failed.notify_one();
         StatusCode::INTERNAL_SERVER_ERROR
     };
-    // A handler is dropped when its client disconnects. If that happens during the sync, the element is in the log but not in
-    // the list. A task of its own always finishes.
+    // A handler is dropped when its client disconnects. If that happens during the fsync, the element is in the log but
+    // not in the list. A spawned task always runs to completion.
     if is_cancellable { work.await } else { tokio::spawn(work).await.expect("no panic") }
 }

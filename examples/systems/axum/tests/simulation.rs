@@ -1,5 +1,5 @@
-//! An unchanged axum service with hyper's pooling client; run it with `squall test`. With the planted bug, a client that
-//! disconnects cancels its append half-way.
+//! Tests an unmodified axum service with hyper's pooling client; run it with `squall test`. With the planted bug, a
+//! client disconnect cancels an append halfway through.
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ impl System for Service {
     }
 
     async fn connect(self: Rc<Self>, node: NodeName, _: ProcessId) -> Result<Session, OpError> {
-        // The HTTP client gets an address, because it would ask the real resolver for a name.
+        // Pass an IP address, because the HTTP client would look up a host name with the real resolver.
         let address = lookup_host((node.as_str(), 8080)).await?.next().expect("an address");
         Ok(Session { http: legacy::Client::builder(TokioExecutor::new()).build_http(), address })
     }

@@ -1,4 +1,5 @@
-//! A server of lists that keeps them in an embedded store, redb, SQLite or sled, behind `spawn_blocking`. It knows nothing of Squall.
+//! A list server backed by an embedded database (redb, SQLite or sled) behind `spawn_blocking`. It does not depend on
+//! Squall.
 
 use std::error::Error;
 use std::io;
@@ -14,9 +15,9 @@ const LISTS: redb::TableDefinition<&str, String> = redb::TableDefinition::new("l
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-/// A store of lists. A list is a text of elements with spaces between them.
+/// A storage backend for lists. Each list is a string of space-separated elements.
 pub trait Store: Sized + Send + 'static {
-    /// Opens the store. Unless it `is_durable`, a commit does not wait for the disk.
+    /// Opens the store. If `is_durable` is false, commits do not wait for the disk.
     fn open(is_durable: bool) -> Result<Self>;
     fn get(&self, key: &str) -> Result<String>;
     fn append(&self, key: &str, element: &str) -> Result<()>;
@@ -26,7 +27,8 @@ pub struct Redb(redb::Database, redb::Durability);
 
 impl Store for Redb {
     fn open(is_durable: bool) -> Result<Self> {
-        // A power loss while redb creates its file leaves one that it does not open, so the file gets its name afterwards.
+        // A power loss during creation leaves a file that redb cannot open, so create it under a temporary name and
+        // rename it.
         if !std::fs::exists("lists.redb")? {
             std::fs::File::create("lists.new")?;
             let transaction = redb::Database::create("lists.new")?.begin_write()?;
@@ -89,7 +91,7 @@ impl Store for Sled {
     fn open(is_durable: bool) -> Result<Self> {
         let db = sled::open("lists.sled")?;
         db.flush()?;
-        // sled does not sync its settings, and does not open without them.
+        // sled does not fsync its configuration file, but cannot open without it.
         for path in ["lists.sled/conf", "lists.sled/db", "lists.sled", "."] {
             std::fs::File::open(path)?.sync_all()?;
         }
@@ -111,7 +113,8 @@ impl Store for Sled {
     }
 }
 
-/// Answers one request per connection: `KEY` reads a list, and `KEY ELEMENT` appends to it. Ends at an error of the store.
+/// Serves one request per connection: `KEY` reads a list, and `KEY ELEMENT` appends to it. Returns on the first storage
+/// error.
 pub async fn serve<S: Store>(is_durable: bool) -> Result<()> {
     let store = Arc::new(Mutex::new(Some(spawn_blocking(move || S::open(is_durable)).await??)));
     let (listener, mut connections) = (TcpListener::bind(("0.0.0.0", PORT)).await?, JoinSet::new());
@@ -124,7 +127,7 @@ pub async fn serve<S: Store>(is_durable: bool) -> Result<()> {
     }
 }
 
-/// Answers a request. The store is `None` after its first error.
+/// Handles a request. The store is `None` after its first error.
 async fn answer<S: Store>(store: Arc<Mutex<Option<S>>>, mut stream: TcpStream) -> Result<()> {
     let Ok(request) = read_line(&mut stream).await else { return Ok(()) };
     let reply = spawn_blocking(move || -> Result<String> {
@@ -141,7 +144,7 @@ async fn answer<S: Store>(store: Arc<Mutex<Option<S>>>, mut stream: TcpStream) -
     Ok(())
 }
 
-/// Sends a request to a server, and returns the answer.
+/// Sends a request to a server and returns the response.
 pub async fn ask(host: &str, request: String) -> io::Result<String> {
     let mut stream = TcpStream::connect((host, PORT)).await?;
     stream.write_all((request + "\n").as_bytes()).await?;

@@ -1,4 +1,5 @@
-//! redb, SQLite and sled behind `spawn_blocking`; `cargo test` is enough. With the planted bug, a commit does not wait for the disk.
+//! Tests redb, SQLite and sled behind `spawn_blocking`, with plain `cargo test`. With the planted bug, commits do not
+//! wait for the disk.
 
 use std::error::Error;
 use std::marker::PhantomData;
@@ -70,7 +71,7 @@ fn sqlite_must_be_durable() {
     lists::<Sqlite>().bug("not-durable").seeds(0..10).assert_valid();
 }
 
-/// sled keeps its threads in static variables, so each node needs a process of its own.
+/// sled keeps its threads in static variables, so each node needs its own process.
 #[test]
 fn sled_survives_crashes() {
     lists::<Sled>().as_processes().seeds(0..4).assert_valid();

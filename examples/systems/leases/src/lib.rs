@@ -1,4 +1,4 @@
-//! A service that grants a lease to one worker at a time, over UDP. It knows nothing of Squall.
+//! A UDP service that grants a lease to one worker at a time. It does not depend on Squall.
 
 use std::io;
 use std::time::{Duration, SystemTime};
@@ -7,15 +7,15 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep, timeout};
 
 const PORT: u16 = 7_000;
-/// The time for which a worker uses a lease, from the moment at which it has asked for it.
+/// How long a worker may use a lease, measured from when it sent the request.
 const LEASE: Duration = Duration::from_millis(200);
-/// The time after which the service grants the lease again. It is longer, because clocks may run at different rates.
+/// How long the service waits before granting the lease again. This exceeds `LEASE` to allow for clock drift.
 const EXPIRY: Duration = Duration::from_millis(400);
 
-/// Grants the lease. With `uses_wall_clock`, a clock that jumps ends a lease early.
+/// Runs the lease service. If `uses_wall_clock` is true, a clock jump can expire a lease early.
 pub async fn grant(uses_wall_clock: bool) -> io::Result<()> {
     let socket = UdpSocket::bind(("0.0.0.0", PORT)).await?;
-    // A lease from before a crash may still run.
+    // A lease granted before a crash may still be valid.
     let (mut granted, mut request) = ((Instant::now(), SystemTime::now()), [0; 8]);
     loop {
         let (_, worker) = socket.recv_from(&mut request).await?;
@@ -27,10 +27,10 @@ pub async fn grant(uses_wall_clock: bool) -> io::Result<()> {
     }
 }
 
-/// Asks a service for the lease again and again. Calls `hold` with each lease, and waits for it; the lease ends after that time.
+/// Requests the lease in a loop. After each grant, calls `hold` with the remaining lease time and awaits it.
 pub async fn work(service: &str, hold: impl AsyncFn(Duration)) -> io::Result<()> {
     loop {
-        // A new port gets no late answer to an earlier request.
+        // Use a new port to avoid receiving a late reply to an earlier request.
         let (socket, asked) = (UdpSocket::bind("0.0.0.0:0").await?, Instant::now());
         socket.send_to(b"acquire!", (service, PORT)).await?;
         match timeout(LEASE / 10, socket.recv(&mut [0; 8])).await {

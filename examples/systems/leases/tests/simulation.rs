@@ -1,4 +1,5 @@
-//! A trial without clients, which an invariant judges. With the planted bug, the service measures leases by its wall clock.
+//! A trial that has no clients and checks an invariant instead. With the planted bug, the service times leases with its
+//! wall clock.
 
 use std::cell::{Cell, RefCell};
 use std::error::Error;
@@ -41,7 +42,7 @@ impl System for Leases {
         Err(Violation::new("lease", "two-holders", format!("{one} and {other} both hold the lease")))
     }
 
-    /// Requires progress: a service that grants nothing would keep the invariant.
+    /// Requires progress, since a service that grants nothing trivially satisfies the invariant.
     fn settled(&self) -> Result<(), Violation> {
         (self.grants.get() > 1).then_some(()).ok_or(Violation::new("lease", "idle", "no lease was granted"))
     }

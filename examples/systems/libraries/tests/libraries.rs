@@ -1,4 +1,4 @@
-//! Widely used libraries run on simulated hosts as they are. Run this with `squall test`.
+//! Tests that popular libraries run unmodified on simulated hosts. Run this with `squall test`.
 
 use std::cell::Cell;
 use std::error::Error;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 type Served = Result<(), Box<dyn Error>>;
 
-/// A server on n1, and a client on n2 that must end without an error.
+/// A server on n1, and a client on n2 that must finish without an error.
 struct Pair<S, C> {
     server: S,
     client: C,

@@ -1,4 +1,4 @@
-//! A replicated log on OmniPaxos. This is the code that the library demands of every user: a storage, and a configuration.
+//! A replicated log built on OmniPaxos, with the storage and configuration that the library requires.
 
 use std::cell::RefCell;
 use std::fmt::Debug;
@@ -10,7 +10,7 @@ use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, Storag
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
 
-/// An entry of the log.
+/// A log entry.
 #[derive(Clone, Debug)]
 pub struct Command<T>(pub T);
 
@@ -18,7 +18,7 @@ impl<T: Clone + Debug> Entry for Command<T> {
     type Snapshot = NoSnapshot;
 }
 
-/// A change of the durable state.
+/// An update to the durable state.
 #[derive(Clone, Debug)]
 pub enum Change<T> {
     /// Replaces the log from this index on.
@@ -28,7 +28,7 @@ pub enum Change<T> {
     Decided(usize),
 }
 
-/// A replica. After each call of the library, make its changes durable, then send its messages and execute its commands.
+/// A replica. After each library call, persist its changes, then send its messages and execute its commands.
 pub struct ReplicatedLog<T: Clone + Debug> {
     pub paxos: OmniPaxos<Command<T>, Journal<T>>,
     changes: Rc<RefCell<Vec<Change<T>>>>,
@@ -83,7 +83,7 @@ impl<T: Clone + Debug> ReplicatedLog<T> {
     }
 }
 
-/// The state of a replica in memory, and its changes that are not on the disk yet. It has no snapshots and one configuration.
+/// A replica's in-memory state and its unpersisted changes. Snapshots and reconfiguration are not supported.
 pub struct Journal<T> {
     log: Vec<Command<T>>,
     promise: Option<Ballot>,

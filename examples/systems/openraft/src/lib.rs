@@ -1,6 +1,6 @@
-//! A replicated store of lists on openraft, with `tokio::net` and `tokio::fs`. It knows nothing of Squall.
+//! A replicated list store built on openraft, `tokio::net` and `tokio::fs`. It does not depend on Squall.
 //!
-//! The library demands a log, a state machine and a network of every user. This store has no snapshots.
+//! openraft requires a log, a state machine and a network implementation. This store does not support snapshots.
 
 mod lists;
 mod log;
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub use lists::Lists;
 pub use network::{Answer, Connection, serve};
 
-/// The command of a client. It returns the list of a key, or appends an element to it.
+/// A client command that reads the list at a key or appends an element to it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Command {
     pub key: String,

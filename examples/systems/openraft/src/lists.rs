@@ -1,4 +1,4 @@
-//! The state machine. It lives in memory, and the log rebuilds it after a restart.
+//! The in-memory state machine, which is rebuilt from the log after a restart.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,7 @@ use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMe
 
 use crate::{Command, Types};
 
-/// The lists of one replica. Copies share them.
+/// One replica's lists. Clones share the same lists.
 #[derive(Clone, Default)]
 pub struct Lists {
     pub by_key: Arc<Mutex<BTreeMap<String, Vec<i64>>>>,

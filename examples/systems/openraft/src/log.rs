@@ -1,4 +1,4 @@
-//! The log and the vote of a replica: in memory, and as a file with one line of JSON for each change.
+//! A replica's log and vote, kept in memory and persisted as one JSON line per change.
 
 use std::fmt::Debug;
 use std::io;
@@ -17,7 +17,7 @@ use crate::Types;
 enum Change {
     Vote(VoteOf<Types>),
     Append(Vec<EntryOf<Types>>),
-    /// Keeps so many entries.
+    /// Truncates the log to this many entries.
     Truncate(usize),
 }
 
@@ -27,7 +27,7 @@ struct State {
     entries: Vec<EntryOf<Types>>,
 }
 
-/// The copy of the log in memory.
+/// The in-memory copy of the log.
 #[derive(Clone, Default)]
 pub struct Memory(Arc<Mutex<State>>);
 
@@ -44,7 +44,8 @@ pub struct Log {
 }
 
 impl Log {
-    /// Reads the file up to a torn line, and writes it anew: after a failed sync, a part of it may be in the page cache only.
+    /// Replays the file up to the first torn line and rewrites it, because after a failed fsync some of it may exist
+    /// only in the page cache.
     pub async fn open(syncs_entries: bool) -> io::Result<Self> {
         let bytes = if fs::try_exists("log").await? { fs::read("log").await? } else { Vec::new() };
         let mut log = Self { memory: Memory::default(), file: File::create("log.new").await?, syncs_entries };

@@ -1,4 +1,4 @@
-//! Requests of clients and of other replicas: lines of JSON over TCP.
+//! The transport for client and peer requests: newline-delimited JSON over TCP.
 
 use std::error::Error;
 use std::io;
@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use crate::{Command, Raft, Types};
 
 const PORT: u16 = 7_000;
-/// The time after which a request fails.
+/// The request timeout.
 const TIMEOUT: Duration = Duration::from_millis(400);
 
 #[derive(Serialize, Deserialize)]
@@ -31,16 +31,16 @@ enum Request {
     Execute(Command),
 }
 
-/// The answer to a command.
+/// The response to a command.
 #[derive(Serialize, Deserialize)]
 pub enum Answer {
     /// The list after the command.
     List(Vec<i64>),
-    /// The replica does not lead, and has done nothing. It may know the number of the leader.
+    /// The replica is not the leader and did not execute the command. Contains the leader's ID, if known.
     NotLeader(Option<u64>),
 }
 
-/// Answers requests until the replica stops, for example after an error of its disk.
+/// Serves requests until the replica stops, for example after a disk error.
 pub async fn serve(raft: Raft) -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
     let changes = raft.wait(None);
@@ -70,7 +70,7 @@ async fn answer(raft: Raft, stream: TcpStream) -> Result<(), Box<dyn Error + Sen
     Ok(())
 }
 
-/// A connection to a replica. It is opened again after an error.
+/// A connection to a replica that reconnects after an error.
 pub struct Connection {
     host: String,
     stream: Option<BufReader<TcpStream>>,
@@ -102,7 +102,7 @@ impl Connection {
     }
 }
 
-/// The other replicas.
+/// Creates connections to the other replicas.
 pub struct Peers;
 
 impl RaftNetworkFactory<Types> for Peers {

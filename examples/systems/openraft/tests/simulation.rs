@@ -1,4 +1,5 @@
-//! An unchanged store on openraft; run it with `squall test`. With the planted bug, entries count as durable without a sync.
+//! Tests an unmodified openraft store; run it with `squall test`. With the planted bug, entries are reported as durable
+//! without an fsync.
 
 use std::borrow::Cow;
 use std::cell::RefCell;

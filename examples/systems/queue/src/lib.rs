@@ -1,4 +1,4 @@
-//! A queue of jobs with a log. It knows nothing of Squall.
+//! A job queue backed by a log. It does not depend on Squall.
 
 use std::collections::VecDeque;
 use std::io;
@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 const PORT: u16 = 7_000;
 
-/// Carries out a request: `claim` takes the oldest job, and any other line is a new job. Returns the answer.
+/// Executes a request and returns the response. `claim` takes the oldest job; any other line adds a job.
 fn execute(jobs: &mut VecDeque<String>, request: &str) -> String {
     if request != "claim" {
         jobs.push_back(request.into());
@@ -18,7 +18,7 @@ fn execute(jobs: &mut VecDeque<String>, request: &str) -> String {
     jobs.pop_front().unwrap_or_default()
 }
 
-/// Answers one request per connection. Unless it `syncs_claims`, a job may be handed out again after a power loss.
+/// Serves one request per connection. If `syncs_claims` is false, a job may be handed out again after a power loss.
 pub async fn serve(syncs_claims: bool) -> io::Result<()> {
     let mut log = File::options().create(true).append(true).open("log").await?;
     let mut lines = fs::read_to_string("log").await?;
@@ -45,7 +45,7 @@ pub async fn connect(host: &str) -> io::Result<TcpStream> {
     TcpStream::connect((host, PORT)).await
 }
 
-/// Sends a request, and returns the answer.
+/// Sends a request and returns the response.
 pub async fn ask(mut stream: TcpStream, request: String) -> io::Result<String> {
     stream.write_all((request + "\n").as_bytes()).await?;
     read_line(&mut stream).await

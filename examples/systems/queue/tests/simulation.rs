@@ -1,4 +1,4 @@
-//! Operations of one's own. With the planted bug, the server does not sync a claim.
+//! An example of custom operations. With the planted bug, the server does not fsync a claim.
 mod spec;
 use spec::{Jobs, Op};
 use squall::prelude::*;

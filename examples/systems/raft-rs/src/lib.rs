@@ -1,13 +1,13 @@
-//! A replicated log on raft-rs, the Raft library of TiKV. This is the code that the library demands of every user.
+//! A replicated log built on raft-rs, TiKV's Raft library, with the glue code that the library requires.
 
 use raft::eraftpb::{Entry, HardState, Message};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode};
 
-/// A change of the durable state.
+/// An update to the durable state.
 pub type Record = (Option<HardState>, Vec<Entry>);
 
-/// A step that the caller must carry out before the next one.
+/// An action that the caller must complete before starting the next one.
 pub enum Step {
     Send(Message),
     /// Make a record durable.
@@ -25,7 +25,7 @@ pub fn start(id: u64, voters: Vec<u64>, records: impl Iterator<Item = Record>) -
         .expect("a valid configuration")
 }
 
-/// Returns the steps that are due, in the order that the library prescribes.
+/// Returns the pending steps, in the order that the library requires.
 pub fn steps(node: &mut RawNode<MemStorage>) -> Vec<Step> {
     let mut steps = Vec::new();
     while node.has_ready() {

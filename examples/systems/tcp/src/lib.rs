@@ -1,4 +1,4 @@
-//! A small replicated store of lists over plain TCP. It knows nothing of Squall.
+//! A small replicated list store over plain TCP. It does not depend on Squall.
 //!
 //! The first host owns the data, and sends the others a copy of each list that changes. The others forward requests to it.
 
@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 const PORT: u16 = 7_379;
-/// The time after which a request fails.
+/// The request timeout.
 const TIMEOUT: Duration = Duration::from_millis(400);
 
 struct Server {
@@ -25,13 +25,14 @@ struct Server {
     reads_copies: bool,
 }
 
-/// Runs the server on `hosts[index]`. With `reads_copies`, it answers reads from its copy, which may be stale.
+/// Runs the server on `hosts[index]`. If `reads_copies` is true, it serves reads from its local copy, which may be
+/// stale.
 pub async fn serve(index: usize, hosts: Vec<String>, reads_copies: bool) -> io::Result<()> {
     let stored =
         if fs::try_exists("lists").await? { fs::read_to_string("lists").await? } else { String::new() };
     let lists = stored.lines().filter_map(|line| line.split_once(' '));
     let lists = lists.map(|(key, list)| (key.into(), list.into())).collect();
-    // The last process may have ended before its change was durable.
+    // The previous process may have crashed before its change was durable.
     save(&lists).await?;
     let server = Arc::new(Server { is_owner: index == 0, hosts, lists: Mutex::new(lists), reads_copies });
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
@@ -40,7 +41,7 @@ pub async fn serve(index: usize, hosts: Vec<String>, reads_copies: bool) -> io::
     }
 }
 
-/// Replaces the file of all lists, atomically and durably.
+/// Atomically and durably replaces the file that stores the lists.
 async fn save(lists: &HashMap<String, String>) -> io::Result<()> {
     let text: String = lists.iter().map(|(key, list)| format!("{key} {list}\n")).collect();
     let mut file = File::create("lists.new").await?;
@@ -79,7 +80,7 @@ impl Server {
     }
 }
 
-/// Sends one line to a server, `get KEY` or `append KEY ELEMENT`, and returns the line that it answers.
+/// Sends `get KEY` or `append KEY ELEMENT` to a server and returns the response line.
 pub async fn request(host: String, line: String) -> io::Result<String> {
     let exchange = async {
         let mut stream = TcpStream::connect((host, PORT)).await?;

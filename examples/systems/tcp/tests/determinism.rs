@@ -1,4 +1,4 @@
-//! Under `squall test`, software repeats its runs although it decides by chance in every common way.
+//! Runs under `squall test` are deterministic, even if the software uses every common source of randomness.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -13,7 +13,7 @@ use squall::workloads::{Client, OpError, append};
 use squall::{NodeContext, NodeName, System};
 use tokio::net::UdpSocket;
 
-/// Servers that send each other what they have drawn. The digest of a run covers every byte of a message.
+/// Servers that send each other random values. The run's digest covers every byte of every message.
 struct Dice;
 
 impl System for Dice {

@@ -1,4 +1,4 @@
-//! `squall test` skips hosts that have nothing to do. Their tasks must still run at exactly the right times.
+//! `squall test` skips idle hosts. Their tasks must still run at exactly the right times.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -22,12 +22,12 @@ impl Links for Slow {
     }
 }
 
-/// The time of the simulation, and the events of the software with their times, in milliseconds.
+/// The current simulated time and a log of timestamped events. Times are in milliseconds.
 #[derive(Default)]
 struct Log {
     now_ms: u64,
     events: Vec<(&'static str, u64)>,
-    /// The number of times that the runtime has waited.
+    /// The number of times that the runtime has parked.
     parks: u64,
 }
 
@@ -35,7 +35,7 @@ fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// Waits in every way that tokio has, and logs the end of each wait.
+/// Exercises each of tokio's waiting primitives, and logs when each wait ends.
 async fn wait_in_every_way(log: Arc<Mutex<Log>>) -> std::io::Result<()> {
     let began = Instant::now();
     let note = |event| {

@@ -1,4 +1,5 @@
-//! An unchanged TCP server; run it with `squall test`. With the planted bug, servers answer reads from their copies.
+//! Tests an unmodified TCP server; run it with `squall test`. With the planted bug, servers serve reads from their
+//! local copies.
 
 use std::error::Error;
 use std::rc::Rc;
@@ -65,7 +66,7 @@ fn tcp_must_not_read_copies() {
     store().bug("reads-copies").shrink_s(5).assert_valid();
 }
 
-/// A project may take a type from either place.
+/// A project may import these types from either Squall or tokio.
 #[test]
 fn the_types_of_the_hosts_are_those_of_tokio() {
     use std::any::TypeId;

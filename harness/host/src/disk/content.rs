@@ -1,4 +1,4 @@
-//! The bytes of a file, in pages that copies share. A page that is missing or short ends in zeros, so holes cost nothing.
+//! File contents, stored in copy-on-write pages. Missing or short pages read as zeros, so holes use no memory.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -8,19 +8,20 @@ use squall_durability::PAGE_BYTES;
 /// The bytes of one page.
 pub(super) type Page = Rc<Vec<u8>>;
 
-/// The bytes of a file.
+/// The contents of a sparse file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     pub(super) length: u64,
     pages: BTreeMap<u64, Page>,
 }
 
-/// Converts a number of bytes that are in memory.
+/// Converts an in-memory byte count to `usize`.
 pub(super) fn index(bytes: u64) -> usize {
-    usize::try_from(bytes).expect("the bytes fit the memory")
+    usize::try_from(bytes).expect("the byte count fits in usize")
 }
 
-/// Splits `count` bytes from the place `at` into pieces: the page, the place in it, the place among the bytes, and the length.
+/// Splits `count` bytes at file offset `at` along page boundaries. Yields the page number, the offset in the page, the
+/// offset in the buffer, and the length.
 fn pieces(at: u64, count: usize) -> impl Iterator<Item = (u64, usize, usize, usize)> {
     let mut done = 0;
     std::iter::from_fn(move || {
@@ -32,12 +33,12 @@ fn pieces(at: u64, count: usize) -> impl Iterator<Item = (u64, usize, usize, usi
 }
 
 impl Content {
-    /// Returns the number of bytes that the file takes on the disk.
+    /// Returns the disk space allocated to the file, in bytes.
     pub(super) fn used_bytes(&self) -> u64 {
         self.pages.len() as u64 * PAGE_BYTES
     }
 
-    /// Returns the places of the pages that are no holes.
+    /// Returns the byte offsets of the allocated pages, skipping holes.
     pub(super) fn written_pages(&self) -> Vec<u64> {
         self.pages.keys().map(|page| page * PAGE_BYTES).collect()
     }
@@ -46,7 +47,7 @@ impl Content {
         self.pages.contains_key(&page)
     }
 
-    /// Fills the beginning of `buffer`, and returns the number of bytes.
+    /// Reads from offset `at` into `buffer`, and returns the number of bytes read.
     pub(super) fn read(&self, at: u64, buffer: &mut [u8]) -> usize {
         let count = index(self.length.saturating_sub(at).min(buffer.len() as u64));
         for (page, from, to, length) in pieces(at, count) {
@@ -78,7 +79,7 @@ impl Content {
         self.length = length;
     }
 
-    /// Returns a page, up to the end of the file.
+    /// Returns the contents of a page, stopping at the end of the file.
     pub(super) fn page(&self, page: u64) -> Page {
         let length = index(self.length.saturating_sub(page * PAGE_BYTES).min(PAGE_BYTES));
         let mut copy = self.pages.get(&page).cloned().unwrap_or_default();
@@ -88,7 +89,7 @@ impl Content {
         copy
     }
 
-    /// Takes the first `bytes` of a page.
+    /// Overwrites the start of a page with the first `bytes` bytes of `copy`.
     pub(super) fn put_page(&mut self, page: u64, copy: Page, bytes: u64) {
         let count = copy.len().min(index(bytes));
         if count == copy.len() && self.pages.get(&page).is_none_or(|old| old.len() <= count) {
@@ -98,7 +99,7 @@ impl Content {
         }
     }
 
-    /// Flips one of the bits that were written.
+    /// Flips a random bit in the file's stored data.
     pub(super) fn flip_bit(&mut self, mut pick: impl FnMut(u64) -> u64) {
         let mut bit = index(pick(self.pages.values().map(|page| page.len() as u64 * 8).sum()));
         for page in self.pages.values_mut() {
@@ -109,7 +110,7 @@ impl Content {
         }
     }
 
-    /// Returns true if the file has written bytes.
+    /// Returns true if the file contains any data other than holes.
     pub(super) fn has_bytes(&self) -> bool {
         self.pages.values().any(|page| !page.is_empty())
     }

@@ -1,4 +1,4 @@
-//! The latest changes of a disk with their places in the software, so that a power loss can name those that it undoes.
+//! Logs recent disk changes with their source locations, so that a power loss can report which changes it discarded.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Display};
@@ -9,19 +9,19 @@ use super::Inode;
 use super::content::{Content, index};
 use super::tree::Tree;
 
-/// The number of changes that are kept.
+/// The maximum number of changes kept in the log.
 const CHANGES_MAX: usize = 4_096;
-/// The number of files whose lost changes are described.
+/// The maximum number of files for which lost changes are reported.
 const FILES_MAX: usize = 3;
-/// The words for a write that only a destructor has made.
+/// The message fragment for a write that was still buffered at the crash and was flushed only by a destructor.
 const UNWRITTEN: &str = "which was still in its memory";
 
-/// Returns the place in the software that runs now. Its text is empty if the place is unknown.
+/// Returns the current source location in the software under test. An unknown location displays as an empty string.
 pub type Locate = fn() -> Rc<dyn Display>;
 
 #[derive(Debug)]
 enum Act {
-    /// A write. No sync makes it durable after one has failed for it.
+    /// A file write. Once an fsync has failed for it, no later fsync makes it durable.
     Write {
         file: Inode,
         bytes: Range<u64>,
@@ -33,18 +33,18 @@ enum Act {
     },
 }
 
-/// The latest changes of a disk. It is empty without a way to find their places.
+/// A log of recent disk changes. It stays empty unless `locate` is set.
 #[derive(Default)]
 pub(super) struct ChangeLog {
     pub(super) locate: Option<Locate>,
     changes: VecDeque<(u64, Act, Rc<dyn Display>)>,
-    /// The number of all changes so far.
+    /// The total number of changes so far.
     pub(super) last: u64,
-    /// The latest name of each file.
+    /// The most recent path of each file.
     paths: BTreeMap<Inode, String>,
-    /// The place at which each open file got its first handle.
+    /// The source location where each open file's first handle was opened.
     openings: BTreeMap<Inode, Rc<dyn Display>>,
-    /// True if only destructors write to the disk.
+    /// True for a scratch disk, which only receives writes from destructors after a crash.
     is_scratch: bool,
 }
 
@@ -84,17 +84,17 @@ impl ChangeLog {
         }
     }
 
-    /// Notes that a file gets its first handle.
+    /// Records that the first handle to a file was opened.
     pub(super) fn note_open(&mut self, file: Inode) {
         self.openings.extend(self.locate.map(|locate| (file, locate())));
     }
 
-    /// Notes that a file has lost its last handle.
+    /// Records that the last handle to a file was closed.
     pub(super) fn note_close(&mut self, file: Inode) {
         self.openings.remove(&file);
     }
 
-    /// Notes the end of a sync that covers the writes to a part of a file up to the change `last`.
+    /// Records the completion of an fsync that covers writes to the byte range `part`, up to change number `last`.
     pub(super) fn note_sync(&mut self, synced: Inode, part: &Range<u64>, last: u64, is_failure: bool) {
         self.changes.retain_mut(|(number, act, _)| match act {
             Act::Write { file, bytes, has_failed }
@@ -110,7 +110,8 @@ impl ChangeLog {
         });
     }
 
-    /// Empties the log. Describes the changes that a power loss has undone: the first of each file, with the number of the others.
+    /// Drains the log and describes the changes that a power loss discarded: the first for each file, plus a count of
+    /// the rest.
     pub(super) fn take_lost(&mut self, before: &mut Tree, after: &mut Tree) -> Vec<String> {
         let mut lost = std::mem::take(&mut self.changes);
         lost.retain(|(_, act, _)| match act {
@@ -128,10 +129,10 @@ impl ChangeLog {
         self.describe(lost)
     }
 
-    /// Returns a log for the disk on which the destructors of crashed software write.
+    /// Returns a log for the scratch disk that receives writes from destructors after a crash.
     ///
-    /// A destructor runs wherever the software has last waited, which says nothing about a buffered write. So each write has the
-    /// place at which its file was opened.
+    /// A destructor runs wherever the software last blocked, which is unrelated to the buffered write. Each write is
+    /// therefore attributed to the location where its file was opened.
     pub(super) fn scratch(&self) -> Self {
         Self {
             locate: self.locate,
@@ -142,7 +143,7 @@ impl ChangeLog {
         }
     }
 
-    /// Empties the log of such a disk, and describes its writes.
+    /// Drains a scratch disk's log and describes its writes.
     pub(super) fn take_unwritten(&mut self) -> Vec<String> {
         let mut writes = std::mem::take(&mut self.changes);
         writes.retain(|(_, act, _)| matches!(act, Act::Write { .. }));
@@ -156,7 +157,7 @@ impl ChangeLog {
             let path = self.path_of(&act);
             let is_write = |act: &Act| matches!(act, Act::Write { .. });
             lost.retain(|(_, other, _)| self.path_of(other) != path || is_write(other) != is_write(&act));
-            // The directories above a file may have random names.
+            // Omit the parent directories, which may have random names.
             let name = path.rsplit('/').next().unwrap_or_default().escape_debug();
             let what = match &act {
                 Act::Write { bytes, .. } => {

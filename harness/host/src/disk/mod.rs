@@ -1,7 +1,7 @@
-//! The disk of one host: files and directories in memory, and its faults.
+//! A host's simulated disk: an in-memory file system with fault injection.
 //!
-//! Software sees every change at once. The journal of `squall-durability` decides when a change is durable, and what a power loss
-//! leaves. Programs under test have the same rules.
+//! Changes are visible to the software immediately. The `squall-durability` journal determines when a change becomes
+//! durable and what survives a power loss. The same rules apply to unmodified programs under the tracer.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,86 +19,86 @@ use log::ChangeLog;
 pub use log::Locate;
 use tree::{File, Tree};
 
-/// The number of an inode.
+/// An inode number.
 pub type Inode = u64;
 
-/// The number of bytes that fit on a disk. Holes in files take none.
+/// The disk capacity in bytes. Holes in sparse files do not count towards it.
 const CAPACITY_BYTES: u64 = 1 << 30;
 
 /// The effect of a power loss on changes that were not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// Some of the last changes are lost.
+    /// Some of the most recent unsynced changes are lost.
     Unsynced,
-    /// As `Unsynced`, and the first lost write to a file is torn: only its beginning is there, or zeros follow it.
+    /// Like `Unsynced`, but the first lost write to a file is torn: only a prefix survives, possibly followed by zeros.
     Torn,
 }
 
-/// The faults of a disk that are active.
+/// The faults that are currently active on a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFaults {
-    /// The extra time of each sync, in milliseconds.
+    /// The latency added to each fsync, in milliseconds.
     pub sync_delay_ms: u64,
-    /// Every sync fails.
+    /// Every fsync fails.
     pub syncs_fail: bool,
-    /// Every sync reports success and keeps nothing.
+    /// Every fsync reports success without persisting anything.
     pub syncs_lie: bool,
     /// Every write fails, as on a full disk.
     pub is_full: bool,
 }
 
-/// The settings of the disks of a run.
+/// The configuration shared by all disks in a run.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct DiskConfig {
-    /// True for the rules of POSIX, false for those of ext4.
+    /// True to provide only POSIX durability guarantees, false to provide those of ext4.
     pub is_strict: bool,
-    /// The directory in which relative paths begin; empty for the root.
+    /// The base directory for relative paths. Empty means the root.
     pub working_directory: String,
-    /// The way to find the places of changes, if power losses are to name them.
+    /// Captures the source location of each change. If set, a power loss reports the changes that it discards.
     pub locate: Option<Locate>,
 }
 
-/// The size and the kind of what a path names.
+/// The size and type of a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Metadata {
-    /// The number of bytes in a file.
+    /// The file size in bytes.
     pub length: u64,
     /// True for a directory.
     pub is_directory: bool,
 }
 
-/// The disk of one host.
+/// A host's simulated disk.
 #[derive(Debug)]
 pub struct Disk {
     tree: Tree,
     journal: Journal<Tree>,
     log: ChangeLog,
-    /// The number of handles of each open file.
+    /// The number of open handles to each file.
     open: BTreeMap<Inode, usize>,
-    /// The writes that software has handed to a background task: the file, the place if it is not the end, and the bytes.
+    /// Pending background writes, as the inode, the offset (`None` to append) and the data.
     deferred: Vec<(Inode, Option<u64>, Vec<u8>)>,
-    /// True if a file may have lost its last name.
+    /// True if a file's last link may have been removed, so that garbage collection is needed.
     has_garbage: bool,
-    /// The number of bytes that certainly still fit.
+    /// A lower bound on the free space, in bytes.
     room_bytes: u64,
     pub(crate) faults: DiskFaults,
-    /// The number of operations that a fault has changed, since the last call of `take_strikes`.
+    /// The number of operations affected by a fault since the last call to `take_strikes`.
     strikes: u64,
-    /// True if the software has got an error from a fault since its start.
+    /// True if the software has received an injected disk error since it started.
     pub(crate) has_failed: bool,
-    /// The changes that the last power loss has undone, in words.
+    /// Human-readable descriptions of the changes that the last power loss discarded.
     pub(crate) lost: Vec<String>,
 }
 
-/// A sync that has begun and takes some time.
+/// An fsync in progress.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncTicket {
     inode: Inode,
-    /// The first byte that the sync covers, and the one behind its last page.
+    /// The byte range that the fsync covers. The end is exclusive and rounded up to a page boundary.
     bytes: (u64, u64),
-    /// The last change that the sync covers.
+    /// The sequence number of the last change that the fsync covers.
     pub(crate) covers: u64,
     ticket: squall_durability::SyncTicket,
 }
@@ -127,25 +127,27 @@ impl Disk {
         }
     }
 
-    /// Returns a copy for the destructors of software that has crashed. Its syncs fail, so that nothing is acknowledged.
+    /// Returns a scratch copy of the disk for destructors that run after a crash. Its fsyncs fail, so that nothing is
+    /// acknowledged.
     pub(crate) fn scratch(&self) -> Self {
         let faults = DiskFaults { syncs_fail: true, ..DiskFaults::default() };
         Self { faults, log: self.log.scratch(), ..Self::with_tree(self.tree.clone(), self.journal.rules()) }
     }
 
-    /// Takes the writes to such a copy as the loss of the crash, if the disk itself has lost no write: they were in a buffer.
+    /// Reports the writes to a scratch disk as buffered data lost in the crash, unless this disk has already lost a
+    /// write.
     pub(crate) fn note_unwritten(&mut self, mut scratch: Self) {
         if !self.lost.iter().any(|lost| lost.starts_with("the write")) {
             self.lost.extend(scratch.log.take_unwritten());
         }
     }
 
-    /// Stops to record the places of changes, because the run is over.
+    /// Stops recording the source locations of changes. Called when the run is over.
     pub(crate) fn forget_places(&mut self) {
         self.log.locate = None;
     }
 
-    /// Calls `act` with the real file system below this disk.
+    /// Calls `act` with this disk overlaid on the real file system.
     pub fn over_real_files<R>(&mut self, act: impl FnOnce(&mut Self) -> R) -> R {
         self.tree.sees_real_files = true;
         let result = act(self);
@@ -153,12 +155,12 @@ impl Disk {
         result
     }
 
-    /// Returns the path of a real file whose bytes are not on this disk.
+    /// Returns the real path behind an inode, if its contents have not yet been copied to this disk.
     pub fn real_path(&self, inode: Inode) -> Option<&Path> {
         self.tree.files.get(&inode)?.real.as_deref()
     }
 
-    /// Copies the bytes of a real file to this disk, on which they are durable.
+    /// Copies a real file's contents to this disk and marks them durable.
     pub fn copy_real_file(&mut self, inode: Inode, path: &str) -> io::Result<()> {
         self.log.note_path(inode, path);
         let file = self.file(inode)?;
@@ -169,7 +171,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Adds a handle of a file, which keeps its bytes even without a name.
+    /// Registers an open handle, which keeps the file's contents alive even if the file is unlinked.
     pub fn open(&mut self, inode: Inode) {
         if !self.open.contains_key(&inode) {
             self.log.note_open(inode);
@@ -177,7 +179,7 @@ impl Disk {
         *self.open.entry(inode).or_default() += 1;
     }
 
-    /// Removes a handle of a file.
+    /// Releases an open file handle.
     pub fn close(&mut self, inode: Inode) {
         if let Some(handles) = self.open.get_mut(&inode) {
             *handles -= 1;
@@ -192,29 +194,29 @@ impl Disk {
         self.tree.files.get_mut(&inode).ok_or_else(|| io::ErrorKind::IsADirectory.into())
     }
 
-    /// Returns the size and the kind of an inode.
+    /// Returns the size and file type of an inode.
     pub fn metadata(&self, inode: Inode) -> Metadata {
         let file = self.tree.files.get(&inode);
         Metadata { length: file.map_or(0, |file| file.current.length), is_directory: file.is_none() }
     }
 
-    /// Returns the places of the pages of a file that are no holes.
+    /// Returns the byte offsets of a file's allocated pages, skipping holes.
     pub fn written_pages(&self, inode: Inode) -> Vec<u64> {
         self.tree.files.get(&inode).map(|file| file.current.written_pages()).unwrap_or_default()
     }
 
-    /// Reads from a place of a file. Returns the number of bytes, which is 0 at the end.
+    /// Reads from offset `at`. Returns the number of bytes read, which is 0 at the end of the file.
     pub fn read(&mut self, inode: Inode, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
         Ok(self.file(inode)?.current.read(at, buffer))
     }
 
-    /// Writes to a place of a file, or to its end. Returns the place behind the written bytes.
+    /// Writes at offset `at`, or appends if it is `None`. Returns the offset just past the written bytes.
     pub fn write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<u64> {
         self.check_room(bytes.len() as u64)?;
         self.store(inode, at, bytes)
     }
 
-    /// Writes like [`write`](Self::write), but also to a full disk: the bytes have their room already.
+    /// Like [`write`](Self::write), but succeeds on a full disk because the space is already reserved.
     pub fn store(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<u64> {
         let content = &mut self.file(inode)?.current;
         let at = at.unwrap_or(content.length);
@@ -225,7 +227,7 @@ impl Disk {
         Ok(written.end)
     }
 
-    /// Takes a write that reaches the file only with [`land_writes`](Self::land_writes).
+    /// Queues a write, which [`land_writes`](Self::land_writes) later applies to the file.
     pub(crate) fn defer_write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<()> {
         self.check_room(bytes.len() as u64)?;
         self.deferred.push((inode, at, bytes.into()));
@@ -236,9 +238,9 @@ impl Disk {
         Ok(())
     }
 
-    /// Carries out the deferred writes to one file, or to all.
+    /// Applies the deferred writes for the file `only`, or for all files if it is `None`.
     pub(crate) fn land_writes(&mut self, only: Option<Inode>) {
-        // The log has them with their places.
+        // These writes are already logged with their source locations.
         let locate = self.log.locate.take();
         for (inode, at, bytes) in std::mem::take(&mut self.deferred) {
             if only.is_none_or(|only| only == inode) {
@@ -250,7 +252,7 @@ impl Disk {
         self.log.locate = locate;
     }
 
-    /// Cuts a file off, or extends it with a hole.
+    /// Truncates a file, or extends it with a hole.
     pub fn set_len(&mut self, inode: Inode, length: u64) -> io::Result<()> {
         let before = self.file(inode)?.current.length;
         if length > before {
@@ -282,7 +284,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Begins to sync bytes of a file, or a directory.
+    /// Starts an fsync of a directory, or of a byte range in a file.
     pub(crate) fn begin_sync(
         &mut self,
         inode: Inode,
@@ -295,7 +297,7 @@ impl Disk {
         Ok(SyncTicket { inode, bytes, covers: self.log.last, ticket })
     }
 
-    /// Ends a sync: what it covers is durable now.
+    /// Completes an fsync. On success, the changes that it covers become durable.
     pub fn finish_sync(&mut self, SyncTicket { inode, bytes, covers, ticket }: SyncTicket) -> io::Result<()> {
         self.strikes += u64::from(self.faults.syncs_fail || self.faults.syncs_lie);
         if self.faults.syncs_fail {
@@ -315,8 +317,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Loses the power: some of the changes that were not synced are gone. `pick` returns a random number below its argument.
-    /// Returns true if software has written to the disk.
+    /// Simulates a power loss, discarding some unsynced changes. `pick` returns a random number below its argument.
+    /// Returns true if the software has written to the disk.
     pub(crate) fn lose_power(&mut self, loss: Loss, mut pick: impl FnMut(u64) -> u64) -> bool {
         let mut before = self.log.locate.map(|_| self.tree.clone());
         let tearing = if loss == Loss::Torn { Tearing::Bytes } else { Tearing::None };
@@ -327,7 +329,7 @@ impl Disk {
         self.log.last > 0
     }
 
-    /// Closes all files, because the process has ended.
+    /// Closes all files when the process terminates.
     pub(crate) fn close_all(&mut self) {
         self.open.clear();
         self.deferred.clear();
@@ -346,7 +348,7 @@ impl Disk {
         });
     }
 
-    /// Flips one bit of a file. Returns false if there is none.
+    /// Flips one bit in a random file. Returns false if no file contains data.
     pub(crate) fn flip_bit(&mut self, mut pick: impl FnMut(u64) -> u64) -> bool {
         self.remove_unreachable();
         let files = self.tree.files.iter().filter(|(_, file)| file.current.has_bytes());
@@ -370,7 +372,7 @@ impl Disk {
         std::mem::replace(self, empty).log.last > 0
     }
 
-    /// Returns the number of operations that faults have changed since the last call.
+    /// Returns the number of operations affected by faults since the last call, and resets the count.
     pub(crate) fn take_strikes(&mut self) -> u64 {
         std::mem::take(&mut self.strikes)
     }

@@ -1,4 +1,4 @@
-//! The calls that look names up or change them, with the errors of Linux.
+//! Path lookup and directory operations, which return the same errors as Linux.
 
 use std::io::{self, ErrorKind};
 
@@ -6,23 +6,23 @@ use super::tree::{File, NameChange};
 use super::{Disk, Inode, Metadata};
 
 impl Disk {
-    /// Returns what a path names.
+    /// Resolves a path to its inode.
     pub fn find(&mut self, path: &str) -> io::Result<Inode> {
         self.tree.find(path)
     }
 
-    /// Returns the absolute path without `.` and `..` of something that exists.
+    /// Returns the absolute form of an existing path, with `.` and `..` resolved.
     pub fn canonicalize(&mut self, path: &str) -> io::Result<String> {
         Ok(format!("/{}", self.tree.walk(path)?.1.join("/")))
     }
 
-    /// Returns the names in a directory, in the order of the alphabet, each with what it names.
+    /// Returns the name, inode and metadata of each directory entry, sorted by name.
     pub fn list(&mut self, directory: Inode) -> io::Result<Vec<(String, Inode, Metadata)>> {
         let entries = self.tree.list(directory)?.into_iter();
         Ok(entries.map(|(name, inode)| (name, inode, self.metadata(inode))).collect())
     }
 
-    /// Returns the number of names that a file has.
+    /// Returns the number of hard links to a file.
     pub fn links(&self, inode: Inode) -> usize {
         self.tree.links(inode)
     }
@@ -36,7 +36,7 @@ impl Disk {
         self.log.note_names(act, path, named);
     }
 
-    /// Gives a new name to the inode that `create` returns.
+    /// Adds a directory entry at `path` for the inode that `create` returns.
     fn add_name(&mut self, path: &str, create: impl FnOnce(&mut Self) -> Inode) -> io::Result<Inode> {
         if self.tree.find(path).is_ok() {
             return Err(ErrorKind::AlreadyExists.into());
@@ -58,7 +58,7 @@ impl Disk {
         self.add_name(path, |disk| disk.tree.add_directory()).map(drop)
     }
 
-    /// Gives a file another name.
+    /// Creates a hard link to a file.
     pub fn link(&mut self, from: &str, to: &str) -> io::Result<()> {
         let inode = self.tree.find(from)?;
         if self.metadata(inode).is_directory {
@@ -67,7 +67,7 @@ impl Disk {
         self.add_name(to, |_| inode).map(drop)
     }
 
-    /// Checks that an inode can lose its name, as a file or as a directory.
+    /// Checks that an inode can be removed with `rmdir` if `is_directory` is true, or with `unlink` otherwise.
     fn check_removal(&mut self, inode: Inode, is_directory: bool) -> io::Result<()> {
         match (self.metadata(inode).is_directory, is_directory) {
             (true, false) => Err(ErrorKind::IsADirectory.into()),
@@ -87,7 +87,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Renames a file or a directory, and replaces what has the new name.
+    /// Renames a file or directory, replacing the destination if it exists.
     pub fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
         let (inode, source, target) = (self.tree.find(from)?, self.tree.place(from)?, self.tree.place(to)?);
         let is_directory = self.metadata(inode).is_directory;

@@ -1,7 +1,7 @@
-//! The files and directories of a disk, twice: as software sees them, and as they are durable.
+//! A disk's file tree in two versions: the state visible to the software, and the durable state.
 //!
-//! The real file system may lie below the tree. A real name then enters the tree when software first asks for it, as if it had
-//! always been there. Nothing here changes a real file.
+//! The tree can be overlaid on the real file system. A real entry is then imported on first lookup, as if it had always
+//! existed. Real files are never modified.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -14,38 +14,38 @@ use super::content::{Content, Page};
 
 const ROOT: Inode = 1;
 
-/// The directories that exist on a new disk, and look empty.
+/// The directories that exist on a new disk. They initially appear empty.
 const FIRST_DIRECTORIES: [&str; 5] = ["/", "/tmp", "/var/lib", "/var/log", "/data"];
 
-/// The names in each directory.
+/// The entries of each directory, keyed by the directory's inode.
 type Names = BTreeMap<Inode, BTreeMap<String, Inode>>;
 
-/// A name in a directory.
+/// Identifies a directory entry by its parent inode and file name.
 pub(super) type Place = (Inode, String);
 
-/// A change of names, which happens as a whole.
+/// An atomic change to directory entries: a removal, an addition, or both.
 #[derive(Clone, Debug)]
 pub(super) struct NameChange {
     pub(super) removed: Option<Place>,
     pub(super) added: Option<(Place, Inode)>,
 }
 
-/// A file as software sees it, and as it is durable.
+/// A file's visible contents and its durable contents.
 #[derive(Clone, Debug, Default)]
 pub(super) struct File {
     pub(super) current: Content,
     pub(super) durable: Content,
-    /// The real file whose bytes have not been copied yet.
+    /// The path of the underlying real file, until its contents are copied.
     pub(super) real: Option<PathBuf>,
 }
 
-/// The real directory below a simulated one.
+/// The real directory that a simulated directory overlays.
 #[derive(Clone, Debug)]
 struct RealDirectory {
     path: PathBuf,
-    /// The names for which the real directory no longer counts.
+    /// The names that must not be looked up in the real directory, because the simulated directory overrides them.
     settled: BTreeSet<String>,
-    /// True if a listing shows the real names.
+    /// True if directory listings include the real entries.
     is_listed: bool,
 }
 
@@ -56,9 +56,9 @@ pub(super) struct Tree {
     durable: Names,
     pub(super) files: BTreeMap<Inode, File>,
     real: BTreeMap<Inode, RealDirectory>,
-    /// The directory in which relative paths begin.
+    /// The base directory for relative paths.
     pub(super) working_directory: String,
-    /// True while lookups see the real file system.
+    /// True while lookups fall through to the real file system.
     pub(super) sees_real_files: bool,
     last_inode: Inode,
 }
@@ -123,7 +123,7 @@ impl Tree {
         inode
     }
 
-    /// Changes names as software sees them.
+    /// Applies a directory change to the visible state, leaving the durable state unchanged.
     pub(super) fn change(&mut self, change: &NameChange) {
         apply(&mut self.current, change);
         if let Some(((directory, name), _)) = &change.added {
@@ -131,7 +131,7 @@ impl Tree {
         }
     }
 
-    /// Returns the inode with a name in a directory.
+    /// Looks up `name` in a directory and returns its inode.
     pub(super) fn child(&mut self, directory: Inode, name: &str) -> Option<Inode> {
         if let Some(inode) = self.current.get(&directory).and_then(|names| names.get(name)) {
             return Some(*inode);
@@ -149,7 +149,7 @@ impl Tree {
         Some(self.add_durable_name((directory, name.into()), inode))
     }
 
-    /// Returns the inodes and the names from the root to what a path names. The root has no name.
+    /// Resolves a path, and returns the inodes and component names along it. The root has an inode but no name.
     pub(super) fn walk(&mut self, path: &str) -> io::Result<(Vec<Inode>, Vec<String>)> {
         let start = if path.starts_with('/') { String::new() } else { self.working_directory.clone() };
         let (mut inodes, mut names) = (vec![ROOT], Vec::new());
@@ -170,12 +170,12 @@ impl Tree {
         Ok((inodes, names))
     }
 
-    /// Returns what a path names.
+    /// Resolves a path to its inode.
     pub(super) fn find(&mut self, path: &str) -> io::Result<Inode> {
         self.walk(path).map(|(inodes, names)| inodes[names.len()])
     }
 
-    /// Returns the directory in which a path lies, and the last name of the path.
+    /// Returns the inode of a path's parent directory, and the path's final component.
     pub(super) fn place(&mut self, path: &str) -> io::Result<Place> {
         let name = Path::new(path).file_name().and_then(|name| name.to_str());
         let name = name.ok_or(io::ErrorKind::InvalidInput)?;
@@ -186,7 +186,7 @@ impl Tree {
         Ok((directory, name.into()))
     }
 
-    /// Returns the names in a directory, in the order of the alphabet.
+    /// Returns a directory's entries, sorted by name.
     pub(super) fn list(&mut self, directory: Inode) -> io::Result<Vec<(String, Inode)>> {
         if self.files.contains_key(&directory) {
             return Err(io::ErrorKind::NotADirectory.into());
@@ -200,17 +200,17 @@ impl Tree {
         Ok(self.current.get(&directory).cloned().unwrap_or_default().into_iter().collect())
     }
 
-    /// Returns the number of names that stand for a file.
+    /// Returns the number of hard links to a file.
     pub(super) fn links(&self, inode: Inode) -> usize {
         self.current.values().flat_map(BTreeMap::values).filter(|named| **named == inode).count()
     }
 
-    /// Returns everything that has a name now, or a durable one.
+    /// Returns every inode that has a directory entry in the visible or the durable state.
     pub(super) fn named(&self) -> BTreeSet<Inode> {
         self.current.values().chain(self.durable.values()).flat_map(BTreeMap::values).copied().collect()
     }
 
-    /// Gives software the durable state.
+    /// Resets the visible state to the durable state.
     pub(super) fn restore(&mut self) {
         self.current.clone_from(&self.durable);
         self.files.values_mut().for_each(|file| file.current.clone_from(&file.durable));

@@ -1,4 +1,4 @@
-//! The names in a directory, always in the order of the alphabet.
+//! Directory listings, which are always sorted by name.
 
 use std::ffi::OsString;
 use std::io;
@@ -7,11 +7,11 @@ use std::task::{Context, Poll};
 
 use super::{FileType, Metadata, on_disk, text};
 
-/// The names in a directory, which [`read_dir`] returns.
+/// The entries of a directory, returned by [`read_dir`].
 #[derive(Debug)]
 pub struct ReadDir(std::vec::IntoIter<DirEntry>);
 
-/// A name in a directory.
+/// A directory entry.
 #[derive(Clone, Debug)]
 pub struct DirEntry {
     path: PathBuf,
@@ -33,11 +33,11 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
 }
 
 impl ReadDir {
-    /// Returns the next name.
+    /// Returns the next entry.
     ///
     /// # Errors
     ///
-    /// None; the signature is tokio's.
+    /// Never fails. The return type matches tokio's.
     pub async fn next_entry(&mut self) -> io::Result<Option<DirEntry>> {
         Ok(self.0.next())
     }
@@ -49,7 +49,7 @@ impl ReadDir {
 }
 
 impl DirEntry {
-    /// Returns the path of the directory with this name.
+    /// Returns the entry's full path: the directory path joined with the file name.
     pub fn path(&self) -> PathBuf {
         self.path.clone()
     }
@@ -59,20 +59,20 @@ impl DirEntry {
         self.path.file_name().unwrap_or_default().to_owned()
     }
 
-    /// Returns the size and the kind of what the name stands for.
+    /// Returns the entry's size and file type.
     ///
     /// # Errors
     ///
-    /// None; the signature is tokio's.
+    /// Never fails. The return type matches tokio's.
     pub async fn metadata(&self) -> io::Result<Metadata> {
         Ok(self.metadata)
     }
 
-    /// Returns the kind of what the name stands for.
+    /// Returns the entry's file type.
     ///
     /// # Errors
     ///
-    /// None; the signature is tokio's.
+    /// Never fails. The return type matches tokio's.
     pub async fn file_type(&self) -> io::Result<FileType> {
         Ok(self.metadata.file_type())
     }

@@ -1,4 +1,4 @@
-//! An open file of a simulated host.
+//! File handles on a simulated host.
 
 use std::io::{self, SeekFrom};
 use std::path::Path;
@@ -15,19 +15,20 @@ use crate::kernel;
 
 use super::{Metadata, text};
 
-/// An open file or directory, like `tokio::fs::File`. Renaming or removing the file does not change the handle.
+/// An open file or directory, like `tokio::fs::File`. The handle stays valid if the file is renamed or removed.
 ///
-/// As in tokio, a write may return before the file has its bytes. The next call of the handle, such as `flush`, waits for them.
+/// As in tokio, a write may return before the data reaches the file. The next operation on the handle, such as `flush`,
+/// waits for the write to complete.
 #[derive(Debug)]
 pub struct File {
     host: usize,
     inode: Inode,
-    /// The place of the next read or write, which clones share.
+    /// The file offset for the next read or write, shared between clones.
     position: Arc<AtomicU64>,
     options: OpenOptions,
 }
 
-/// The way in which a file is opened, like `tokio::fs::OpenOptions`.
+/// Options for opening a file, like `tokio::fs::OpenOptions`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OpenOptions {
     read: bool,
@@ -49,7 +50,7 @@ macro_rules! options {
 }
 
 impl OpenOptions {
-    /// Returns options that allow nothing.
+    /// Creates a set of options with every flag disabled.
     pub fn new() -> Self {
         Self::default()
     }
@@ -59,9 +60,9 @@ impl OpenOptions {
         read,
         /// Allows writing.
         write,
-        /// Allows writing, always at the end of the file.
+        /// Opens the file in append mode.
         append,
-        /// Empties the file.
+        /// Truncates the file to zero length.
         truncate,
         /// Creates the file if it does not exist.
         create,
@@ -69,7 +70,7 @@ impl OpenOptions {
         create_new
     }
 
-    /// Accepts the permissions of a new file, which change nothing.
+    /// Ignores the mode for a new file, because permissions are not simulated.
     pub fn mode(&mut self, _: u32) -> &mut Self {
         self
     }
@@ -78,7 +79,7 @@ impl OpenOptions {
         self.write || self.append
     }
 
-    /// Opens a file of the current host.
+    /// Opens a file on the current host.
     ///
     /// # Errors
     ///
@@ -88,7 +89,7 @@ impl OpenOptions {
         let changes = self.truncate || self.create || self.create_new;
         let is_contradiction = self.append && self.truncate && !self.create_new;
         if !self.writes() && (changes || !self.read) || is_contradiction {
-            let message = "creating or truncating a file needs write access, and opening it some access";
+            let message = "invalid open options: an access mode is required, and creating or truncating requires write access";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         let (host, inode) = kernel::with(|kernel| {
@@ -122,7 +123,7 @@ impl File {
         OpenOptions::new().read(true).open(path).await
     }
 
-    /// Creates an empty file, or empties it.
+    /// Creates a file, or truncates it if it exists.
     ///
     /// # Errors
     ///
@@ -136,11 +137,11 @@ impl File {
         OpenOptions::new()
     }
 
-    /// Writes everything to the disk, so that a power loss does not change it. That takes some milliseconds.
+    /// Makes the file durable, like `fsync`. This takes a few milliseconds of simulated time.
     ///
     /// # Errors
     ///
-    /// If the disk fails. What was not durable then never will be, even if a later call succeeds.
+    /// Fails on a disk error. The unsynced data then never becomes durable, even if a later call succeeds.
     pub async fn sync_all(&self) -> io::Result<()> {
         self.sync(false).await
     }
@@ -153,16 +154,16 @@ impl File {
         self.on_disk(|disk| disk.finish_sync(ticket))
     }
 
-    /// Writes the content to the disk, like `fdatasync`.
+    /// Makes the file's contents durable, like `fdatasync`.
     ///
     /// # Errors
     ///
-    /// As [`sync_all`](Self::sync_all).
+    /// See [`sync_all`](Self::sync_all).
     pub async fn sync_data(&self) -> io::Result<()> {
         self.sync(true).await
     }
 
-    /// Cuts the file off, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     ///
     /// # Errors
     ///
@@ -174,20 +175,20 @@ impl File {
         self.on_disk(|disk| disk.set_len(self.inode, length))
     }
 
-    /// Returns the size and the kind of the file.
+    /// Returns the file's size and type.
     ///
     /// # Errors
     ///
-    /// If there is no simulation.
+    /// Fails if called outside a simulation.
     pub async fn metadata(&self) -> io::Result<Metadata> {
         self.on_disk(|disk| Ok(Metadata(disk.metadata(self.inode))))
     }
 
-    /// Returns another handle of the file.
+    /// Returns a new handle to the same file.
     ///
     /// # Errors
     ///
-    /// If there is no simulation.
+    /// Fails if called outside a simulation.
     pub async fn try_clone(&self) -> io::Result<Self> {
         self.on_disk(|disk| {
             disk.open(self.inode);
@@ -206,7 +207,7 @@ impl File {
 
     pub(super) fn read_all(&self) -> io::Result<Vec<u8>> {
         self.on_disk(|disk| {
-            let length = usize::try_from(disk.metadata(self.inode).length).expect("files fit the memory");
+            let length = usize::try_from(disk.metadata(self.inode).length).expect("files fit in memory");
             let mut content = vec![0; length];
             disk.read(self.inode, 0, &mut content)?;
             Ok(content)
@@ -220,7 +221,7 @@ impl File {
 
 impl Drop for File {
     fn drop(&mut self) {
-        // Without a simulation, the disk is gone already.
+        // If the simulation has ended, the disk is already gone.
         let _ = kernel::with(|kernel| kernel.disk_of(self.host).close(self.inode));
     }
 }
@@ -276,7 +277,7 @@ impl AsyncSeek for File {
             SeekFrom::Current(offset) => (self.position.load(Relaxed), offset),
             SeekFrom::End(offset) => (self.on_disk(|disk| Ok(disk.metadata(self.inode).length))?, offset),
         };
-        let before = || io::Error::new(io::ErrorKind::InvalidInput, "a place before the file");
+        let before = || io::Error::new(io::ErrorKind::InvalidInput, "cannot seek before the start of the file");
         self.position.store(base.checked_add_signed(offset).ok_or_else(before)?, Relaxed);
         Ok(())
     }

@@ -1,8 +1,8 @@
-//! The types and functions of `tokio::fs`, under the same names, for software on a simulated host.
+//! A drop-in replacement for `tokio::fs` on simulated hosts.
 //!
-//! Every host has a disk of its own, which outlives its software. It begins with the directories `/data`, `/tmp`,
-//! `/var/lib` and `/var/log`. What was not synced may be lost with the power of the host: the content of a file until
-//! [`File::sync_all`], a new name until the next sync.
+//! Each host has its own disk, which persists across restarts. It initially contains `/data`, `/tmp`, `/var/lib` and
+//! `/var/log`. A power loss may discard unsynced changes: file contents are at risk until [`File::sync_all`], and a new
+//! directory entry until the next fsync.
 
 mod directory;
 mod file;
@@ -16,11 +16,11 @@ use crate::kernel;
 pub use directory::{DirEntry, ReadDir, read_dir};
 pub use file::{File, OpenOptions};
 
-/// The size and the kind of a file or directory.
+/// The size and type of a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Metadata(disk::Metadata);
 
-/// The kind of what a name stands for.
+/// A file type: regular file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileType(disk::Metadata);
 
@@ -44,25 +44,25 @@ kinds!(Metadata, FileType);
 
 impl Metadata {
     /// Returns the number of bytes in the file.
-    #[expect(clippy::len_without_is_empty, reason = "it has the methods of the type in std")]
+    #[expect(clippy::len_without_is_empty, reason = "mirrors the API of std::fs::Metadata")]
     pub fn len(&self) -> u64 {
         self.0.length
     }
 
-    /// Returns the kind of what was asked for.
+    /// Returns the file type.
     pub fn file_type(&self) -> FileType {
         FileType(self.0)
     }
 }
 
-/// Calls `act` with the disk of the current host.
+/// Calls `act` with the current host's disk.
 fn on_disk<R>(act: impl FnOnce(&mut Disk) -> io::Result<R>) -> io::Result<R> {
     kernel::with(|kernel| act(kernel.disk()))?
 }
 
-/// Returns a path as a text.
+/// Converts a path to a string, failing if it is not UTF-8.
 fn text(path: &Path) -> io::Result<&str> {
-    path.to_str().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "simulated paths are UTF-8"))
+    path.to_str().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "simulated paths must be valid UTF-8"))
 }
 
 /// Reads a whole file.
@@ -99,7 +99,7 @@ pub async fn write(path: impl AsRef<Path>, content: impl AsRef<[u8]>) -> io::Res
 ///
 /// # Errors
 ///
-/// As [`read`] and [`write()`].
+/// See [`read`] and [`write()`].
 pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u64> {
     let content = read(from).await?;
     write(to, &content).await?;
@@ -115,11 +115,11 @@ pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
     on_disk(|disk| disk.make_directory(text(path.as_ref())?))
 }
 
-/// Creates a directory and its parents, as far as they do not exist.
+/// Creates a directory and any missing parents.
 ///
 /// # Errors
 ///
-/// If a part of the path is a file.
+/// If a path component is a file.
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let mut parents: Vec<&Path> =
         path.as_ref().ancestors().filter(|path| path.file_name().is_some()).collect();
@@ -134,7 +134,7 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes a file. A handle that is open can still read it.
+/// Removes a file. Open handles can still read it.
 ///
 /// # Errors
 ///
@@ -177,7 +177,7 @@ pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     Ok(())
 }
 
-/// Renames a file or directory. A file with the new name is replaced.
+/// Renames a file or directory, replacing the destination file if it exists.
 ///
 /// # Errors
 ///
@@ -190,12 +190,12 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 ///
 /// # Errors
 ///
-/// If the path names nothing.
+/// If the path does not exist.
 pub async fn canonicalize(path: impl AsRef<Path>) -> io::Result<std::path::PathBuf> {
     on_disk(|disk| disk.canonicalize(text(path.as_ref())?)).map(Into::into)
 }
 
-/// Returns the size and the kind of what a path names.
+/// Returns the size and type of the file or directory at `path`.
 ///
 /// # Errors
 ///
@@ -205,11 +205,11 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     on_disk(|disk| disk.find(path).map(|inode| Metadata(disk.metadata(inode))))
 }
 
-/// Returns true if a path names something.
+/// Returns true if the path exists.
 ///
 /// # Errors
 ///
-/// If there is no simulation.
+/// Fails if called outside a simulation.
 pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
     match metadata(path).await {
         Ok(_) => Ok(true),

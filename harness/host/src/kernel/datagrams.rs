@@ -1,4 +1,4 @@
-//! UDP: each datagram is a message of its own, which may be lost, doubled, overtaken or damaged.
+//! Simulated UDP. Each datagram is a separate message that may be lost, duplicated, reordered or corrupted.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,11 +10,11 @@ use crate::links::Message;
 use super::streams::wait;
 use super::{Event, Kernel, Power, Readiness, address};
 
-/// The number of datagrams that wait for the software of a host. Further ones are dropped.
+/// The capacity of a socket's receive queue, in datagrams. Further datagrams are dropped.
 const WAITING_MAX: usize = 4_096;
-/// The largest content of a datagram, in bytes.
+/// The maximum datagram payload, in bytes.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
-/// The number of the error `EMSGSIZE`.
+/// The errno value for "message too long".
 const TOO_LONG: i32 = if cfg!(target_os = "linux") { 90 } else { 40 };
 
 /// A bound UDP socket.
@@ -22,12 +22,12 @@ const TOO_LONG: i32 = if cfg!(target_os = "linux") { 90 } else { 40 };
 pub(crate) struct DatagramSocket {
     waiting: VecDeque<(SocketAddr, Vec<u8>)>,
     readers: Vec<Waker>,
-    /// True if it is bound to a loopback address, which other hosts do not reach.
+    /// True if the socket is bound to a loopback address, which other hosts cannot reach.
     is_local: bool,
 }
 
 impl Kernel {
-    /// Opens a UDP socket of the current host. Returns its host and its port.
+    /// Binds a UDP socket on the current host. Returns the host index and port.
     pub fn bind_datagrams(&mut self, wanted: SocketAddr) -> io::Result<(usize, u16)> {
         let host = self.current;
         let port = self
@@ -39,7 +39,7 @@ impl Kernel {
         Ok((host, port))
     }
 
-    /// Returns the state of a UDP socket, and wakes the task at the next datagram.
+    /// Returns a UDP socket's readiness, and registers the task to be woken by the next datagram.
     pub fn watch_datagrams(&mut self, socket: (usize, u16), context: &Context<'_>) -> Readiness {
         let Some(socket) = self.datagram_sockets.get_mut(&socket) else { return Readiness::CLOSED };
         wait(&mut socket.readers, context);
@@ -51,7 +51,7 @@ impl Kernel {
         self.datagram_sockets.remove(&socket);
     }
 
-    /// Sends a datagram. Nothing says whether it arrives.
+    /// Sends a datagram, with no delivery guarantee.
     pub fn send_datagram(
         &mut self,
         (from, port): (usize, u16),
@@ -94,7 +94,7 @@ impl Kernel {
         }
     }
 
-    /// Returns the next datagram from `peer`, or from any sender. It stays in the socket if `peeks` is true.
+    /// Polls for the next datagram, only from `peer` if it is set. If `peeks` is true, the datagram stays queued.
     pub fn poll_datagram(
         &mut self,
         socket: (usize, u16),

@@ -1,7 +1,7 @@
-//! The operating systems of all hosts of a run: their addresses and ports, and the messages that are under way.
+//! The simulated kernel for all hosts in a run, which tracks addresses, ports and in-flight messages.
 //!
-//! The threads of a run share one kernel, and sockets refer to it by numbers, so that they can be moved between tasks like real
-//! ones. Nothing here knows the runtimes: a host that is paused or busy still receives.
+//! All threads in a run share one kernel. Sockets refer to it by numeric IDs, so they can move between tasks like real
+//! sockets. The kernel is independent of the runtimes, so a paused or busy host still receives messages.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -22,62 +22,62 @@ pub use readiness::Readiness;
 use streams::{Connection, Listener};
 pub use streams::{ConnectionId, Side};
 
-/// The first port that the system chooses for a socket without one.
+/// The first port in the ephemeral range.
 const FIRST_FREE_PORT: u16 = 49_152;
 
 thread_local! {
     static KERNEL: RefCell<Option<Rc<RefCell<Kernel>>>> = const { RefCell::new(None) };
 }
 
-/// The state of a host, as far as its network sees it.
+/// A host's power state, as seen by the network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Power {
-    /// The machine runs and answers, even if its software does not.
+    /// The machine is on and its network stack responds, even if its software does not.
     On,
-    /// The machine is without power: messages to it are lost.
+    /// The machine is powered off, and messages to it are lost.
     Off,
 }
 
-/// Returns a random number for a point of the run, which a name and some numbers identify.
+/// Returns a deterministic random number for a decision, keyed by a name and three integers.
 pub type Draw = Box<dyn Fn(&'static str, [u64; 3]) -> u64>;
 
-/// A machine with its name, its ports and its disk.
+/// Per-host kernel state, including the host name, port allocator and disk.
 #[derive(Debug)]
 struct Machine {
     name: String,
     power: Power,
     next_port: u16,
     disk: Disk,
-    /// The number of times that the machine has lost its power.
+    /// The number of times that the machine has lost power.
     power_losses: u64,
-    /// True while the destructors of software run that has crashed.
+    /// True while the software's destructors are running after a crash.
     is_dying: bool,
 }
 
-/// A message under way, or a deadline of the protocol.
+/// A scheduled kernel event: a message delivery or a protocol timer.
 #[derive(Debug)]
 enum Event {
-    /// The first part of a pipe arrives, or is sent again.
+    /// The first segment in a connection's send queue is delivered or retransmitted.
     Head { connection: ConnectionId, side: Side },
-    /// This side learns that the other one does not know the connection.
+    /// A TCP reset reaches `side`, because its peer has no socket for the connection.
     Reset { connection: ConnectionId, side: Side, error: io::ErrorKind },
-    /// The deferred writes of a host reach their files.
+    /// A host's deferred writes are applied to their files.
     Writes { host: usize },
     /// A datagram arrives.
     Datagram { from: (usize, SocketAddr), to: (usize, u16), bytes: Vec<u8> },
 }
 
-/// The operating systems of all hosts of a run.
+/// The simulated kernel, shared by all hosts in a run.
 pub struct Kernel {
     now_ms: u64,
-    /// The index of the host whose software runs.
+    /// The index of the currently running host.
     current: usize,
     machines: Vec<Machine>,
     links: Box<dyn Links>,
     draw: Draw,
-    /// The shortest and longest duration of a sync without faults, in milliseconds.
+    /// The minimum and maximum fsync latency on a healthy disk, in milliseconds.
     sync_ms: (u64, u64),
-    /// The coming events, by time and order of sending.
+    /// Pending events, ordered by due time and then by insertion order.
     events: BTreeMap<(u64, u64), Event>,
     last_event: u64,
     connections: Vec<Option<Connection>>,
@@ -85,11 +85,11 @@ pub struct Kernel {
     last_generation: u64,
     listeners: BTreeMap<(usize, u16), Listener>,
     datagram_sockets: BTreeMap<(usize, u16), DatagramSocket>,
-    /// The tasks that continue when the kernel is no longer in use.
+    /// Tasks to wake once the borrow of the kernel is released.
     woken: Vec<Waker>,
-    /// The number of decisions in this millisecond.
+    /// The number of random decisions made in the current millisecond.
     decisions: u64,
-    /// The host and the port of a socket on a loopback address that another host has tried to reach.
+    /// The host and port of a loopback-bound socket that another host tried to reach.
     pub(crate) unreachable_port: Option<(usize, u16)>,
 }
 
@@ -99,15 +99,15 @@ impl std::fmt::Debug for Kernel {
     }
 }
 
-/// Returns the error of a socket that is used outside a simulation.
+/// Returns the error for using a socket or file outside a simulation.
 fn outside() -> io::Error {
     io::Error::other(
-        "this socket or file is simulated, and works only on the thread of a Squall trial with Simulator::Tokio; \
-         with .as_processes(), use the types of tokio",
+        "this socket or file is simulated, and works only on the thread of a Squall trial with \
+         Simulator::Tokio; with .as_processes(), use tokio's own types",
     )
 }
 
-/// Calls `act` with the kernel of the current thread, then wakes the tasks for which something has changed.
+/// Calls `act` with the current thread's kernel, then wakes any tasks that became ready.
 pub fn with<R>(act: impl FnOnce(&mut Kernel) -> R) -> io::Result<R> {
     let (result, woken) = KERNEL
         .try_with(|kernel| {
@@ -121,13 +121,13 @@ pub fn with<R>(act: impl FnOnce(&mut Kernel) -> R) -> io::Result<R> {
     Ok(result)
 }
 
-/// Returns a function that gives the kernel of the current thread to the thread that calls it.
+/// Returns a closure that another thread can call to share the current thread's kernel.
 pub fn share() -> impl FnOnce() {
     let kernel = KERNEL.with_borrow(Clone::clone);
     move || KERNEL.set(kernel)
 }
 
-/// Starts the kernel of the current thread, for hosts with these names.
+/// Creates the current thread's kernel, with one host per name.
 pub(crate) fn start(
     names: Vec<String>,
     links: Box<dyn Links>,
@@ -165,9 +165,9 @@ pub(crate) fn start(
     assert!(before.is_none(), "a thread has one simulation at a time");
 }
 
-/// Ends the kernel of the current thread.
+/// Shuts down the current thread's kernel.
 pub(crate) fn stop() {
-    // A thread that never ends keeps its share, but not the memory.
+    // A thread that never exits keeps its reference to the kernel, so free the contents explicitly.
     if let Some(shared) = KERNEL.take() {
         let kernel = &mut *shared.borrow_mut();
         kernel.machines.clear();
@@ -184,7 +184,7 @@ pub fn address(host: usize) -> IpAddr {
 }
 
 impl Kernel {
-    /// Lets everything arrive that is due at this time.
+    /// Advances the clock to `now_ms` and delivers all events that are due.
     pub(crate) fn advance(&mut self, now_ms: u64) {
         assert!(now_ms >= self.now_ms, "simulated time never goes backwards");
         (self.now_ms, self.decisions) = (now_ms, 0);
@@ -203,13 +203,13 @@ impl Kernel {
         self.events.insert((due_ms, self.last_event), event);
     }
 
-    /// Sets the host whose software runs from now on.
+    /// Sets the currently running host.
     pub(crate) fn select(&mut self, host: usize) {
         assert!(host < self.machines.len(), "host {host} does not exist");
         self.current = host;
     }
 
-    /// Returns the host whose software runs.
+    /// Returns the index of the currently running host.
     pub fn current_host(&self) -> usize {
         self.current
     }
@@ -224,7 +224,7 @@ impl Kernel {
         &mut self.machines[host].disk
     }
 
-    /// Begins to sync a file. Returns how long that takes, in milliseconds.
+    /// Starts an fsync of a file. The result includes its latency in milliseconds.
     pub fn begin_sync(
         &mut self,
         host: usize,
@@ -234,7 +234,7 @@ impl Kernel {
         self.begin_sync_of_part(host, inode, &squall_durability::WHOLE, is_data_only)
     }
 
-    /// Does the same for the pages that have these bytes of a file.
+    /// Like `begin_sync`, but covers only the pages that overlap the given byte range.
     pub fn begin_sync_of_part(
         &mut self,
         host: usize,
@@ -249,13 +249,13 @@ impl Kernel {
         Ok((ticket, min_ms + drawn % (max_ms - min_ms + 1) + disk.faults.sync_delay_ms))
     }
 
-    /// Returns a random number for a decision about the software of the current host.
+    /// Returns a deterministic random number for the decision `site` on the current host.
     pub fn decide(&mut self, site: &'static str) -> u64 {
         self.decisions += 1;
         (self.draw)(site, [self.current as u64, self.now_ms, self.decisions])
     }
 
-    /// Writes to a file as tokio does, in the background: at once, or in the next millisecond.
+    /// Emulates tokio's background file writes: the write is applied either immediately or in the next millisecond.
     pub(crate) fn write_soon(
         &mut self,
         host: usize,
@@ -270,19 +270,20 @@ impl Kernel {
         self.disk_of(host).defer_write(inode, at, bytes)
     }
 
-    /// Cuts the software of a host off from the world, or ends that. Exchanges the disk of the host for `disk`, and returns it.
+    /// Starts or stops isolating a crashed host's software from the network. Swaps in `disk` and returns the previous
+    /// disk.
     pub(crate) fn set_dying(&mut self, host: usize, is_dying: bool, disk: Disk) -> Disk {
         self.machines[host].is_dying = is_dying;
         std::mem::replace(&mut self.machines[host].disk, disk)
     }
 
-    /// Fails while the destructors of the current host's software run after a crash.
+    /// Returns an error while the current host is running destructors after a crash.
     fn check_alive(&self) -> io::Result<()> {
         if self.machines[self.current].is_dying { Err(io::ErrorKind::NetworkDown.into()) } else { Ok(()) }
     }
 
-    /// Removes all sockets of a host, because its process has ended or, with a loss, because its power is gone.
-    /// Returns true if that has hit a disk with data.
+    /// Removes all of a host's sockets after a process crash, or after a power loss if `loss` is set. Returns true if
+    /// the power loss hit a disk that contains data.
     pub(crate) fn crash(&mut self, host: usize, loss: Option<Loss>) -> bool {
         let power = if loss.is_some() { Power::Off } else { Power::On };
         let machine = &mut self.machines[host];
@@ -302,12 +303,12 @@ impl Kernel {
         has_hit_data
     }
 
-    /// Gives a host its power back.
+    /// Powers a host back on.
     pub(crate) fn boot(&mut self, host: usize) {
         self.machines[host].power = Power::On;
     }
 
-    /// Returns the host with this address, seen from the current one.
+    /// Returns the host that `ip` refers to. Loopback and unspecified addresses refer to the current host.
     fn host_at(&self, ip: IpAddr) -> io::Result<usize> {
         self.check_alive()?;
         let ip = ip.to_canonical();
@@ -323,7 +324,7 @@ impl Kernel {
         })
     }
 
-    /// Returns the address of the host with this name.
+    /// Resolves a host name to its IP address.
     pub fn lookup(&self, name: &str) -> io::Result<IpAddr> {
         if let Ok(ip) = name.trim_matches(['[', ']']).parse() {
             return Ok(ip);
@@ -339,7 +340,7 @@ impl Kernel {
         })
     }
 
-    /// Returns the port for a new socket of the current host: `wanted`, or a free one if that is 0.
+    /// Chooses the port for a new socket on the current host: `wanted`, or an ephemeral port if `wanted` is 0.
     fn choose_port(&mut self, wanted: u16, is_taken: impl Fn(&Self, u16) -> bool) -> io::Result<u16> {
         self.check_alive()?;
         if wanted != 0 {
@@ -355,7 +356,7 @@ impl Kernel {
         Err(io::ErrorKind::AddrNotAvailable.into())
     }
 
-    /// Returns the time at which a message arrives that is sent now; `None` if it is lost.
+    /// Sends a message and returns its arrival time, or `None` if it is lost.
     fn transmit(&mut self, message: Message<'_>) -> Option<u64> {
         let first = self.links.send(message).first().copied();
         first.map(|arrival| self.now_ms + arrival.after_ms)

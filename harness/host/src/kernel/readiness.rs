@@ -1,14 +1,14 @@
-//! The state of a socket, as `poll` reports it.
+//! Socket readiness, as reported by `poll`.
 
-/// The calls of a socket that would not wait now.
+/// Indicates which socket operations can proceed without blocking.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Readiness {
-    /// True if a read or an accept would not wait.
+    /// True if a read or accept would not block.
     pub can_read: bool,
-    /// True if a write would not wait.
+    /// True if a write would not block.
     pub can_write: bool,
-    /// True if the other side has ended its stream.
+    /// True if the peer has shut down its write half.
     pub has_ended: bool,
     /// True if the connection has failed.
     pub is_closed: bool,

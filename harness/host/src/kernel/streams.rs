@@ -1,9 +1,10 @@
-//! TCP: a connection is two ordered pipes with a bounded amount under way, and every write is one message.
+//! Simulated TCP. A connection has an ordered send queue in each direction, with a limit on in-flight data. Each write
+//! is one message.
 //!
-//! Only the head of a pipe travels. If it is lost, or meets a cut or a host without power, it is sent again after 200 ms,
-//! 400 ms and then every 800 ms, and everything behind it waits. The longest pause is short on purpose: a connection then
-//! recovers within the time in which a run demands it after the last fault. Nothing is ever reordered, doubled or damaged:
-//! that is TCP's promise. A read may return several writes, or a part of one.
+//! Only the head of a queue is delivered. If it is lost, or blocked by a partition or a powered-off host, it is
+//! retransmitted after 200 ms, 400 ms and then every 800 ms, and later messages wait. The maximum backoff is
+//! deliberately short, so that connections recover within the run's deadline after the last fault. As TCP guarantees,
+//! data is never reordered, duplicated or corrupted. A read may return several writes or part of one.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,19 +15,19 @@ use crate::links::Message;
 
 use super::{Event, Kernel, Power, Readiness, address};
 
-/// The number of bytes that one side may have written and the other not read.
+/// The flow-control window: the maximum number of bytes written but not yet read by the peer.
 const WINDOW_BYTES: usize = 256 << 10;
-/// One of so many reads gets only a part of what has arrived.
+/// One in this many reads is a short read, which returns only part of the available data.
 const SPLIT_ONE_IN: u64 = 16;
-/// The number of times that a message is sent again before its connection fails.
+/// The maximum number of retransmissions before a connection times out.
 const RETRIES_MAX: u32 = 15;
-/// The number of connections that a listener has not accepted yet. Further ones are tried again.
+/// The maximum length of a listener's accept queue. Further connection attempts are retried.
 const BACKLOG_MAX: usize = 1_024;
 
-/// The side of a connection: 0 has opened it, 1 has accepted it.
+/// A connection endpoint: 0 is the connecting side and 1 is the accepting side.
 pub type Side = usize;
 
-/// The number of a connection.
+/// Identifies a TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionId {
     index: usize,
@@ -38,11 +39,11 @@ pub struct ConnectionId {
 pub(super) struct Listener {
     waiting: VecDeque<ConnectionId>,
     acceptors: Vec<Waker>,
-    /// True if it listens on a loopback address, which other hosts do not reach.
+    /// True if the listener is bound to a loopback address, which other hosts cannot reach.
     is_local: bool,
 }
 
-/// The content of a message on a connection.
+/// A TCP segment, carrying either data or a control message.
 #[derive(Debug)]
 enum Part {
     Connect,
@@ -66,11 +67,11 @@ impl Part {
     }
 }
 
-/// A part that has been sent and not arrived.
+/// A segment in flight.
 #[derive(Debug)]
 struct SentPart {
     part: Part,
-    /// The time at which the part arrives or, if it is lost, is sent again.
+    /// The time at which the segment arrives or, if it is lost, is retransmitted.
     due_ms: u64,
     is_lost: bool,
 }
@@ -80,22 +81,22 @@ struct SentPart {
 struct End {
     host: usize,
     address: SocketAddr,
-    /// True while the software of the host has this side open.
+    /// True while the host's software holds this endpoint open.
     is_open: bool,
     error: Option<io::ErrorKind>,
-    /// The bytes that have arrived and were not read yet.
+    /// Received data that has not been read yet.
     inbox: VecDeque<Vec<u8>>,
     /// The number of bytes of the first chunk that have been read.
     read: usize,
-    /// True if the other side has ended its stream.
+    /// True if the peer has shut down its write half.
     has_ended: bool,
-    /// True if this side has ended its own stream.
+    /// True if this endpoint has shut down its write half.
     is_shut_down: bool,
     /// The number of bytes that this side has written and the other has not read.
     unread: usize,
-    /// The messages of this side that have not arrived yet.
+    /// The send queue: segments that have not reached the peer yet.
     pipe: VecDeque<SentPart>,
-    /// The number of times that the head of the pipe was lost.
+    /// The number of times that the first segment in the send queue has been lost.
     losses: u32,
     readers: Vec<Waker>,
     writers: Vec<Waker>,
@@ -125,12 +126,12 @@ impl End {
 #[derive(Debug)]
 pub(super) struct Connection {
     generation: u64,
-    /// True once the side that opens the connection knows that it is accepted.
+    /// True once the connecting side has learned that the connection was accepted.
     is_established: bool,
     ends: [End; 2],
 }
 
-/// Returns the time until a lost message is sent again, in milliseconds.
+/// Returns the retransmission timeout after `losses` losses, in milliseconds.
 fn retry_ms(losses: u32) -> u64 {
     200 << losses.min(2)
 }
@@ -146,7 +147,7 @@ impl Kernel {
         self.connections[id.index].as_mut().filter(|connection| connection.generation == id.generation)
     }
 
-    /// Listens on a port of the current host. Returns the host and the port.
+    /// Opens a TCP listener on the current host. Returns the host index and port.
     pub fn listen(&mut self, wanted: SocketAddr) -> io::Result<(usize, u16)> {
         let host = self.current;
         let port =
@@ -156,7 +157,7 @@ impl Kernel {
         Ok((host, port))
     }
 
-    /// Closes a listening port, and refuses the connections that it has not accepted.
+    /// Closes a listener and the connections still in its accept queue.
     pub fn close_listener(&mut self, socket: (usize, u16)) {
         let waiting = self.listeners.remove(&socket).map(|listener| listener.waiting).unwrap_or_default();
         for id in waiting {
@@ -164,14 +165,14 @@ impl Kernel {
         }
     }
 
-    /// Returns the state of a listening port, and wakes the task at the next connection.
+    /// Returns a listener's readiness, and registers the task to be woken by the next connection.
     pub fn watch_listener(&mut self, socket: (usize, u16), context: &Context<'_>) -> Readiness {
         let Some(listener) = self.listeners.get_mut(&socket) else { return Readiness::CLOSED };
         wait(&mut listener.acceptors, context);
         Readiness { can_read: !listener.waiting.is_empty(), ..Readiness::default() }
     }
 
-    /// Returns the state of a side, and wakes the task at its next change.
+    /// Returns an endpoint's readiness, and registers the task to be woken when it changes.
     pub fn watch_stream(&mut self, (id, side): (ConnectionId, Side), context: &Context<'_>) -> Readiness {
         let Some(connection) = self.connection(id) else { return Readiness::CLOSED };
         let end = &mut connection.ends[side];
@@ -187,7 +188,7 @@ impl Kernel {
         Readiness { can_read, can_write, has_ended: end.has_ended, is_closed: false }
     }
 
-    /// Returns the next connection of a listening port, and the address of its other side.
+    /// Polls a listener for its next connection and the peer's address.
     pub fn poll_accept(
         &mut self,
         socket: (usize, u16),
@@ -204,10 +205,10 @@ impl Kernel {
         Poll::Ready(Ok((id, connection.ends[0].address)))
     }
 
-    /// Begins to connect the current host, from this port or a free one.
+    /// Starts connecting from `port` on the current host, or from an ephemeral port if it is 0.
     pub fn connect(&mut self, port: u16, to: SocketAddr) -> io::Result<ConnectionId> {
         let (from, target) = (self.current, self.host_at(to.ip())?);
-        // Two connections may share a port if they lead to different addresses.
+        // Two connections may share a local port if their destinations differ.
         let port = self.choose_port(port, |_, _| false)?;
         let own = SocketAddr::new(if to.ip().is_loopback() { to.ip() } else { address(from) }, port);
         let ends = [End::new(from, own, true), End::new(target, to, false)];
@@ -216,7 +217,7 @@ impl Kernel {
         Ok(id)
     }
 
-    /// Returns a connection of the current host with itself, whose sides are both open.
+    /// Creates a connected socket pair on the current host.
     pub fn pair(&mut self) -> ConnectionId {
         let end = || End::new(self.current, (std::net::Ipv4Addr::LOCALHOST, 0).into(), true);
         self.add_connection([end(), end()], true)
@@ -251,13 +252,13 @@ impl Kernel {
         Poll::Pending
     }
 
-    /// Returns the own address of a side and the address of the other one.
+    /// Returns an endpoint's local address and peer address.
     pub fn addresses(&mut self, id: ConnectionId, side: Side) -> io::Result<(SocketAddr, SocketAddr)> {
         let connection = self.connection(id).ok_or(io::ErrorKind::NotConnected)?;
         Ok((connection.ends[side].address, connection.ends[1 - side].address))
     }
 
-    /// Adds a part to the pipe of a side.
+    /// Appends a segment to an endpoint's send queue.
     fn push(&mut self, id: ConnectionId, side: Side, part: Part) {
         let connection = self.connection(id).expect("only open connections send");
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
@@ -270,13 +271,13 @@ impl Kernel {
         }
     }
 
-    /// Lets the head of a pipe arrive, or sends it again.
+    /// Delivers or retransmits the first segment in an endpoint's send queue.
     pub(super) fn advance_pipe(&mut self, id: ConnectionId, side: Side) {
         let now_ms = self.now_ms;
         let Some(connection) = self.connection(id) else { return };
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let end = &mut connection.ends[side];
-        // The pipe is emptied when the connection breaks.
+        // The send queue is cleared when the connection fails.
         let Some(mut head) = end.pipe.pop_front() else { return };
         let losses = end.losses;
         if losses > RETRIES_MAX {
@@ -306,7 +307,7 @@ impl Kernel {
         self.schedule(due_ms, Event::Head { connection: id, side });
     }
 
-    /// Hands an arrived part to a side.
+    /// Processes a segment that has arrived at an endpoint.
     fn receive(&mut self, id: ConnectionId, side: Side, part: Part) {
         let connection = self.connection(id).expect("it is open");
         let end = &mut connection.ends[side];
@@ -347,10 +348,10 @@ impl Kernel {
         self.push(id, 1, Part::Accept);
     }
 
-    /// Says to the other side that `side` has no socket for the connection.
+    /// Sends a reset to the peer, because `side` has no socket for the connection.
     fn refuse(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
         let reset = self.reset_message(id, side);
-        // A lost answer comes later, because the other side sends its message again.
+        // A lost reset is only delayed, because the peer's retransmission triggers another.
         let due_ms = self.transmit(reset).unwrap_or(self.now_ms + retry_ms(0));
         self.schedule(due_ms, Event::Reset { connection: id, side: 1 - side, error });
         self.forget_if_closed(id);
@@ -361,7 +362,7 @@ impl Kernel {
         Message { from: ends[side].host, to: ends[1 - side].host, kind: "tcp-reset", bytes: &[] }
     }
 
-    /// Lets this side learn that the other one has no socket for the connection.
+    /// Handles a TCP reset that arrives at `side`.
     pub(super) fn receive_reset(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
         if self.connection(id).is_none() {
             return;
@@ -374,7 +375,7 @@ impl Kernel {
         }
     }
 
-    /// Ends a connection for one side, with an error.
+    /// Aborts one side of a connection with an error.
     pub(super) fn break_off(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
@@ -386,7 +387,7 @@ impl Kernel {
         self.forget_if_closed(id);
     }
 
-    /// Reads what has arrived into `buffer`, and returns the number of bytes. It stays unread if `peeks` is true.
+    /// Reads available data into `buffer` and returns the byte count. If `peeks` is true, the data is not consumed.
     pub fn poll_read(
         &mut self,
         (id, side): (ConnectionId, Side),
@@ -423,7 +424,7 @@ impl Kernel {
             peer.unread -= count;
             let mut writers = std::mem::take(&mut peer.writers);
             if count < arrived {
-                // A reader may take a short read for the end of what has arrived, until it is woken again.
+                // After a short read, a reader may assume that the socket is drained, so wake it again.
                 writers.append(&mut end.readers);
             }
             self.woken.append(&mut writers);
@@ -441,7 +442,7 @@ impl Kernel {
         Poll::Pending
     }
 
-    /// Sends the beginning of `bytes` that fits, as one message, and returns its length.
+    /// Sends as much of `buffers` as fits in the window, as one message. Returns the number of bytes sent.
     pub fn poll_write(
         &mut self,
         (id, side): (ConnectionId, Side),
@@ -477,7 +478,7 @@ impl Kernel {
         Poll::Ready(Ok(count))
     }
 
-    /// Returns whether a write would succeed or fail now, and not wait.
+    /// Returns `Ready` if a write would succeed or fail without blocking.
     pub fn poll_writable(&mut self, (id, side): (ConnectionId, Side), context: &Context<'_>) -> Poll<()> {
         let Some(connection) = self.connection(id) else { return Poll::Ready(()) };
         let end = &mut connection.ends[side];
@@ -488,7 +489,7 @@ impl Kernel {
         Poll::Pending
     }
 
-    /// Ends the stream of a side, which can still read.
+    /// Shuts down an endpoint's write half. The endpoint can still read.
     pub fn shut_down(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
@@ -499,7 +500,7 @@ impl Kernel {
         }
     }
 
-    /// Lets the reads of a side end, once they have everything that has arrived.
+    /// Shuts down an endpoint's read half. Reads return EOF once the buffered data is consumed.
     pub fn stop_reading(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connection(id) else { return };
         connection.ends[side].has_ended = true;
@@ -507,7 +508,7 @@ impl Kernel {
         self.woken.append(&mut readers);
     }
 
-    /// Closes a side. The other one gets an error if it has sent something that was not read.
+    /// Closes an endpoint. If unread data remains, the peer gets an error.
     pub fn close_stream(&mut self, id: ConnectionId, side: Side) {
         if self.connection(id).is_some_and(|connection| connection.ends[side].inbox.is_empty()) {
             self.shut_down(id, side);
@@ -521,7 +522,7 @@ impl Kernel {
         self.forget_if_closed(id);
     }
 
-    /// Ends all connections of a host. If only the process has ended, the system tells the other sides at once.
+    /// Closes all of a host's connections. After a process crash, unlike a power loss, peers are notified immediately.
     pub(super) fn close_streams(&mut self, host: usize, power: Power) {
         for index in 0..self.connections.len() {
             let Some(connection) = &mut self.connections[index] else { continue };
@@ -542,7 +543,7 @@ impl Kernel {
         }
     }
 
-    /// Frees the memory of a connection that no side uses, when everything has arrived.
+    /// Frees a connection once both endpoints are closed and no segments are in flight.
     fn forget_if_closed(&mut self, id: ConnectionId) {
         let is_over = |end: &End| !end.is_open && end.pipe.is_empty();
         if self.connection(id).is_some_and(|connection| connection.ends.iter().all(is_over)) {

@@ -1,4 +1,4 @@
-//! Addresses of sockets, with names that the simulation resolves.
+//! Socket addresses and simulated host name resolution.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
@@ -8,27 +8,27 @@ use crate::kernel;
 
 static HAS_REAL_NAMES: AtomicBool = AtomicBool::new(false);
 
-/// Leaves all names to the operating system, because this process is one node of a run.
+/// Delegates name resolution to the operating system. Used when each node runs in its own process.
 #[doc(hidden)]
 pub fn resolve_real_names() {
     HAS_REAL_NAMES.store(true, Relaxed);
 }
 
-/// Everything that names the address of a socket: a [`SocketAddr`], a text such as `n1:7379`, or a host with its port.
+/// A value that resolves to socket addresses: a [`SocketAddr`], a string such as `n1:7379`, or a host and port pair.
 pub trait ToSocketAddrs {
-    /// Returns the addresses.
+    /// Resolves this value to socket addresses.
     ///
     /// # Errors
     ///
-    /// If the text has no port, or no host of the simulation has the name.
+    /// If the string has no port, or no simulated host has that name.
     fn resolve(&self) -> io::Result<Vec<SocketAddr>>;
 }
 
-/// Resolves the name of a host of the simulation, with its port.
+/// Resolves a simulated host name and port to socket addresses.
 ///
 /// # Errors
 ///
-/// If the text has no port, or no host of the simulation has the name.
+/// If the string has no port, or no simulated host has that name.
 pub async fn lookup_host(host: impl ToSocketAddrs) -> io::Result<impl Iterator<Item = SocketAddr>> {
     host.resolve().map(Vec::into_iter)
 }
@@ -46,7 +46,7 @@ impl ToSocketAddrs for str {
             io::Error::new(io::ErrorKind::InvalidInput, message)
         })?;
         let port: u16 = port.parse().map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("{port:?} in {self:?} is no port"))
+            io::Error::new(io::ErrorKind::InvalidInput, format!("{port:?} in {self:?} is not a valid port"))
         })?;
         (host, port).resolve()
     }
@@ -97,7 +97,7 @@ pub(super) fn first_that_works<T>(
     addresses: &impl ToSocketAddrs,
     mut act: impl FnMut(SocketAddr) -> io::Result<T>,
 ) -> io::Result<T> {
-    let mut last = io::Error::new(io::ErrorKind::InvalidInput, "no address to use");
+    let mut last = io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address");
     for address in addresses.resolve()? {
         match act(address) {
             Ok(done) => return Ok(done),

@@ -1,6 +1,6 @@
-//! The types of `tokio::net`, under the same names, for software on a simulated host.
+//! A drop-in replacement for `tokio::net` on simulated hosts.
 //!
-//! Names of nodes are also their host names: `TcpStream::connect("n1:7379")`.
+//! A node's name is also its host name: `TcpStream::connect("n1:7379")`.
 
 mod address;
 mod options;

@@ -1,4 +1,4 @@
-//! The options of sockets. Software may set them, but they change nothing in the simulation.
+//! Socket options. Software may set them, but they have no effect in the simulation.
 
 use std::io;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use super::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 macro_rules! ignored_options {
     ($($socket:ty { $($setter:ident($value:ty)),* })*) => {
         $(impl $socket {
-            $(/// Accepts the option, which changes nothing.
+            $(/// Accepts and ignores this socket option.
             pub fn $setter(&self, _: $value) -> io::Result<()> {
                 Ok(())
             })*
@@ -40,14 +40,14 @@ ignored_options! {
     UdpSocket { set_broadcast(bool), set_ttl(u32) }
 }
 
-/// Returns a real socket that is never connected. It takes the options that libraries set through a file descriptor.
+/// Returns a real, unconnected placeholder socket, on which libraries can set options through a file descriptor.
 #[cfg(unix)]
 fn placeholder() -> &'static tokio::net::TcpSocket {
     static SOCKET: std::sync::OnceLock<tokio::net::TcpSocket> = std::sync::OnceLock::new();
     SOCKET.get_or_init(|| tokio::net::TcpSocket::new_v4().expect("the process can open one more socket"))
 }
 
-/// Opens the socket for options, which must not be one of a simulated run.
+/// Opens the placeholder socket in advance, so that it does not belong to a simulated run.
 #[cfg(unix)]
 pub fn open_placeholder() {
     placeholder();

@@ -1,4 +1,4 @@
-//! The halves of a TCP connection: one reads, the other writes.
+//! The read and write halves of a TCP stream.
 
 use std::error::Error;
 use std::fmt;
@@ -12,26 +12,26 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::tcp_stream::TcpStream;
 
-/// The half of a [`TcpStream`] that reads, and that a task can own.
+/// The owned read half of a [`TcpStream`].
 #[derive(Debug)]
 pub struct OwnedReadHalf(pub(super) Arc<TcpStream>);
 
-/// The half of a [`TcpStream`] that writes, and that a task can own. The stream ends when it is dropped.
+/// The owned write half of a [`TcpStream`]. Dropping it shuts down the stream for writing.
 #[derive(Debug)]
 pub struct OwnedWriteHalf {
     stream: Arc<TcpStream>,
     ends_stream: bool,
 }
 
-/// The half of a [`TcpStream`] that reads and borrows it.
+/// The borrowed read half of a [`TcpStream`].
 #[derive(Debug)]
 pub struct ReadHalf<'a>(pub(super) &'a TcpStream);
 
-/// The half of a [`TcpStream`] that writes and borrows it.
+/// The borrowed write half of a [`TcpStream`].
 #[derive(Debug)]
 pub struct WriteHalf<'a>(pub(super) &'a TcpStream);
 
-/// The error of two halves that belong to different connections.
+/// The error returned when reuniting halves of different connections.
 #[derive(Debug)]
 pub struct ReuniteError(pub OwnedReadHalf, pub OwnedWriteHalf);
 
@@ -44,7 +44,7 @@ impl fmt::Display for ReuniteError {
 impl Error for ReuniteError {}
 
 impl OwnedReadHalf {
-    /// Puts both halves of a connection together again.
+    /// Rejoins the two halves into the original stream.
     ///
     /// # Errors
     ///
@@ -59,7 +59,7 @@ impl OwnedWriteHalf {
         Self { stream, ends_stream: true }
     }
 
-    /// Puts both halves of a connection together again.
+    /// Rejoins the two halves into the original stream.
     ///
     /// # Errors
     ///
@@ -86,7 +86,7 @@ impl OwnedWriteHalf {
 impl Drop for OwnedWriteHalf {
     fn drop(&mut self) {
         if self.ends_stream {
-            // Without a simulation, the connection is gone already.
+            // If the simulation has ended, the connection is already gone.
             let _ = self.stream.shut_down();
         }
     }
@@ -113,7 +113,7 @@ impl WriteHalf<'_> {
 macro_rules! halves {
     ($($half:ty: $direction:ident),*) => {
         $(impl $half {
-            /// Returns the address of this side.
+            /// Returns the local address.
             ///
             /// # Errors
             ///
@@ -122,7 +122,7 @@ macro_rules! halves {
                 self.stream().local_addr()
             }
 
-            /// Returns the address of the other side.
+            /// Returns the peer's address.
             ///
             /// # Errors
             ///

@@ -1,4 +1,4 @@
-//! A listening TCP port of a simulated host.
+//! TCP listeners on a simulated host.
 
 use std::future::poll_fn;
 use std::io;
@@ -10,7 +10,7 @@ use crate::kernel;
 use super::address::{ToSocketAddrs, first_that_works};
 use super::tcp_stream::TcpStream;
 
-/// A listening TCP port, like `tokio::net::TcpListener`.
+/// A TCP listener, like `tokio::net::TcpListener`.
 #[derive(Debug)]
 pub struct TcpListener {
     socket: (usize, u16),
@@ -18,7 +18,7 @@ pub struct TcpListener {
 }
 
 impl TcpListener {
-    /// Listens on a port of the current host. It accepts connections to every address of the host.
+    /// Binds a listener on the current host. If it is bound to a loopback address, other hosts cannot reach it.
     ///
     /// # Errors
     ///
@@ -27,11 +27,11 @@ impl TcpListener {
         first_that_works(&address, Self::listen)
     }
 
-    /// Closes a listener of the operating system, and listens on the same port of the current host.
+    /// Closes a real listener and binds a simulated one to the same port on the current host.
     ///
     /// # Errors
     ///
-    /// As [`bind`](Self::bind).
+    /// See [`bind`](Self::bind).
     pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
         let address = listener.local_addr()?;
         drop(listener);
@@ -48,16 +48,16 @@ impl TcpListener {
     ///
     /// # Errors
     ///
-    /// If there is no simulation.
+    /// Fails if called outside a simulation.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         poll_fn(|context| self.poll_accept(context)).await
     }
 
-    /// Returns the next connection, if there is one.
+    /// Polls for the next incoming connection.
     ///
     /// # Errors
     ///
-    /// As [`accept`](Self::accept).
+    /// See [`accept`](Self::accept).
     pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
         let accepted = kernel::with(|kernel| kernel.poll_accept(self.socket, context))?;
         let (connection, peer) = std::task::ready!(accepted)?;
@@ -68,7 +68,7 @@ impl TcpListener {
     ///
     /// # Errors
     ///
-    /// None; the signature is tokio's.
+    /// Never fails. The return type matches tokio's.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(SocketAddr::new(self.ip, self.socket.1))
     }
@@ -76,7 +76,7 @@ impl TcpListener {
 
 impl Drop for TcpListener {
     fn drop(&mut self) {
-        // Without a simulation, the socket is gone already.
+        // If the simulation has ended, the socket is already gone.
         let _ = kernel::with(|kernel| kernel.close_listener(self.socket));
     }
 }

@@ -1,4 +1,4 @@
-//! A TCP socket that neither listens nor is connected yet.
+//! TCP sockets that are not yet listening or connected.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use super::tcp_listener::TcpListener;
 use super::tcp_stream::TcpStream;
 
-/// A TCP socket that neither listens nor is connected yet, like `tokio::net::TcpSocket`.
+/// A TCP socket that is not yet listening or connected, like `tokio::net::TcpSocket`.
 #[derive(Debug, Default)]
 pub struct TcpSocket {
     address: OnceLock<SocketAddr>,
@@ -19,26 +19,26 @@ impl TcpSocket {
         Ok(Self::default())
     }
 
-    /// Creates a socket. This never fails, although simulated hosts have only addresses of IPv4.
+    /// Creates a socket. This never fails, although simulated hosts have only IPv4 addresses.
     pub fn new_v6() -> io::Result<Self> {
         Self::new_v4()
     }
 
-    /// Closes an unconnected socket of the operating system, and returns a simulated one. HTTP clients set options in this way.
+    /// Closes a real unconnected socket and returns a simulated one. HTTP clients use this to set socket options.
     pub fn from_std_stream(_unconnected: std::net::TcpStream) -> Self {
         Self::default()
     }
 
-    /// Chooses the address on which the socket listens, or from which it connects.
+    /// Binds the socket to a local address.
     ///
     /// # Errors
     ///
-    /// If the socket has an address already.
+    /// If the socket is already bound.
     pub fn bind(&self, address: SocketAddr) -> io::Result<()> {
         self.address.set(address).map_err(|_| io::ErrorKind::InvalidInput.into())
     }
 
-    /// Returns the chosen address, or `0.0.0.0:0`. This never fails.
+    /// Returns the bound address, or `0.0.0.0:0` if unbound. This never fails.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(self.address.get().copied().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into()))
     }
@@ -47,7 +47,7 @@ impl TcpSocket {
     ///
     /// # Errors
     ///
-    /// As [`TcpStream::connect`].
+    /// See [`TcpStream::connect`].
     pub async fn connect(self, address: SocketAddr) -> io::Result<TcpStream> {
         TcpStream::connect_from(self.local_addr()?.port(), address).await
     }
@@ -56,7 +56,7 @@ impl TcpSocket {
     ///
     /// # Errors
     ///
-    /// As [`TcpListener::bind`].
+    /// See [`TcpListener::bind`].
     pub fn listen(self, _backlog: u32) -> io::Result<TcpListener> {
         TcpListener::listen(self.local_addr()?)
     }

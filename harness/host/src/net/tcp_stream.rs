@@ -16,13 +16,13 @@ use super::address::ToSocketAddrs;
 use super::tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
 
 thread_local! {
-    /// The connection between `into_std` and `from_std`.
+    /// Holds the simulated connection between calls to `into_std` and `from_std`.
     static CONVERTED: Cell<Option<(ConnectionId, Side)>> = const { Cell::new(None) };
 }
 
 /// A TCP connection, like `tokio::net::TcpStream`.
 ///
-/// Each write is one message. If it is lost, it and everything behind it arrives later.
+/// Each write is sent as one message. A lost message is retransmitted, which also delays all later data.
 #[derive(Debug)]
 pub struct TcpStream {
     connection: ConnectionId,
@@ -34,10 +34,10 @@ impl TcpStream {
     ///
     /// # Errors
     ///
-    /// `ConnectionRefused` if nothing listens there, `TimedOut` if nothing answers, and an error that names the mistake if
-    /// there is no such host or no simulation.
+    /// Returns `ConnectionRefused` if nothing is listening, and `TimedOut` if the host does not respond. Also fails for
+    /// an unknown host or outside a simulation.
     pub async fn connect(address: impl ToSocketAddrs) -> io::Result<Self> {
-        let mut last = io::Error::new(io::ErrorKind::InvalidInput, "no address to use");
+        let mut last = io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address");
         for address in address.resolve()? {
             match Self::connect_from(0, address).await {
                 Ok(stream) => return Ok(stream),
@@ -47,10 +47,10 @@ impl TcpStream {
         Err(last)
     }
 
-    /// Connects from a port, or from a free one if that is 0.
+    /// Connects from local port `port`, or from an ephemeral port if it is 0.
     pub(super) async fn connect_from(port: u16, address: SocketAddr) -> io::Result<Self> {
         let connection = kernel::with(|kernel| kernel.connect(port, address))??;
-        // Closes the connection if the caller gives up.
+        // Dropping this closes the connection if the future is cancelled.
         let stream = Self { connection, side: 0 };
         poll_fn(|context| match kernel::with(|kernel| kernel.poll_connect(connection, context)) {
             Ok(poll) => poll,
@@ -75,7 +75,7 @@ impl TcpStream {
         (OwnedReadHalf(Arc::clone(&stream)), OwnedWriteHalf::new(stream))
     }
 
-    /// Returns the address of this side.
+    /// Returns the local address.
     ///
     /// # Errors
     ///
@@ -84,7 +84,7 @@ impl TcpStream {
         Ok(kernel::with(|kernel| kernel.addresses(self.connection, self.side))??.0)
     }
 
-    /// Returns the address of the other side.
+    /// Returns the peer's address.
     ///
     /// # Errors
     ///
@@ -93,67 +93,67 @@ impl TcpStream {
         Ok(kernel::with(|kernel| kernel.addresses(self.connection, self.side))??.1)
     }
 
-    /// Reads without waiting.
+    /// Reads without blocking.
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if nothing has arrived, and the errors of the connection.
+    /// Returns `WouldBlock` if no data is available, or the connection's error if it has failed.
     pub fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         now(self.read(buffer, false, None))
     }
 
-    /// Writes without waiting.
+    /// Writes without blocking.
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if the other side has not read enough, and the errors of the connection.
+    /// Returns `WouldBlock` if the send window is full, or the connection's error if it has failed.
     pub fn try_write(&self, buffer: &[u8]) -> io::Result<usize> {
         now(self.write(&[IoSlice::new(buffer)], None))
     }
 
-    /// Waits until something has arrived or the stream has ended.
+    /// Waits until data is available or the stream reaches EOF.
     ///
     /// # Errors
     ///
-    /// If there is no simulation.
+    /// Fails if called outside a simulation.
     pub async fn readable(&self) -> io::Result<()> {
         poll_fn(|context| self.poll_read_ready(context)).await
     }
 
-    /// Returns `Ready` if something has arrived or the stream has ended.
+    /// Returns `Ready` if data is available or the stream has reached EOF.
     pub fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Errors of the connection appear when it is read.
+        // Connection errors are reported by the next read.
         self.read(&mut [0], true, Some(context)).map(|_| Ok(()))
     }
 
-    /// Waits until something can be written.
+    /// Waits until the socket is writable.
     ///
     /// # Errors
     ///
-    /// If there is no simulation.
+    /// Fails if called outside a simulation.
     pub async fn writable(&self) -> io::Result<()> {
         poll_fn(|context| self.poll_write_ready(context)).await
     }
 
-    /// Returns `Ready` if something can be written.
+    /// Returns `Ready` if the socket is writable.
     pub fn poll_write_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         kernel::with(|kernel| kernel.poll_writable(self.place(), context))?.map(Ok)
     }
 
-    /// Reads what has arrived, and leaves it in the connection.
+    /// Reads available data without consuming it.
     ///
     /// # Errors
     ///
-    /// The errors of the connection.
+    /// If the connection has failed.
     pub async fn peek(&self, buffer: &mut [u8]) -> io::Result<usize> {
         poll_fn(|context| self.read(buffer, true, Some(context))).await
     }
 
-    /// Returns true: every write is sent at once.
+    /// Always returns true, because every write is sent immediately.
     ///
     /// # Errors
     ///
-    /// None; the signature is tokio's.
+    /// Never fails. The return type matches tokio's.
     pub fn nodelay(&self) -> io::Result<bool> {
         Ok(true)
     }
@@ -171,14 +171,14 @@ impl TcpStream {
         Ok(real.into())
     }
 
-    /// Returns the connection on which `into_std` was called last.
+    /// Restores the simulated connection from the most recent `into_std` call.
     ///
     /// # Errors
     ///
-    /// `Unsupported` for a connection of the operating system, which leads out of the simulation.
+    /// Returns `Unsupported` for a real connection, which would escape the simulation.
     pub fn from_std(stream: std::net::TcpStream) -> io::Result<Self> {
         let Some((connection, side)) = CONVERTED.take().filter(|_| stream.peer_addr().is_err()) else {
-            let message = "a connection of std::net cannot be simulated: use TcpStream::connect or TcpSocket";
+            let message = "a std::net connection cannot be simulated: use TcpStream::connect or TcpSocket";
             return Err(io::Error::new(io::ErrorKind::Unsupported, message));
         };
         Ok(Self { connection, side })
@@ -216,7 +216,7 @@ impl TcpStream {
     }
 }
 
-/// Returns the result of an operation that does not wait.
+/// Converts a poll result to a non-blocking I/O result, mapping `Pending` to `WouldBlock`.
 pub(super) fn now<T>(poll: Poll<io::Result<T>>) -> io::Result<T> {
     match poll {
         Poll::Ready(result) => result,
@@ -262,7 +262,7 @@ impl AsyncWrite for TcpStream {
 
 impl Drop for TcpStream {
     fn drop(&mut self) {
-        // Without a simulation, the connection is gone already.
+        // If the simulation has ended, the connection is already gone.
         let _ = kernel::with(|kernel| kernel.close_stream(self.connection, self.side));
     }
 }

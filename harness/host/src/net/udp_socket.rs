@@ -1,4 +1,4 @@
-//! A UDP socket of a simulated host.
+//! UDP sockets on a simulated host.
 
 use std::future::poll_fn;
 use std::io;
@@ -13,7 +13,7 @@ use crate::kernel;
 use super::address::{ToSocketAddrs, first_that_works};
 use super::tcp_stream::now;
 
-/// A UDP socket, like `tokio::net::UdpSocket`. Its datagrams can be lost, doubled, overtaken and damaged.
+/// A UDP socket, like `tokio::net::UdpSocket`. Datagrams may be lost, duplicated, reordered or corrupted.
 #[derive(Debug)]
 pub struct UdpSocket {
     socket: (usize, u16),
@@ -23,7 +23,7 @@ pub struct UdpSocket {
 }
 
 impl UdpSocket {
-    /// Opens a port of the current host.
+    /// Binds a UDP socket on the current host.
     ///
     /// # Errors
     ///
@@ -32,11 +32,11 @@ impl UdpSocket {
         first_that_works(&address, Self::open)
     }
 
-    /// Closes a socket of the operating system, and opens the same port of the current host.
+    /// Closes a real socket and binds a simulated one to the same port on the current host.
     ///
     /// # Errors
     ///
-    /// As [`bind`](Self::bind).
+    /// See [`bind`](Self::bind).
     pub fn from_std(socket: std::net::UdpSocket) -> io::Result<Self> {
         let address = socket.local_addr()?;
         drop(socket);
@@ -49,19 +49,19 @@ impl UdpSocket {
         Ok(Self { socket, ip, peer: OnceLock::new() })
     }
 
-    /// Restricts the socket to one other address.
+    /// Connects the socket, so that it communicates only with the given address.
     ///
     /// # Errors
     ///
-    /// If no host has the name, or the socket is connected already.
+    /// If the host name is unknown, or the socket is already connected.
     pub async fn connect(&self, address: impl ToSocketAddrs) -> io::Result<()> {
         first_that_works(&address, |address| {
-            let already = |_| io::Error::other("a simulated UDP socket is connected only once");
+            let already = |_| io::Error::other("a simulated UDP socket can be connected only once");
             self.peer.set(address).map_err(already)
         })
     }
 
-    /// Sends a datagram to an address. Nothing says whether it arrives.
+    /// Sends a datagram to an address, with no delivery guarantee.
     ///
     /// # Errors
     ///
@@ -98,20 +98,20 @@ impl UdpSocket {
         self.try_send_to(bytes, self.peer_addr()?)
     }
 
-    /// Waits for a datagram. Returns its length and its sender. What does not fit the buffer is lost.
+    /// Receives a datagram and returns its length and sender. Bytes that do not fit in the buffer are discarded.
     ///
     /// # Errors
     ///
-    /// If there is no simulation.
+    /// Fails if called outside a simulation.
     pub async fn recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         poll_fn(|context| self.receive(buffer, false, Some(context))).await
     }
 
-    /// Returns a datagram that has arrived, without waiting.
+    /// Receives a datagram without blocking.
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if there is none.
+    /// Returns `WouldBlock` if no datagram is available.
     pub fn try_recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         now(self.receive(buffer, false, None))
     }
@@ -120,16 +120,16 @@ impl UdpSocket {
     ///
     /// # Errors
     ///
-    /// If there is no simulation.
+    /// Fails if called outside a simulation.
     pub async fn recv(&self, buffer: &mut [u8]) -> io::Result<usize> {
         Ok(self.recv_from(buffer).await?.0)
     }
 
-    /// Waits for a datagram, and leaves it in the socket.
+    /// Receives a datagram without removing it from the queue.
     ///
     /// # Errors
     ///
-    /// If there is no simulation.
+    /// Fails if called outside a simulation.
     pub async fn peek_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         poll_fn(|context| self.receive(buffer, true, Some(context))).await
     }
@@ -138,7 +138,7 @@ impl UdpSocket {
     ///
     /// # Errors
     ///
-    /// As [`send_to`](Self::send_to).
+    /// See [`send_to`](Self::send_to).
     pub fn poll_send_to(
         &self,
         _: &mut Context<'_>,
@@ -148,11 +148,11 @@ impl UdpSocket {
         Poll::Ready(self.try_send_to(bytes, target))
     }
 
-    /// Returns a datagram, if one has arrived.
+    /// Polls for the next datagram.
     ///
     /// # Errors
     ///
-    /// As [`recv_from`](Self::recv_from).
+    /// See [`recv_from`](Self::recv_from).
     pub fn poll_recv_from(
         &self,
         context: &mut Context<'_>,
@@ -168,7 +168,7 @@ impl UdpSocket {
     ///
     /// # Errors
     ///
-    /// None; the signature is tokio's.
+    /// Never fails. The return type matches tokio's.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(SocketAddr::new(self.ip, self.socket.1))
     }
@@ -177,7 +177,7 @@ impl UdpSocket {
     ///
     /// # Errors
     ///
-    /// If there is none.
+    /// If the socket is not connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         self.peer.get().copied().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
@@ -199,7 +199,7 @@ impl UdpSocket {
 
 impl Drop for UdpSocket {
     fn drop(&mut self) {
-        // Without a simulation, the socket is gone already.
+        // If the simulation has ended, the socket is already gone.
         let _ = kernel::with(|kernel| kernel.close_datagrams(self.socket));
     }
 }

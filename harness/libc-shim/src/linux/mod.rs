@@ -1,7 +1,7 @@
-//! Functions of the C library, defined again. On a thread of a run they answer from the simulation; on every other thread
-//! they call the original.
+//! Interposed libc functions. They return simulated results on a run's threads, and call the original on all other
+//! threads.
 //!
-//! They may be called before `main`, in signal handlers, and while a thread ends, so they neither allocate nor lock.
+//! They may be called before `main`, in signal handlers and during thread teardown, so they neither allocate nor lock.
 
 #![expect(clippy::cast_possible_truncation, reason = "results of system calls have the width of a register")]
 
@@ -23,14 +23,14 @@ pub(crate) use crate::unconfined as confined;
 use original::{CLOCK_GETTIME, CLOCK_NANOSLEEP, GETENTROPY, GETRANDOM, NANOSLEEP};
 use system_call::{fail, system_call};
 
-/// A text for people: what is simulated on this platform, and what is not.
+/// A human-readable summary of what is and is not simulated on this platform.
 pub const COVERAGE: &str = "\
-Simulated on the thread of a run: the random numbers of the operating system (the order of HashMap, rand, getrandom, \
+Simulated on a run's thread: system randomness (HashMap order, rand, getrandom, \
 uuid) and the clocks (Instant, SystemTime, sleep). With glibc, also the files, sockets and threads of nodes on Squall's hosts.
-Not simulated: clocks and random numbers without the C library (rustix, Go, assembler); \
-the processor's counter (rdtsc); addresses used as keys or order; process ids and the times of files; \
-an allocator that reads the clock and so moves it, such as mimalloc (Instant then differs by less than a microsecond); \
-timeouts of the kernel (a tokio runtime on the thread of a run needs a paused clock).";
+Not simulated: clocks and random numbers that bypass libc (rustix, Go, assembly); \
+the CPU timestamp counter (rdtsc); addresses used as keys or for ordering; process IDs and file timestamps; \
+an allocator that reads the clock and so advances it, such as mimalloc (Instant then differs by less than a microsecond); \
+kernel timeouts (a tokio runtime on a run's thread needs a paused clock).";
 
 const NS_PER_S: i64 = 1_000_000_000;
 
@@ -42,7 +42,7 @@ fn to_ns(time: timespec) -> i64 {
     time.tv_sec.saturating_mul(NS_PER_S).saturating_add(time.tv_nsec)
 }
 
-/// Returns the simulated clock behind a number of the C library. Clocks of CPU time are not simulated.
+/// Returns the simulated clock for a libc clock ID. CPU-time clocks are not simulated.
 fn simulated_clock(clock: clockid_t) -> Option<Clock> {
     match clock {
         _ if !simulated::is_in_run() => None,
@@ -55,7 +55,7 @@ fn simulated_clock(clock: clockid_t) -> Option<Clock> {
     }
 }
 
-/// Sleeps in a run. The thread of a node ends its turn; any other only moves the clocks.
+/// Sleeps in simulated time. A node's thread yields to the scheduler; any other thread just advances the clocks.
 fn sleep(length_ns: i64) {
     let length_ns = u64::try_from(length_ns).unwrap_or(0);
     #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
@@ -65,7 +65,7 @@ fn sleep(length_ns: i64) {
     simulated::pass(length_ns);
 }
 
-/// Writes random bytes of the run.
+/// Fills a buffer with the run's deterministic random bytes.
 ///
 /// # Safety
 ///
@@ -112,7 +112,7 @@ unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
     if length > 256 {
         return fail(libc::EIO);
     }
-    // SAFETY: the caller of `getentropy` passes a buffer of this length. Up to 256 bytes are never written in part.
+    // SAFETY: the caller of `getentropy` passes a buffer of this length. Requests of up to 256 bytes are never short.
     if unsafe { getrandom(buffer, length, 0) } == length.cast_signed() { 0 } else { -1 }
 }
 
@@ -120,7 +120,7 @@ unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     if let Some(clock) = simulated_clock(clock) {
-        // SAFETY: the caller of `clock_gettime` passes a place for the time.
+        // SAFETY: the caller of `clock_gettime` passes a writable `timespec`.
         unsafe { time.write(to_timespec(simulated::read(clock))) };
         return 0;
     }
@@ -128,14 +128,14 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
     unsafe { real_clock_gettime(clock, time) }
 }
 
-/// Reads a clock of the operating system.
+/// Reads a real system clock.
 ///
 /// # Safety
 ///
 /// `time` must be valid for writing.
 unsafe fn real_clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     match CLOCK_GETTIME.get() {
-        // SAFETY: the caller passes a place for the time.
+        // SAFETY: the caller passes a writable `timespec`.
         Some(original) => unsafe { original(clock, time) },
         // SAFETY: as above; the system call has the same arguments.
         None => unsafe {
@@ -148,16 +148,16 @@ unsafe fn real_clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn gettimeofday(time: *mut timeval, zone: *mut timezone) -> c_int {
     let mut now = to_timespec(0);
-    // SAFETY: `now` is a place for the time.
+    // SAFETY: `now` is a writable `timespec`.
     if unsafe { clock_gettime(libc::CLOCK_REALTIME, &raw mut now) } != 0 {
         return -1;
     }
     if !time.is_null() {
-        // SAFETY: the caller of `gettimeofday` passes a place for the time, or null.
+        // SAFETY: the caller of `gettimeofday` passes a writable `timeval` or null.
         unsafe { time.write(timeval { tv_sec: now.tv_sec, tv_usec: now.tv_nsec / 1_000 }) };
     }
     if !zone.is_null() {
-        // SAFETY: the caller passes a place for a time zone, or null. The C library writes zeros as well.
+        // SAFETY: the caller passes a writable `timezone` or null. libc also writes zeros.
         unsafe { zone.write_bytes(0, 1) };
     }
     0
@@ -167,10 +167,10 @@ unsafe extern "C" fn gettimeofday(time: *mut timeval, zone: *mut timezone) -> c_
 #[unsafe(no_mangle)]
 unsafe extern "C" fn time(time: *mut i64) -> i64 {
     let mut now = to_timespec(0);
-    // SAFETY: `now` is a place for the time. The C library reads the coarse clock as well, which never fails.
+    // SAFETY: `now` is a writable `timespec`. libc also reads the coarse clock, which never fails.
     unsafe { clock_gettime(libc::CLOCK_REALTIME_COARSE, &raw mut now) };
     if !time.is_null() {
-        // SAFETY: the caller of `time` passes a place for the time, or null.
+        // SAFETY: the caller of `time` passes a writable `time_t` or null.
         unsafe { time.write(now.tv_sec) };
     }
     now.tv_sec
@@ -180,7 +180,7 @@ unsafe extern "C" fn time(time: *mut i64) -> i64 {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn nanosleep(length: *const timespec, rest: *mut timespec) -> c_int {
     if simulated::is_in_run() {
-        // SAFETY: the caller of `nanosleep` passes the length of the sleep.
+        // SAFETY: the caller of `nanosleep` passes a valid duration.
         sleep(to_ns(unsafe { length.read() }));
         return 0;
     }
@@ -203,7 +203,7 @@ unsafe extern "C" fn clock_nanosleep(
     rest: *mut timespec,
 ) -> c_int {
     if let Some(clock) = simulated_clock(clock) {
-        // SAFETY: the caller of `clock_nanosleep` passes the length or the end of the sleep.
+        // SAFETY: the caller of `clock_nanosleep` passes a valid duration or deadline.
         let time_ns = to_ns(unsafe { time.read() });
         let is_end = flags & libc::TIMER_ABSTIME != 0;
         let length_ns = if is_end { time_ns.saturating_sub(simulated::peek(clock)) } else { time_ns };
@@ -215,13 +215,13 @@ unsafe extern "C" fn clock_nanosleep(
         Some(original) => unsafe { original(clock, flags, time, rest) },
         None => {
             let arguments = [clock.into(), flags.into(), time as c_long, rest as c_long, 0, 0];
-            // SAFETY: as above. This function returns the number of the error, unlike all others here.
+            // SAFETY: as above. Unlike the other functions here, this one returns the error number.
             unsafe { system_call::raw(libc::SYS_clock_nanosleep, arguments) }.wrapping_neg() as c_int
         }
     }
 }
 
-/// Checks that the program calls the functions above. The current thread must belong to a run.
+/// Checks that the program is linked to the interposed functions. The current thread must belong to a run.
 #[expect(clippy::disallowed_methods, reason = "the check reads the clock as the software under test does")]
 pub(crate) fn self_check() -> Result<(), NotSimulated> {
     let linking = |function| Err(NotSimulated::Linking { function });
@@ -230,10 +230,10 @@ pub(crate) fn self_check() -> Result<(), NotSimulated> {
         return linking("clock_gettime");
     }
     if cfg!(all(target_feature = "crt-static", target_env = "musl")) {
-        return Ok(()); // Without shared libraries, nothing looks functions up while the program runs.
+        return Ok(()); // A static executable does not look up symbols at run time.
     }
-    // Shared libraries and the crate `getrandom` look functions up by name. They get the first one, or with a static glibc
-    // none, and read /dev/urandom instead.
+    // Shared libraries and the `getrandom` crate look up functions by name, and get the first definition. With a static
+    // glibc they find none, and read /dev/urandom instead.
     let functions: [(&'static CStr, *const ()); 8] = [
         (c"getrandom", getrandom as *const ()),
         (c"getentropy", getentropy as *const ()),
@@ -245,7 +245,7 @@ pub(crate) fn self_check() -> Result<(), NotSimulated> {
         (c"clock_nanosleep", clock_nanosleep as *const ()),
     ];
     for (name, address) in functions {
-        // SAFETY: `name` ends with a zero.
+        // SAFETY: `name` is NUL-terminated.
         let first = unsafe { libc::dlsym(libc::RTLD_DEFAULT, name.as_ptr()) };
         if first.cast_const().cast() != address {
             return linking(name.to_str().expect("a name of ASCII letters"));

@@ -1,4 +1,4 @@
-//! The functions of the C library that this crate has replaced.
+//! Pointers to the original implementations of the interposed libc functions.
 
 use std::ffi::{CStr, c_int, c_uint, c_void};
 use std::marker::PhantomData;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 
 use libc::{clockid_t, size_t, ssize_t, timespec};
 
-/// A function of type `F` in the C library.
+/// An original libc function with signature `F`.
 pub(super) struct Original<F> {
     name: &'static CStr,
     address: AtomicPtr<c_void>,
@@ -34,23 +34,23 @@ pub(super) static NANOSLEEP: Original<Nanosleep> = unsafe { Original::new(c"nano
 impl<F: Copy> Original<F> {
     /// # Safety
     ///
-    /// `F` must be a pointer to a function, with the signature of the C function `name`.
+    /// `F` must be a function pointer type that matches the C function `name`.
     const unsafe fn new(name: &'static CStr) -> Self {
         assert!(size_of::<Option<F>>() == size_of::<*mut c_void>(), "a pointer to a function");
         Self { name, address: AtomicPtr::new(ptr::null_mut()), function: PhantomData }
     }
 
-    /// Returns the function, or `None` before [`LOOK_UP`] has run and in a program without shared libraries. The system
-    /// call does the same then, only more slowly.
+    /// Returns the function, or `None` before [`LOOK_UP`] has run or in a static executable. Callers then fall back to
+    /// the slower raw system call.
     pub(super) fn get(&self) -> Option<F> {
         let address = self.address.load(Ordering::Relaxed);
-        // SAFETY: `F` is a pointer to a function, so null is `None`. Any other address is that of the function `name`,
-        // whose signature `F` is.
+        // SAFETY: `F` is a function pointer, so null is `None`. Any other address points to `name`, which has signature
+        // `F`.
         unsafe { std::mem::transmute_copy::<*mut c_void, Option<F>>(&address) }
     }
 
     fn look_up(&self) {
-        // SAFETY: `name` ends with a zero.
+        // SAFETY: `name` is NUL-terminated.
         let address = unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr()) };
         self.address.store(address, Ordering::Relaxed);
     }

@@ -1,6 +1,6 @@
-//! The C function `syscall`, with which programs make system calls by number.
+//! Interposes libc's `syscall` function, which makes system calls by number.
 //!
-//! Rust's standard library waits for locks with it, older versions of the crate `getrandom` draw random numbers.
+//! Rust's standard library uses it for futexes, and older versions of the `getrandom` crate use it for random numbers.
 
 #![expect(clippy::cast_possible_truncation, reason = "arguments and results have the width of a register")]
 
@@ -13,10 +13,10 @@ use crate::simulated::{self, Clock};
 
 use super::{clock_gettime, getrandom, real_clock_gettime, to_ns, to_timespec};
 
-/// The largest number of an error that a system call returns.
+/// The largest errno value that a system call can return.
 const ERRNO_MAX: c_long = 4_095;
 
-/// Sets `errno` and returns -1, as functions of the C library do.
+/// Sets `errno` and returns -1, following the libc convention.
 pub(super) fn fail(errno: c_int) -> c_int {
     // SAFETY: the C library returns the address of this thread's `errno`.
     unsafe { *libc::__errno_location() = errno };
@@ -34,7 +34,7 @@ pub(super) unsafe fn system_call(number: c_long, arguments: [c_long; 6]) -> c_lo
     if (-ERRNO_MAX..0).contains(&result) { fail(-result as c_int).into() } else { result }
 }
 
-/// Makes a system call. Returns the negative number of the error if it fails.
+/// Makes a raw system call. Returns the negated errno on failure.
 ///
 /// # Safety
 ///
@@ -44,7 +44,7 @@ pub(super) unsafe fn raw(number: c_long, arguments: [c_long; 6]) -> c_long {
     unsafe { enter_kernel(number, &arguments) }
 }
 
-/// Returns the addresses of the one place from which this crate makes system calls. No filter catches them.
+/// Returns the address range of the stub through which this crate makes system calls. The seccomp filter exempts it.
 #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
 pub(super) fn raw_range() -> std::ops::Range<usize> {
     let start = enter_kernel as *const () as usize;
@@ -78,9 +78,8 @@ unsafe extern "C" fn enter_kernel(number: c_long, arguments: &[c_long; 6]) -> c_
     );
 }
 
-/// The C function takes a variable number of arguments, which stable Rust cannot define. On both CPUs they are
-/// passed like those of an ordinary function. The jump leaves them in place, and hides from the optimiser that the two
-/// signatures differ.
+/// Replaces libc's variadic `syscall`, which stable Rust cannot define directly. Both supported architectures pass
+/// variadic arguments like ordinary ones. The jump preserves them and hides the signature mismatch from the optimizer.
 // SAFETY: the name is that of a C function with the same contract, which `answer` fulfils.
 #[unsafe(no_mangle)]
 #[unsafe(naked)]
@@ -91,10 +90,10 @@ pub(super) unsafe extern "C" fn syscall(number: c_long) -> c_long {
     naked_asm!("b {answer}", answer = sym answer);
 }
 
-/// Makes a system call for the caller of `syscall`, or answers it from the simulation.
+/// Implements `syscall` by either simulating the call or forwarding it to the kernel.
 ///
-/// Arguments that the caller has not passed have any value, and the kernel ignores them. Only `f` on x86-64 is read from
-/// memory: from the frame of the caller, where the C library reads it too.
+/// Omitted arguments hold arbitrary values, which the kernel ignores. Only `f` on x86-64 comes from memory, namely the
+/// caller's stack frame, where libc also reads it.
 unsafe extern "C" fn answer(
     number: c_long,
     a: c_long,
@@ -130,12 +129,12 @@ unsafe extern "C" fn answer(
     unsafe { system_call(number, [a, b, c, d, e, f]) }
 }
 
-/// Waits for another thread at most until a time of the simulated clock. The kernel waits by its own clock, so the end
-/// is converted. If it is reached, the simulated clocks have reached it too; otherwise the caller would wait again.
+/// Performs a futex wait with a simulated deadline, converted to the kernel's real clock. On timeout, advances the
+/// simulated clocks to the deadline, because the caller would otherwise wait again.
 ///
 /// # Safety
 ///
-/// The arguments must be those of the system call `futex`, with a pointer in the fourth.
+/// The arguments must be valid for the `futex` system call, and the fourth must be a pointer.
 unsafe fn wait(mut arguments: [c_long; 6]) -> c_long {
     let flags = arguments[1] as c_int;
     let (clock, id) = if flags & libc::FUTEX_CLOCK_REALTIME == 0 {
@@ -154,12 +153,12 @@ unsafe fn wait(mut arguments: [c_long; 6]) -> c_long {
     let length_ns = if is_end { time_ns.saturating_sub(simulated::peek(clock)).max(0) } else { time_ns };
     let mut end = to_timespec(0);
     if is_end {
-        // SAFETY: `end` is a place for the time.
+        // SAFETY: `end` is a writable `timespec`.
         unsafe { real_clock_gettime(id, &raw mut end) };
         end = to_timespec(to_ns(end).saturating_add(length_ns));
         arguments[3] = (&raw const end) as c_long;
     }
-    // SAFETY: the arguments are the caller's, but for a time that lives until the call returns.
+    // SAFETY: the arguments are the caller's, except for the timeout, which outlives the call.
     let result = unsafe { raw(libc::SYS_futex, arguments) };
     if result == -c_long::from(libc::ETIMEDOUT) {
         simulated::pass(u64::try_from(length_ns).unwrap_or(0));

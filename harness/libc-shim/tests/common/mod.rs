@@ -1,4 +1,4 @@
-//! A host on which tests run the software of a node.
+//! A single simulated host for running node code in tests.
 
 use squall_host::hosts::{Hosts, HostsConfig};
 use squall_host::links::{Arrival, Links, Message};

@@ -1,4 +1,4 @@
-//! The specification of the queue: its operations, and what a single correct queue answers.
+//! The queue's sequential specification: its operations and their correct results.
 
 use std::collections::VecDeque;
 
@@ -22,7 +22,8 @@ impl squall::checker::Spec for Jobs {
         VecDeque::new()
     }
 
-    /// Returns the next state, if the operation can have this result. The result is `None` if the client got no answer.
+    /// Returns the next state if the operation can produce `result`, which is `None` if the client received no
+    /// response.
     fn step(&self, jobs: &VecDeque<u32>, op: &Op, result: Option<&Option<u32>>) -> Option<VecDeque<u32>> {
         let mut jobs = jobs.clone();
         let expected = match op {

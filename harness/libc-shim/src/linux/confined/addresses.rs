@@ -1,20 +1,20 @@
-//! The addresses of sockets, in the forms of C.
+//! Converts socket addresses to and from C `sockaddr` structures.
 
 use std::ffi::c_int;
 use std::net::{IpAddr, SocketAddr};
 
 use super::call::{Argument, Errno};
 
-/// The address of a socket.
+/// An IP or Unix socket address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Address {
     Internet(SocketAddr),
-    /// A path, an abstract name that begins with a zero, or nothing.
+    /// A Unix socket path, an abstract name that starts with NUL, or an empty string if unnamed.
     Unix(String),
 }
 
 impl Address {
-    /// Reads a `sockaddr`. An address of IPv4 within one of IPv6 becomes the former.
+    /// Parses a `sockaddr`. IPv4-mapped IPv6 addresses are converted to IPv4.
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, Errno> {
         let invalid = Errno(libc::EINVAL);
         let (family, rest) = bytes.split_first_chunk().ok_or(invalid)?;
@@ -60,11 +60,11 @@ impl Address {
     }
 }
 
-/// Writes as much of a value as fits into the room at `place`, unless that is null. Returns the length to report.
+/// Copies up to `room` bytes of `value` to `place`, unless it is null. Returns the length to report to the caller.
 ///
 /// # Safety
 ///
-/// Unless it is null, `place` must have `room` bytes that nothing else uses.
+/// `place` must be null or point to `room` writable bytes that nothing else uses.
 pub(super) unsafe fn write_within(
     value: &[u8],
     mut place: Argument,
@@ -74,21 +74,21 @@ pub(super) unsafe fn write_within(
         return room;
     }
     let count = value.len().min(room as usize);
-    // SAFETY: the caller promises at least so many bytes.
+    // SAFETY: the caller guarantees at least this many bytes.
     unsafe { place.buffer(count) }.copy_from_slice(&value[..count]);
     value.len() as libc::socklen_t
 }
 
-/// Writes as much of a value as fits the room that `length` points to, and sets that to the whole length.
+/// Copies `value` to a buffer whose capacity is `*length`, truncating if needed, and sets `*length` to the full length.
 ///
 /// # Safety
 ///
-/// Unless one of them is null, `length` must be the address of a `socklen_t`, and `place` must have that many bytes.
+/// Unless either is null, `length` must point to a `socklen_t`, and `place` must point to that many bytes.
 pub(super) unsafe fn write_sized(value: &[u8], place: Argument, length: Argument) {
     if place.size() == 0 {
         return;
     }
-    // SAFETY: the caller promises both places.
+    // SAFETY: the caller guarantees that both pointers are valid.
     unsafe {
         let length = length.pointer::<libc::socklen_t>();
         if let Some(room) = length.read() {

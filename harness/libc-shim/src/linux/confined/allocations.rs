@@ -1,6 +1,7 @@
-//! Interrupts the threads of a process where they allocate, which is closer to most races than a system call.
+//! Preempts threads at memory allocations, which are closer to most race windows than system calls are.
 //!
-//! The first run of a program allocates more than later ones. So this is only for a node in a process of its own.
+//! The first run in a process allocates more than later runs, so this is used only for nodes that have their own
+//! process.
 #![expect(clippy::disallowed_methods, reason = "the clock of such a process is simulated from outside")]
 
 use std::ffi::{CStr, c_void};
@@ -11,22 +12,22 @@ use std::time::{Duration, Instant};
 use super::filter::own_variables;
 use super::preemption::length_ms;
 
-/// The time in which one allocation of a process interrupts its thread.
+/// The length of a preemption period. One allocation in the process is preempted per period.
 const PERIOD: Duration = Duration::from_millis(25);
-/// One in so many allocations reads the clock.
+/// The clock is read once per this many allocations.
 const ALLOCATIONS_PER_READING: u64 = 16;
 
-/// Chooses one allocation in each period. Whether a program allocates much or little, it loses the same share of its time.
+/// Picks one allocation to preempt per period, so that the slowdown is independent of the allocation rate.
 struct Schedule {
     period_end: Instant,
-    /// The number of allocations in this period so far, and the number of the one that interrupts.
+    /// The number of allocations so far in this period. A thread is preempted when this reaches `chosen`.
     count: u64,
     chosen: u64,
     draw: fn() -> u64,
 }
 
 impl Schedule {
-    /// Counts an allocation, and returns the time for which it interrupts its thread.
+    /// Counts an allocation. If it was chosen for preemption, returns how long to suspend the thread.
     fn count(&mut self) -> Option<Duration> {
         self.count += 1;
         if self.count.is_multiple_of(ALLOCATIONS_PER_READING) && Instant::now() >= self.period_end {
@@ -43,13 +44,13 @@ static SCHEDULE: Mutex<Option<Schedule>> = Mutex::new(None);
 static MALLOC: AtomicUsize = AtomicUsize::new(0);
 static REALLOC: AtomicUsize = AtomicUsize::new(0);
 
-/// Lets allocations interrupt the threads of this process from now on. `draw` returns a random number, and must not allocate.
+/// Enables preemption at allocations in this process. `draw` returns a random number and must not allocate.
 ///
-/// This works for the code of the program itself, unless it has an allocator of its own.
+/// This affects only the executable's own code, and only if it does not use a custom allocator.
 pub fn interrupt_allocations(draw: fn() -> u64) {
     let schedule = Schedule { period_end: Instant::now() + PERIOD, count: 0, chosen: u64::MAX, draw };
     if SCHEDULE.lock().is_ok_and(|mut place| place.replace(schedule).is_none()) {
-        // SAFETY: each replacement has the contract of its function, which it calls through the address that is stored.
+        // SAFETY: each replacement has the same contract as the original, which it calls through the stored address.
         unsafe {
             redirect(c"malloc", &MALLOC, allocate as *const () as usize);
             redirect(c"realloc", &REALLOC, reallocate as *const () as usize);
@@ -57,15 +58,15 @@ pub fn interrupt_allocations(draw: fn() -> u64) {
     }
 }
 
-/// Stores the address of a function of the C library, and replaces it in the tables through which the program calls that.
+/// Saves a libc function's address in `stored`, and patches the executable's GOT entries to point to `replacement`.
 ///
-/// A definition of the function would be in every test that links Squall, and would collide with those of other allocators.
+/// Defining the symbol instead would affect every test that links Squall, and would conflict with other allocators.
 ///
 /// # Safety
 ///
 /// `replacement` must be a C function with the same contract.
 unsafe fn redirect(name: &CStr, stored: &AtomicUsize, replacement: usize) {
-    // SAFETY: the name ends with a zero, and the second call has no pointers.
+    // SAFETY: the name is NUL-terminated, and the second call takes no pointers.
     let (original, page) = unsafe {
         (libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) as usize, libc::sysconf(libc::_SC_PAGESIZE) as usize)
     };

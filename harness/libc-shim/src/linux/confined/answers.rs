@@ -1,4 +1,4 @@
-//! Decides about each system call in a confined run: it is simulated, it is real, or it is an escape.
+//! Dispatches each system call in a confined run: simulates it, passes it to the kernel, or reports it as an escape.
 
 use std::ffi::c_long;
 use std::rc::Rc;
@@ -18,13 +18,13 @@ use super::threads::{NS_PER_MS, Node};
 use super::world::{World, inside, is_inside, with_world};
 use super::{descriptor_calls, exits, futex, mappings, paths, preemption};
 
-/// The work of `sched_yield`, so that a thread which spins lets time pass.
+/// The work units charged for `sched_yield`, so that a spinning thread advances simulated time.
 const YIELD_WORK: u64 = 20;
 const SIGNAL_TIMER: &str = "sets a timer that sends a signal";
-/// The number of `renameat`, which the crate `libc` does not have for every CPU.
+/// The syscall number of `renameat`, which the `libc` crate does not define on every architecture.
 const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
-/// The calls whose first arguments are a directory and a path.
+/// System calls whose first two arguments are a directory descriptor and a path.
 #[rustfmt::skip]
 pub(super) const PATH_CALLS: [c_long; 15] = [
     libc::SYS_openat, libc::SYS_openat2, libc::SYS_newfstatat, libc::SYS_statx, libc::SYS_mkdirat, libc::SYS_unlinkat,
@@ -32,14 +32,14 @@ pub(super) const PATH_CALLS: [c_long; 15] = [
     libc::SYS_fchownat, libc::SYS_utimensat, libc::SYS_mknodat,
 ];
 
-/// The calls that change the world through a real descriptor.
+/// System calls that have external side effects when used on a real file descriptor.
 #[rustfmt::skip]
 pub(super) const WRITING_CALLS: [c_long; 11] = [
     libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64, libc::SYS_pwritev, libc::SYS_pwritev2, libc::SYS_ftruncate,
     libc::SYS_connect, libc::SYS_accept4, libc::SYS_sendto, libc::SYS_sendmsg, libc::SYS_sendmmsg,
 ];
 
-/// The calls that the filter catches whatever their arguments are.
+/// System calls that the seccomp filter traps regardless of their arguments.
 #[rustfmt::skip]
 pub(super) const CAUGHT: [&[c_long]; 4] = [
     &PATH_CALLS,
@@ -60,7 +60,7 @@ pub(super) const CAUGHT: [&[c_long]; 4] = [
     &[],
 ];
 
-/// The calls whose first register may look like a simulated descriptor, although they have no argument or another.
+/// System calls that do not take a descriptor first, although that register may happen to look like a simulated one.
 #[rustfmt::skip]
 pub(super) const WITHOUT_DESCRIPTOR: [&[c_long]; 2] = [
     &[
@@ -74,7 +74,7 @@ pub(super) const WITHOUT_DESCRIPTOR: [&[c_long]; 2] = [
     &[],
 ];
 
-/// Returns the newest call that does the same; `None` if this is the newest. x86-64 has many older ones.
+/// Translates a legacy system call, of which x86-64 has many, to its modern equivalent. Returns `None` for other calls.
 ///
 /// # Safety
 ///
@@ -111,12 +111,12 @@ unsafe fn newest(call: &Call) -> Option<Call> {
     Some(unsafe { call.like(number, arguments) })
 }
 
-/// Converts a timeout in milliseconds. A negative one never ends.
+/// Converts a timeout from milliseconds to nanoseconds. A negative timeout is infinite.
 pub(super) fn limit_ns(timeout: Argument) -> u64 {
     u64::try_from(timeout.int()).map_or(u64::MAX, |ms| ms * NS_PER_MS)
 }
 
-/// Returns the answer to a call; `None` if the real system is to give it.
+/// Simulates a system call and returns its result, or `None` if it should go to the real kernel.
 pub(super) fn answer(call: &Call) -> Option<Answer> {
     with_world(|world| match world {
         Some(world) => answer_in(world, call),
@@ -130,7 +130,7 @@ fn answer_in(world: &World, call: &Call) -> Option<Answer> {
     } else if call.number() == libc::SYS_exit_group {
         exits::terminate(Termination::Exit);
     }
-    // SAFETY: the newer call ends with this function.
+    // SAFETY: the translated call does not outlive this function.
     let newer = unsafe { newest(call) };
     let call = newer.as_ref().unwrap_or(call);
     let thread = world.current_thread();
@@ -151,24 +151,24 @@ fn answer_in(world: &World, call: &Call) -> Option<Answer> {
     })
 }
 
-/// Answers a call with a descriptor of a run to which the current thread does not belong.
+/// Handles a system call on a descriptor that belongs to a different run than the current thread.
 fn of_another_run(world: Option<&World>, call: &Call) -> Option<Answer> {
     let [descriptor, _, length, ..] = call.arguments();
     let (slot, _) = owner(descriptor.int())?;
     match call.number() {
         libc::SYS_close | libc::SYS_fcntl => Some(Ok(0)),
-        // A waker writes to its counter.
+        // A waker is writing to its eventfd.
         libc::SYS_write if length.size() == 8 => {
             slot.is_disturbed.store(true, Relaxed);
             Some(Ok(8))
         }
-        // Outside a run nothing may be allocated: allocators make calls whose first argument only looks like a descriptor.
+        // Do not allocate outside a run: allocators make system calls whose first argument can look like a descriptor.
         _ => world.map(|world| {
             let remedy = format!(
                 "Open it in `serve`, or make the file real with .allow_escape(PATH). If a library keeps it in a static variable, \
                  {OWN_PROCESSES}"
             );
-            Err(world.escape("uses a file or socket of another run", &remedy))
+            Err(world.escape("uses a file or socket from another run", &remedy))
         }),
     }
 }
@@ -216,14 +216,14 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Op
         (libc::SYS_socket, _) => match node.zip(Socket::new(a.int(), b.int())) {
             Some((node, socket)) => Some(socket.open(world, node, b)),
             None => (!world.allows("socket")).then(|| {
-                let remedy = "Only software on Squall's hosts has sockets, of TCP, UDP and Unix. Use those, or allow real ones \
-                    with .allow_escape(\"socket\")";
+                let remedy = "TCP, UDP and Unix sockets are simulated only for software on Squall's hosts. Use \
+                 those, or allow real sockets with .allow_escape(\"socket\")";
                 Err(world.escape("opens a real socket", remedy))
             }),
         },
         (libc::SYS_socketpair, Some(node)) => Socket::new(a.int(), b.int()).map(|socket| {
             let other = socket.pair()?;
-            // SAFETY: the fourth argument of this call is a place for two descriptors.
+            // SAFETY: the fourth argument of this call points to an array of two descriptors.
             unsafe { d.pointer() }.write([socket.open(world, node, b)? as i32, other.open(world, node, b)? as i32]);
             Ok(0)
         }),
@@ -234,21 +234,21 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Op
             Some(world.open(node, Kind::Counter(counter), b.int() & libc::O_NONBLOCK))
         }
         #[cfg(target_arch = "x86_64")]
-        // SAFETY: this call has an array of `pollfd` and its length.
+        // SAFETY: this call takes a `pollfd` array and its length.
         (libc::SYS_poll, Some(_)) => poll(world, unsafe { a.array(b.size()) }, limit_ns(c)),
         (libc::SYS_ppoll, Some(_)) => {
-            // SAFETY: this call has an array of `pollfd`, its length, and a time.
+            // SAFETY: this call takes a `pollfd` array, its length and a `timespec`.
             let (entries, time) = unsafe { (a.array(b.size()), c.pointer().read()) };
             poll(world, entries, time.map_or(u64::MAX, |time| to_ns(time).cast_unsigned()))
         }
         (libc::SYS_msync, Some(node)) if c.has(libc::MS_SYNC) => Some(mappings::sync(node, call)),
         (libc::SYS_sched_yield, Some(_)) => world.current_thread().map(|thread| thread.spend(YIELD_WORK)).map(|()| Ok(0)),
-        // SAFETY: the first argument of this call is a time.
+        // SAFETY: the first argument of this call points to a `timespec`.
         (libc::SYS_nanosleep, Some(_)) => sleep(world, unsafe { a.pointer() }.read()?),
-        // SAFETY: the third argument of this call is a time.
+        // SAFETY: the third argument of this call points to a `timespec`.
         (libc::SYS_clock_nanosleep, Some(_)) if b.int() == 0 => sleep(world, unsafe { c.pointer() }.read()?),
         (libc::SYS_sync, Some(_)) => unsupported("syncs all files"),
-        (libc::SYS_io_uring_setup | libc::SYS_io_setup, _) => unsupported("uses io_uring or asynchronous I/O of the kernel"),
+        (libc::SYS_io_uring_setup | libc::SYS_io_setup, _) => unsupported("uses io_uring or kernel AIO"),
         (libc::SYS_timerfd_create, _) => unsupported("creates a timerfd"),
         (libc::SYS_setitimer | libc::SYS_timer_create, Some(_)) => unsupported(SIGNAL_TIMER),
         #[cfg(target_arch = "x86_64")]
@@ -263,7 +263,7 @@ fn sleep(world: &World, time: libc::timespec) -> Option<Answer> {
     Some(Ok(0))
 }
 
-/// Answers `poll`, unless all its descriptors are real.
+/// Simulates `poll`, unless all its descriptors are real.
 fn poll<'a>(
     world: &World,
     entries: impl Iterator<Item = Pointer<'a, libc::pollfd>> + Clone,
@@ -275,14 +275,14 @@ fn poll<'a>(
     is_simulated.then(|| polling::poll(world, entries, limit_ns))
 }
 
-/// Refuses a write to a real descriptor that the trial does not allow.
+/// Rejects a write to a real descriptor, unless the trial allows it.
 fn real_write(world: &World, descriptor: Argument) -> Option<Answer> {
     let name = paths::real_name(descriptor.int());
     let (act, escape) = match name.split_once(':') {
         _ if name.is_empty() || paths::is_special(&name) || [1, 2].map(paths::real_name).contains(&name) => {
             return None;
         }
-        // Such a file is only memory.
+        // A memfd exists only in memory.
         Some(("/memfd", _)) => return None,
         _ if name.starts_with('/') => (format!("writes to the real file {name}"), name.as_str()),
         Some(("socket", _)) => ("uses a real socket".into(), "socket"),

@@ -1,7 +1,8 @@
-//! A system call of the software under test: its arguments, the memory behind them, and its result.
+//! Types for an intercepted system call: its arguments, the memory that they point to, and its result.
 //!
-//! An [`Argument`] is only a number. The code that knows the number of a [`Call`] also knows which memory its manual promises, and
-//! turns the argument into a slice or a [`Pointer`]. That one step is unsafe, and its result cannot outlive the argument.
+//! An [`Argument`] is a raw integer. A handler that has matched a [`Call`] by number knows from the man page which
+//! memory is valid, and converts the argument to a slice or a [`Pointer`]. Only that conversion is unsafe, and its
+//! result cannot outlive the argument.
 
 use std::ffi::{CStr, c_int, c_long};
 use std::io::{self, ErrorKind};
@@ -9,7 +10,7 @@ use std::marker::PhantomData;
 
 use super::super::system_call::raw;
 
-/// The number of an error, such as `libc::ENOENT`.
+/// An errno value, such as `libc::ENOENT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Errno(pub(super) c_int);
 
@@ -41,11 +42,11 @@ impl From<io::Error> for Errno {
     }
 }
 
-/// A C type that consists of numbers and raw pointers.
+/// A plain-old-data C type, containing only numbers and raw pointers.
 ///
 /// # Safety
 ///
-/// Any bytes must be a valid value of the type.
+/// Every bit pattern must be a valid value of the type.
 pub(super) unsafe trait Plain: Copy {}
 
 macro_rules! plain {
@@ -59,7 +60,7 @@ plain!(i16, i32, u32, u64, [i32; 2]);
 plain!(libc::stat, libc::statx, libc::statfs, libc::timespec, libc::pollfd, libc::epoll_event);
 plain!(libc::iovec, libc::msghdr, libc::addrinfo, libc::sigaction, libc::sigset_t);
 
-/// An argument of a system call: a number, or an address.
+/// A raw system call argument: an integer or an address.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Argument(c_long);
 
@@ -83,7 +84,7 @@ impl Argument {
         self.0 as usize
     }
 
-    /// Returns a place in a file, or a length.
+    /// Interprets the argument as a file offset or length. Negative values fail with `EINVAL`.
     pub(super) fn offset(self) -> Result<u64, Errno> {
         self.0.try_into().map_err(|_| Errno(libc::EINVAL))
     }
@@ -92,16 +93,16 @@ impl Argument {
         self.int() & flags != 0
     }
 
-    /// Returns the place of a C structure at this address, which may be null.
+    /// Interprets the argument as a nullable pointer to a C structure.
     ///
     /// # Safety
     ///
-    /// Unless the address is null, it must be valid for those reads and writes of a `T` that are made through the result.
+    /// The address must be null, or valid for every read and write of a `T` made through the result.
     pub(super) unsafe fn pointer<T: Plain>(&self) -> Pointer<'_, T> {
         Pointer { address: self.0 as *mut T, argument: PhantomData }
     }
 
-    /// Returns the places of the elements of an array at this address.
+    /// Interprets the argument as an array, and returns a pointer to each element.
     ///
     /// # Safety
     ///
@@ -119,34 +120,34 @@ impl Argument {
 
     /// # Safety
     ///
-    /// This many bytes at the address must be readable, and must not change while the result lives.
+    /// The address must point to `length` readable bytes that do not change while the result lives.
     pub(super) unsafe fn bytes(&self, length: usize) -> &[u8] {
-        // SAFETY: the caller promises these bytes.
+        // SAFETY: the caller guarantees that these bytes are readable.
         if length == 0 { &[] } else { unsafe { std::slice::from_raw_parts(self.0 as *const u8, length) } }
     }
 
     /// # Safety
     ///
-    /// This many bytes at the address must be writable, and nothing else may use them while the result lives.
+    /// The address must point to `length` writable bytes that nothing else uses while the result lives.
     pub(super) unsafe fn buffer(&mut self, length: usize) -> &mut [u8] {
         if length == 0 {
             return &mut [];
         }
-        // SAFETY: the caller promises these bytes.
+        // SAFETY: the caller guarantees exclusive access to these bytes.
         unsafe { std::slice::from_raw_parts_mut(self.0 as *mut u8, length) }
     }
 
     /// # Safety
     ///
-    /// The address must be null, or that of a text which ends with a zero and does not change while the result lives.
+    /// The address must be null, or point to a NUL-terminated string that does not change while the result lives.
     pub(super) unsafe fn text(&self) -> Result<&str, Errno> {
-        // SAFETY: the caller promises this text.
+        // SAFETY: the caller guarantees a valid C string.
         let text = (self.0 != 0).then(|| unsafe { CStr::from_ptr(self.0 as *const _) });
         text.ok_or(Errno(libc::EFAULT))?.to_str().map_err(|_| Errno(libc::EILSEQ))
     }
 }
 
-/// The place of a C structure that the caller of a system call has passed, or null.
+/// A nullable pointer to a C structure that was passed to a system call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pointer<'a, T> {
     address: *mut T,
@@ -154,27 +155,27 @@ pub(super) struct Pointer<'a, T> {
 }
 
 impl<T: Plain> Pointer<'_, T> {
-    /// Reads the structure; `None` at the null address.
+    /// Reads the structure, or returns `None` if the pointer is null.
     pub(super) fn read(self) -> Option<T> {
-        // SAFETY: the creator of the pointer has promised a `T` there, and any bytes are one.
+        // SAFETY: the pointer's creator guaranteed a readable `T`, and every bit pattern is a valid `T`.
         (!self.address.is_null()).then(|| unsafe { self.address.read_unaligned() })
     }
 
     /// Writes the structure, unless the address is null.
     pub(super) fn write(self, value: T) {
         if !self.address.is_null() {
-            // SAFETY: the creator of the pointer has promised room for a `T` there.
+            // SAFETY: the pointer's creator guaranteed that it is valid for writing a `T`.
             unsafe { self.address.write_unaligned(value) }
         }
     }
 }
 
-/// A system call whose arguments are valid: the memory that its manual describes is there for as long as this value lives.
+/// A system call whose pointer arguments are valid, as its man page requires, for the lifetime of this value.
 #[derive(Debug)]
 pub(super) struct Call {
     number: c_long,
     arguments: [Argument; 6],
-    /// True if the C library makes the call by itself.
+    /// True if libc issued the system call internally.
     pub(super) is_of_library: bool,
 }
 
@@ -194,7 +195,7 @@ impl Call {
         self.arguments
     }
 
-    /// Returns another call of the same caller. The arguments that are not given are zero.
+    /// Builds a different system call on behalf of the same caller. Omitted arguments are zero.
     ///
     /// # Safety
     ///
@@ -205,7 +206,7 @@ impl Call {
         Self { number, arguments, is_of_library: self.is_of_library }
     }
 
-    /// Makes the call in the real system.
+    /// Passes the system call through to the real kernel.
     pub(super) fn pass(&self) -> Answer {
         // SAFETY: the arguments are valid for the call.
         match unsafe { raw(self.number, self.arguments.map(Argument::long)) } {
@@ -215,8 +216,8 @@ impl Call {
     }
 }
 
-/// Returns a C structure in which every byte is zero.
+/// Returns a zero-initialized C structure.
 pub(super) fn zeroed<T: Plain>() -> T {
-    // SAFETY: any bytes are a `T`.
+    // SAFETY: every bit pattern is a valid `T`.
     unsafe { std::mem::zeroed() }
 }

@@ -1,8 +1,9 @@
-//! Threads that take turns on the one kernel thread of a run.
+//! User-space context switching, which multiplexes a run's threads onto a single kernel thread.
 //!
-//! A real thread starts, and lends its stack and its thread-local storage: it saves its registers, and sleeps on a small second
-//! stack. The thread of the run then continues from these registers whenever the simulation says so. The kernel never chooses
-//! between such threads, and a change of turn costs no system call. At its end, the real thread gets its registers back.
+//! Each new OS thread lends its stack and thread-local storage to the simulation: it saves its registers and sleeps on
+//! a small second stack. The simulation thread resumes that context whenever it is scheduled. The kernel never chooses
+//! between these threads, and a context switch needs no system call. When the thread finishes, the context returns to
+//! the OS thread.
 
 use std::arch::{asm, naked_asm};
 use std::cell::UnsafeCell;
@@ -18,7 +19,7 @@ const LENT: u32 = 1;
 const RETURNED: u32 = 2;
 const ABANDONED: u32 = 3;
 
-/// The registers of a thread that does not run. The others are on its stack.
+/// The stack pointer and thread pointer of a suspended thread. Its other registers are saved on its stack.
 #[derive(Debug, Default)]
 pub(super) struct Registers {
     stack_pointer: AtomicUsize,
@@ -26,7 +27,7 @@ pub(super) struct Registers {
 }
 
 impl Registers {
-    /// Makes these the registers of the current thread.
+    /// Associates this context with the current thread by recording its thread pointer.
     pub(super) fn claim(&self) {
         let pointer: usize;
         // SAFETY: the instruction only reads the address of the thread-local storage.
@@ -39,17 +40,17 @@ impl Registers {
         self.thread_pointer.store(pointer, Relaxed);
     }
 
-    /// Returns the address by which the thread finds its thread-local storage.
+    /// Returns the base address of the thread's thread-local storage.
     pub(super) fn thread_pointer(&self) -> usize {
         self.thread_pointer.load(Relaxed)
     }
 
-    /// Saves the current thread here, and continues another. Returns when a later call continues this one.
+    /// Saves the current context in `self` and switches to `next`. Returns when another thread switches back.
     ///
     /// # Safety
     ///
-    /// These must be the registers of the current thread, and `next` those of a thread that has saved them and does not run.
-    /// `next` need not be valid any more when this returns.
+    /// `self` must belong to the current thread, and `next` must be the saved context of a suspended thread. `next`
+    /// need not remain valid until this function returns.
     pub(super) unsafe fn switch_to(&self, next: *const Self) {
         // SAFETY: the caller passes saved registers.
         unsafe { self.switch_with_storage(next, (*next).thread_pointer()) }
@@ -59,7 +60,7 @@ impl Registers {
     ///
     /// # Safety
     ///
-    /// As for that function. The other code must not use an address in its own storage that it has computed before.
+    /// As for `switch_to`. The resumed code must not use a cached address in its own thread-local storage.
     pub(super) unsafe fn borrow_stack(&self, next: &Self) {
         // SAFETY: the caller passes saved registers.
         unsafe { self.switch_with_storage(next, self.thread_pointer()) }
@@ -69,7 +70,7 @@ impl Registers {
     ///
     /// As for [`switch_to`](Self::switch_to). No running thread but the current one may use the storage.
     unsafe fn switch_with_storage(&self, next: *const Self, thread_pointer: usize) {
-        // SAFETY: `getauxval` has no requirements. The bit says that programs may use `wrfsbase`.
+        // SAFETY: `getauxval` has no preconditions. The bit indicates that user space may use `wrfsbase`.
         let is_direct = unsafe { libc::getauxval(libc::AT_HWCAP2) } & 2 != 0;
         // SAFETY: the caller passes saved registers.
         unsafe {
@@ -83,14 +84,14 @@ impl Registers {
     }
 }
 
-/// The registers of a real thread while it has lent them.
+/// An execution context that an OS thread has handed over for the simulation thread to run.
 #[derive(Debug)]
 pub(super) struct Loan {
     pub(super) registers: Registers,
-    /// The number of the real thread in the kernel.
+    /// The OS thread's kernel thread ID.
     pub(super) thread_id: AtomicI32,
     state: AtomicU32,
-    /// The signals that the real thread had blocked.
+    /// The OS thread's original signal mask.
     mask: AtomicU64,
     second_stack: UnsafeCell<MaybeUninit<[u128; 512]>>,
 }
@@ -109,10 +110,10 @@ impl Loan {
         }
     }
 
-    /// Lends the registers of the current thread. Returns on the thread of the run.
+    /// Hands the current thread's context over to the simulation. This function returns on the simulation thread.
     pub(super) fn lend(&self) {
         self.registers.claim();
-        // A signal handler would use the thread-local storage.
+        // Block signals, because a handler would use the thread-local storage.
         Self::swap_mask(&AtomicU64::new(u64::MAX), Some(&self.mask));
         // SAFETY: the call has no arguments.
         self.thread_id.store(unsafe { raw(libc::SYS_gettid, [0; 6]) } as i32, Relaxed);
@@ -130,7 +131,7 @@ impl Loan {
 
     fn futex(&self, operation: i32, value: u32) {
         let operation = operation | libc::FUTEX_PRIVATE_FLAG;
-        // SAFETY: the word lives as long as the loan.
+        // SAFETY: the futex word lives as long as `self`.
         unsafe {
             raw(libc::SYS_futex, [self.state.as_ptr() as c_long, operation.into(), value.into(), 0, 0, 0])
         };
@@ -147,37 +148,38 @@ impl Loan {
         }
     }
 
-    /// Waits until the real thread has lent its registers.
+    /// Waits until the OS thread has handed over its context.
     pub(super) fn wait_until_lent(&self) {
         self.wait_while(STARTING);
     }
 
-    /// Lets the real thread continue from the registers that were saved last.
+    /// Resumes the OS thread from the most recently saved context.
     pub(super) fn give_back(&self) {
         self.announce(RETURNED);
     }
 
-    /// Ends the real thread at once. Its stack stays, because other threads may point into it.
+    /// Terminates the OS thread immediately. Its stack is leaked, because other threads may hold pointers into it.
     pub(super) fn abandon(&self) {
         self.wait_until_lent();
         self.announce(ABANDONED);
     }
 }
 
-/// Sleeps on the second stack, without thread-local storage. Returns the stack pointer at which the real thread continues.
+/// Parks the OS thread on its second stack without touching thread-local storage. Returns the stack pointer to resume
+/// from.
 extern "C" fn sleep(loan: &Loan) -> usize {
     loan.announce(LENT);
     loan.wait_while(LENT);
     if loan.state.load(Acquire) == ABANDONED {
-        // SAFETY: the call ends only this thread, and nothing is freed.
+        // SAFETY: the system call terminates only this thread, and nothing is freed.
         unsafe { raw(libc::SYS_exit, [0; 6]) };
     }
     Loan::swap_mask(&loan.mask, None);
     loan.registers.stack_pointer.load(Relaxed)
 }
 
-/// Surrounds instructions with saving and restoring the registers that a function must keep. The stack pointer goes to the
-/// address in the first argument, and the instructions set another.
+/// Wraps instructions in code that saves and restores the callee-saved registers. The old stack pointer is stored
+/// through the first argument, and the instructions must load a new one.
 #[cfg(target_arch = "x86_64")]
 macro_rules! with_saved_registers {
     ($($line:literal),*) => {
@@ -204,7 +206,7 @@ macro_rules! with_saved_registers {
     };
 }
 
-/// Continues another thread. Without `wrfsbase`, x86-64 needs the system call `arch_prctl(ARCH_SET_FS)`.
+/// Switches to another thread's context. On x86-64 without `wrfsbase`, this calls `arch_prctl(ARCH_SET_FS)`.
 #[unsafe(naked)]
 unsafe extern "C" fn switch(saved: *mut usize, stack: usize, thread: usize, is_direct: usize) {
     #[cfg(target_arch = "x86_64")]

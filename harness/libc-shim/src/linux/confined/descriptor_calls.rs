@@ -1,4 +1,4 @@
-//! The system calls on a simulated descriptor.
+//! Handlers for system calls on simulated file descriptors.
 
 use std::ffi::{c_int, c_long};
 use std::rc::Rc;
@@ -13,27 +13,27 @@ use super::files::{self, OpenFile};
 use super::sockets::Socket;
 use super::world::World;
 
-/// Answers a call whose first argument is this description.
+/// Handles a system call whose first argument refers to this open file description.
 pub(super) fn answer(world: &World, description: Rc<Description>, call: &Call) -> Answer {
     let [a, mut b, c, d, e, _] = call.arguments();
     match (call.number(), &description.kind) {
         (libc::SYS_read | libc::SYS_pread64, _) => {
-            // SAFETY: these calls have a buffer and its length.
+            // SAFETY: these calls take a buffer and its length.
             let buffer = unsafe { b.buffer(c.size()) };
             return read(&description, offset_of(call)?, buffer).map(|count| count as c_long);
         }
         (libc::SYS_readv | libc::SYS_preadv, _) => {
             let at = offset_of(call)?;
-            // SAFETY: these calls have a vector and its length.
+            // SAFETY: these calls take an `iovec` array and its length.
             return unsafe { scatter(b, c.size(), |buffer| read(&description, at, buffer)) };
         }
         (libc::SYS_write | libc::SYS_pwrite64, _) => {
-            // SAFETY: these calls have bytes and their number.
+            // SAFETY: these calls take a buffer and its length.
             return write(&description, offset_of(call)?, unsafe { b.bytes(c.size()) });
         }
         (libc::SYS_writev | libc::SYS_pwritev, _) => {
             let at = offset_of(call)?;
-            // SAFETY: these calls have a vector and its length.
+            // SAFETY: these calls take an `iovec` array and its length.
             return unsafe { gather(b, c.size(), |bytes| write(&description, at, bytes)) };
         }
         (libc::SYS_close, _) => world.close(a.int()),
@@ -41,7 +41,7 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Call) -
         (libc::SYS_fcntl, _) => return world.control(description, call),
         (libc::SYS_ioctl, _) => match b.int().cast_unsigned().into() {
             libc::FIONBIO => {
-                // SAFETY: this request has the address of a number.
+                // SAFETY: this request takes a pointer to an `int`.
                 let flag =
                     if unsafe { c.pointer::<c_int>() }.read() == Some(0) { 0 } else { libc::O_NONBLOCK };
                 description.flags.set(description.flags.get() & !libc::O_NONBLOCK | flag);
@@ -55,17 +55,17 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Call) -
         (libc::SYS_newfstatat, _) => unsafe { c.pointer() }.write(status(&description)?),
         // SAFETY: the fifth argument of this call is a `statx`.
         (libc::SYS_statx, _) => unsafe { e.pointer() }.write(files::extended(status(&description)?)),
-        // Callers then read and write by themselves.
+        // Callers fall back to `read` and `write` on these errors.
         (libc::SYS_copy_file_range, _) => return Err(Errno(libc::EXDEV)),
         (SYS_SENDFILE | libc::SYS_splice, _) => return Err(Errno(libc::EINVAL)),
         (libc::SYS_preadv2 | libc::SYS_pwritev2, _) => return Err(Errno(libc::ENOSYS)),
         (libc::SYS_epoll_ctl, Kind::Poller(poller)) => {
-            // SAFETY: the other operations have an `epoll_event`.
+            // SAFETY: the other operations take an `epoll_event`.
             let event = if b.int() == libc::EPOLL_CTL_DEL { None } else { unsafe { d.pointer() }.read() };
             poller.control(world, c.int(), event);
         }
         (libc::SYS_epoll_pwait, Kind::Poller(poller)) => {
-            // SAFETY: this call has an array of `epoll_event` and its length.
+            // SAFETY: this call takes an `epoll_event` array and its length.
             return poller.wait(unsafe { b.array(c.int() as usize) }, limit_ns(d));
         }
         (_, Kind::File(file)) => return of_file(world, &description, file, call),
@@ -75,7 +75,7 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Call) -
     Ok(0)
 }
 
-/// The numbers of two calls that the crate `libc` does not have for every CPU.
+/// Syscall numbers that the `libc` crate does not define on every architecture.
 const SYS_SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
 const SYS_FADVISE: c_long = if cfg!(target_arch = "x86_64") { 221 } else { 223 };
 
@@ -83,7 +83,7 @@ fn unsupported(world: &World, call: &Call) -> Errno {
     world.unsupported(&format!("makes the system call {} with a file or socket", call.number()))
 }
 
-/// Returns the place in a file that a read or a write names; `None` for the position of the descriptor.
+/// Returns the explicit offset of a positional read or write, or `None` if the call uses the current file offset.
 fn offset_of(call: &Call) -> Result<Option<u64>, Errno> {
     match call.number() {
         libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_pwrite64 | libc::SYS_pwritev => {
@@ -103,26 +103,26 @@ fn status(description: &Description) -> Result<libc::stat, Errno> {
     Ok(status)
 }
 
-/// Returns the buffers of an array of `iovec`, each as its address and its length.
+/// Returns the address and length of each buffer in an `iovec` array.
 ///
 /// # Safety
 ///
 /// The array must have `count` elements.
 unsafe fn buffers(array: Argument, count: usize) -> Vec<(Argument, usize)> {
-    // SAFETY: the caller promises the array.
+    // SAFETY: the caller guarantees that the array is valid.
     let vectors = unsafe { array.array::<libc::iovec>(count) }.filter_map(Pointer::read);
     vectors.map(|vector| (Argument::new(vector.iov_base as usize), vector.iov_len)).collect()
 }
 
-/// Calls `write` with the buffers of an array of `iovec`, as if they were one.
+/// Calls `write` with the concatenated buffers of an `iovec` array.
 ///
 /// # Safety
 ///
 /// The array must have `count` elements, whose buffers are readable.
 unsafe fn gather(array: Argument, count: usize, write: impl FnOnce(&[u8]) -> Answer) -> Answer {
-    // SAFETY: the caller promises the array.
+    // SAFETY: the caller guarantees that the array is valid.
     let buffers = unsafe { buffers(array, count) };
-    // SAFETY: the caller promises the buffers.
+    // SAFETY: the caller guarantees that the buffers are readable.
     let pieces: Vec<&[u8]> = buffers.iter().map(|(start, length)| unsafe { start.bytes(*length) }).collect();
     match pieces[..] {
         [bytes] => write(bytes),
@@ -130,7 +130,7 @@ unsafe fn gather(array: Argument, count: usize, write: impl FnOnce(&[u8]) -> Ans
     }
 }
 
-/// Lets `read` fill the buffers of an array of `iovec`, as if they were one.
+/// Calls `read` once and scatters the data across the buffers of an `iovec` array.
 ///
 /// # Safety
 ///
@@ -140,17 +140,17 @@ unsafe fn scatter(
     count: usize,
     read: impl FnOnce(&mut [u8]) -> Result<usize, Errno>,
 ) -> Answer {
-    // SAFETY: the caller promises the array.
+    // SAFETY: the caller guarantees that the array is valid.
     let buffers = unsafe { buffers(array, count) };
     if let [(mut start, length)] = buffers[..] {
-        // SAFETY: the caller promises the buffer.
+        // SAFETY: the caller guarantees that the buffer is writable.
         return read(unsafe { start.buffer(length) }).map(|count| count as c_long);
     }
     let mut whole = vec![0; buffers.iter().map(|(_, length)| length).sum()];
     let count = read(&mut whole)?;
     let mut rest = &whole[..count];
     for (mut start, length) in buffers {
-        // SAFETY: the caller promises the buffers. They may overlap, but only one is borrowed at a time.
+        // SAFETY: the caller guarantees valid buffers. They may overlap, but only one is borrowed at a time.
         std::io::Read::read(&mut rest, unsafe { start.buffer(length) })?;
     }
     Ok(count as c_long)
@@ -192,7 +192,7 @@ fn of_file(world: &World, description: &Description, file: &OpenFile, call: &Cal
     let node = &description.node;
     match call.number() {
         libc::SYS_lseek => file.seek(node, b.long(), c.int()),
-        // SAFETY: this call has a buffer and its length.
+        // SAFETY: this call takes a buffer and its length.
         libc::SYS_getdents64 => file.read_entries(node, unsafe { b.buffer(c.int() as usize) }),
         libc::SYS_fsync => files::sync(node, file.inode, false),
         libc::SYS_fdatasync => files::sync(node, file.inode, true),
@@ -210,7 +210,7 @@ fn of_file(world: &World, description: &Description, file: &OpenFile, call: &Cal
             unsafe { b.pointer() }.write(files::file_system());
             Ok(0)
         }
-        // Locks, owners, times and hints change nothing, and `sync_file_range` promises nothing.
+        // Locks, ownership, timestamps and hints are no-ops, and `sync_file_range` does not guarantee durability.
         libc::SYS_flock | libc::SYS_fchmod | libc::SYS_fchown | libc::SYS_utimensat => Ok(0),
         SYS_FADVISE | libc::SYS_readahead | libc::SYS_sync_file_range => Ok(0),
         _ => Err(unsupported(world, call)),
@@ -221,45 +221,45 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &C
     let [_, mut b, c, d, e, f] = call.arguments();
     let node = &description.node;
     match call.number() {
-        // SAFETY: this call has an address and its length.
+        // SAFETY: this call takes a `sockaddr` and its length.
         libc::SYS_bind => socket.bind(node, Address::parse(unsafe { b.bytes(c.int() as usize) })?)?,
         libc::SYS_listen => _ = socket.take_port()?,
         libc::SYS_accept | libc::SYS_accept4 => {
             let flags = if call.number() == libc::SYS_accept4 { d } else { Argument::ZERO };
-            // SAFETY: these calls have a place for an address, and one for its length.
+            // SAFETY: these calls take output pointers for an address and its length.
             return socket.accept(world, description, flags, |peer| unsafe { write_sized(peer, b, c) });
         }
         libc::SYS_connect => {
-            // SAFETY: this call has an address and its length.
+            // SAFETY: this call takes a `sockaddr` and its length.
             return socket.connect(description, Address::parse(unsafe { b.bytes(c.int() as usize) })?);
         }
         libc::SYS_fsync | libc::SYS_fdatasync => return Err(Errno(libc::EINVAL)),
         libc::SYS_shutdown => return socket.shut_down(b.int()),
         libc::SYS_getsockname | libc::SYS_getpeername => {
             let name = socket.name(node, call.number() == libc::SYS_getpeername)?;
-            // SAFETY: these calls have a place for an address, and one for its length.
+            // SAFETY: these calls take output pointers for an address and its length.
             unsafe { write_sized(&name, b, c) };
         }
         libc::SYS_setsockopt => {
-            // SAFETY: this call has a value and its length.
+            // SAFETY: this call takes a value and its length.
             return socket.set_option(b.int(), c.int(), unsafe { d.bytes(e.int() as usize) });
         }
         libc::SYS_getsockopt => {
             let value = socket.option(b.int(), c.int())?;
-            // SAFETY: this call has a place for a value, and one for its length.
+            // SAFETY: this call takes output pointers for a value and its length.
             unsafe { write_sized(&value, d, e) };
         }
         libc::SYS_sendto => {
             // SAFETY: unless it is null, this argument is an address, and the next one its length.
             let to =
                 (e.size() != 0).then(|| Address::parse(unsafe { e.bytes(f.int() as usize) })).transpose()?;
-            // SAFETY: this call has bytes and their number.
+            // SAFETY: this call takes a buffer and its length.
             return socket.send(description, unsafe { b.bytes(c.size()) }, d.int(), to);
         }
         libc::SYS_recvfrom => {
-            // SAFETY: this call has a buffer and its length.
+            // SAFETY: this call takes a buffer and its length.
             let received = socket.receive(description, unsafe { b.buffer(c.size()) }, d.int())?;
-            // SAFETY: it also has a place for an address, and one for its length.
+            // SAFETY: the call also takes output pointers for an address and its length.
             unsafe { write_sized(&received.sender, e, f) };
             return Ok(received.count as c_long);
         }
@@ -268,7 +268,7 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &C
         // SAFETY: the second argument of this call is a message to fill.
         libc::SYS_recvmsg => return unsafe { receive_message(description, socket, b, c.int()) },
         libc::SYS_sendmmsg => {
-            // SAFETY: this call has an array of messages to send, and its length.
+            // SAFETY: this call takes an array of messages to send, and its length.
             return unsafe {
                 each_message(b, c.int(), |place, _| send_message(description, socket, place, d.int()))
             };
@@ -276,7 +276,7 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &C
         libc::SYS_recvmmsg => {
             let later = if d.has(libc::MSG_WAITFORONE) { libc::MSG_DONTWAIT } else { 0 };
             let flags = |index| d.int() & !libc::MSG_WAITFORONE | if index == 0 { 0 } else { later };
-            // SAFETY: this call has an array of messages to fill, and its length.
+            // SAFETY: this call takes an array of messages to fill, and its length.
             return unsafe {
                 each_message(b, c.int(), |place, index| {
                     receive_message(description, socket, place, flags(index))
@@ -288,13 +288,13 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &C
     Ok(0)
 }
 
-/// Sends the data of a `msghdr`. Its control messages are left out.
+/// Sends the data in a `msghdr`, ignoring control messages.
 ///
 /// # Safety
 ///
-/// `place` must be valid as the message of `sendmsg`.
+/// `place` must point to a `msghdr` that is valid for `sendmsg`.
 unsafe fn send_message(description: &Description, socket: &Socket, place: Argument, flags: c_int) -> Answer {
-    // SAFETY: the caller promises the message.
+    // SAFETY: the caller guarantees a valid message.
     let message = unsafe { place.pointer::<libc::msghdr>() }.read().ok_or(Errno(libc::EFAULT))?;
     let name = Argument::new(message.msg_name as usize);
     // SAFETY: the name of a valid message is null, or has this length.
@@ -302,22 +302,22 @@ unsafe fn send_message(description: &Description, socket: &Socket, place: Argume
         .then(|| Address::parse(unsafe { name.bytes(message.msg_namelen as usize) }))
         .transpose()?;
     let send = |bytes: &[u8]| socket.send(description, bytes, flags, to);
-    // SAFETY: a valid message has this vector.
+    // SAFETY: a valid message has a valid `iovec` array.
     unsafe { gather(Argument::new(message.msg_iov as usize), message.msg_iovlen, send) }
 }
 
-/// Fills a `msghdr`, without control messages.
+/// Receives data into a `msghdr`. No control messages are returned.
 ///
 /// # Safety
 ///
-/// `place` must be valid as the message of `recvmsg`.
+/// `place` must point to a `msghdr` that is valid for `recvmsg`.
 unsafe fn receive_message(
     description: &Description,
     socket: &Socket,
     place: Argument,
     flags: c_int,
 ) -> Answer {
-    // SAFETY: the caller promises the message.
+    // SAFETY: the caller guarantees a valid message.
     let place = unsafe { place.pointer::<libc::msghdr>() };
     let mut message = place.read().ok_or(Errno(libc::EFAULT))?;
     let (vector, count) = (Argument::new(message.msg_iov as usize), message.msg_iovlen);
@@ -331,11 +331,12 @@ unsafe fn receive_message(
         place.write(message);
         Ok(received.count)
     };
-    // SAFETY: a valid message has this vector.
+    // SAFETY: a valid message has a valid `iovec` array.
     unsafe { scatter(vector, count, receive) }
 }
 
-/// Calls `act` with each message of an array of `mmsghdr` and its index, until one fails. Returns the number of the others.
+/// Calls `act` with each message in an `mmsghdr` array and its index, stopping at the first error. Returns the number
+/// of successful messages, or the error if there were none.
 ///
 /// # Safety
 ///
@@ -345,7 +346,7 @@ unsafe fn each_message(array: Argument, count: c_int, act: impl Fn(Argument, usi
         let message = array.size() + index * size_of::<libc::mmsghdr>();
         let length_place = Argument::new(message + std::mem::offset_of!(libc::mmsghdr, msg_len));
         match act(Argument::new(message), index) {
-            // SAFETY: this is a field of an element that the caller promises.
+            // SAFETY: this field is inside an element that the caller guarantees is valid.
             Ok(length) => unsafe { length_place.pointer() }.write(length as u32),
             Err(errno) if index == 0 => return Err(errno),
             Err(_) => return Ok(index as c_long),

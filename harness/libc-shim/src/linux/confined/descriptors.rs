@@ -1,7 +1,7 @@
-//! The descriptors of simulated files and sockets.
+//! The descriptor table for simulated files and sockets.
 //!
-//! Their numbers are far above those of the real system, which knows none of them. Each run has a range of its own, so that a
-//! descriptor in a static variable never names a file of another run.
+//! Simulated descriptor numbers are far above real ones, and are unknown to the kernel. Each run has its own range, so
+//! a descriptor kept in a static variable never refers to another run's file.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_long};
@@ -15,33 +15,33 @@ use super::sockets::Socket;
 use super::threads::Node;
 use super::world::{SLOTS, SLOTS_MAX, Slot, World};
 
-/// The lowest number of a simulated descriptor.
+/// The lowest simulated descriptor number.
 pub(super) const FIRST_DESCRIPTOR: c_int = 1 << 30;
-/// The largest number of open descriptors in a run.
+/// The maximum number of open descriptors per run.
 const DESCRIPTORS_MAX: usize = FIRST_DESCRIPTOR as usize / SLOTS_MAX;
 
-/// The thing behind a descriptor.
+/// The object that a file descriptor refers to.
 pub(super) enum Kind {
     File(OpenFile),
     Socket(Socket),
     Poller(Poller),
     Counter(Counter),
-    /// The device `/dev/urandom`.
+    /// The `/dev/urandom` device.
     Random,
 }
 
-/// An open file or socket, which several descriptors may name.
+/// An open file description, which several descriptors may share.
 pub(super) struct Description {
     pub(super) node: Rc<Node>,
     pub(super) kind: Kind,
-    /// The flags of `open` and `F_SETFL`.
+    /// The file status flags, set by `open` and `F_SETFL`.
     pub(super) flags: Cell<c_int>,
-    /// The wakers of the pollers that watch it.
+    /// Wakers for the epoll instances that watch this description.
     pub(super) watchers: RefCell<Vec<Waker>>,
 }
 
 impl Description {
-    /// Lets the pollers look at it again.
+    /// Notifies the watching epoll instances that readiness may have changed.
     pub(super) fn notify(&self) {
         self.watchers.borrow().iter().for_each(Waker::wake_by_ref);
     }
@@ -53,7 +53,7 @@ impl Description {
 
 impl Drop for Description {
     fn drop(&mut self) {
-        // The crash has closed everything, and the next start may use the same ports.
+        // The crash already closed everything, and the restarted node may reuse the same ports.
         match &self.kind {
             _ if self.node.is_dying.get() => {}
             Kind::File(file) => file.close(&self.node),
@@ -63,27 +63,28 @@ impl Drop for Description {
     }
 }
 
-/// The open descriptors of a run.
+/// A run's file descriptor table.
 #[derive(Default)]
 pub(super) struct Table {
     open: Vec<Option<Rc<Description>>>,
     unused: Vec<usize>,
 }
 
-/// Returns the slot of the run that has a descriptor, and its index there; `None` for a real descriptor.
+/// Returns the slot of the run that owns a descriptor and its index in that run's table, or `None` for a real
+/// descriptor.
 pub(super) fn owner(descriptor: c_int) -> Option<(&'static Slot, usize)> {
     let number = usize::try_from(descriptor.checked_sub(FIRST_DESCRIPTOR)?).ok()?;
     Some((&SLOTS[number / DESCRIPTORS_MAX], number % DESCRIPTORS_MAX))
 }
 
 impl World {
-    /// Returns a descriptor for a new description.
+    /// Creates an open file description and allocates a descriptor for it.
     pub(super) fn open(&self, node: &Rc<Node>, kind: Kind, flags: c_int) -> Answer {
         let (node, flags) = (Rc::clone(node), Cell::new(flags));
         self.duplicate(Rc::new(Description { node, kind, flags, watchers: RefCell::default() }))
     }
 
-    /// Returns another descriptor for a description.
+    /// Allocates a new descriptor for an existing open file description.
     pub(super) fn duplicate(&self, description: Rc<Description>) -> Answer {
         let table = &mut *self.descriptors.borrow_mut();
         let index = table.unused.pop().unwrap_or(table.open.len());
@@ -96,13 +97,13 @@ impl World {
             + (self.run as usize % SLOTS_MAX * DESCRIPTORS_MAX + index) as c_long)
     }
 
-    /// Returns the description behind a descriptor of this run.
+    /// Looks up the open file description for one of this run's descriptors.
     pub(super) fn description(&self, descriptor: c_int) -> Option<Rc<Description>> {
         let (_, index) = owner(descriptor).filter(|(slot, _)| std::ptr::eq(*slot, self.slot()))?;
         self.descriptors.borrow().open.get(index)?.clone()
     }
 
-    /// Frees a descriptor that is open.
+    /// Closes an open descriptor.
     pub(super) fn close(&self, descriptor: c_int) {
         let Some((_, index)) = owner(descriptor) else { return };
         let table = &mut *self.descriptors.borrow_mut();
@@ -110,7 +111,7 @@ impl World {
         table.unused.push(index);
     }
 
-    /// Answers `fcntl`. A node is one process, so it gets every lock.
+    /// Simulates `fcntl`. A node is a single process, so lock requests always succeed.
     pub(super) fn control(&self, description: Rc<Description>, call: &Call) -> Answer {
         const CHANGEABLE: c_int = libc::O_APPEND | libc::O_NONBLOCK | libc::O_DIRECT;
         assert_eq!(call.number(), libc::SYS_fcntl);
@@ -122,7 +123,7 @@ impl World {
             libc::F_SETFL => {
                 description.flags.set(description.flags.get() & !CHANGEABLE | value.int() & CHANGEABLE)
             }
-            // SAFETY: these commands have a `flock`, which begins with its type.
+            // SAFETY: these commands take a `flock`, whose first field is the lock type.
             libc::F_GETLK | libc::F_OFD_GETLK => unsafe { value.pointer() }.write(libc::F_UNLCK as i16),
             libc::F_SETFD | libc::F_SETLK | libc::F_SETLKW | libc::F_OFD_SETLK | libc::F_OFD_SETLKW => {}
             _ => return Err(Errno(libc::EINVAL)),

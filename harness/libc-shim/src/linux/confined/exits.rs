@@ -1,6 +1,7 @@
-//! The calls that end a process. In a run they end a node, and never the test.
+//! Intercepts `exit` and `abort`, so that within a run they terminate the node instead of the test process.
 //!
-//! Such a call cannot return, and cannot unwind. So its thread never runs again, like one that a crash has abandoned.
+//! These calls can neither return nor unwind, so the calling thread is never scheduled again, like a thread abandoned
+//! after a crash.
 
 use std::io::Write;
 use std::rc::Rc;
@@ -14,10 +15,10 @@ use super::place::Place;
 use super::supervision::give_up;
 use super::world::{SLOTS, Slot, inside, with_world};
 
-/// The id of the process that has runs. A child that a node may start has another, and really ends.
+/// The PID of the process that hosts the runs. A child forked by a node has a different PID, and exits normally.
 static PROCESS: AtomicU32 = AtomicU32::new(0);
 
-/// Notes that the current process has runs.
+/// Records that the current process hosts simulated runs.
 pub(super) fn claim_process() {
     PROCESS.store(std::process::id(), Relaxed);
 }
@@ -26,7 +27,7 @@ fn has_runs() -> bool {
     PROCESS.load(Relaxed) == std::process::id()
 }
 
-/// Ends the node or the run of the current thread. Returns if the thread belongs to none.
+/// Terminates the current thread's node or run. Returns only if the thread is not part of a run.
 pub(super) fn terminate(termination: Termination) {
     with_world(|world| {
         let Some(world) = world.filter(|_| has_runs()) else { return };
@@ -34,39 +35,41 @@ pub(super) fn terminate(termination: Termination) {
             release_guard();
         }
         let Some(thread) = world.current_thread() else { give_up(world, Some(termination)) };
-        // A thread that outlives a crash often ends so, because all its syncs fail.
+        // Threads that outlive a crash often exit this way, because all their fsyncs fail.
         thread.exit(|| inside(|| NodeExit { termination, place: Rc::new(Place::here()) }))
     });
 }
 
-/// Returns the status with which the program ends. A thread that Squall does not control must not end a trial as if it had passed.
+/// Returns the exit status to use outside a run. It turns `exit(0)` from an uncontrolled thread during a trial into a
+/// failure, so that the trial does not appear to pass.
 pub(super) fn status_outside_of_runs(status: i32) -> i32 {
     // SAFETY: the call has no arguments.
     let is_main = unsafe { libc::gettid() }.cast_unsigned() == std::process::id();
     if status != 0 || is_main || !has_runs() || !SLOTS.iter().any(Slot::is_used) {
         return status;
     }
-    let words = "error: a thread that Squall does not control has called exit(0) during a trial, which so has no verdict";
+    let words = "error: a thread that Squall does not control called exit(0) during a trial, so the trial has no verdict";
     let _ = writeln!(std::io::stderr(), "{words}");
     1
 }
 
-/// Ends a node whose thread the standard library has sent to sleep, because another thread was in `std::process::exit`.
+/// Terminates a node whose thread is blocked in `std::process::exit` because another thread called it first.
 pub(super) fn notice_pause() {
     if with_world(|world| world.is_some()) && Place::alone().is_within(&["std::process::exit"]) {
         terminate(Termination::Exit);
     }
 }
 
-/// Lets other threads call `std::process::exit` after this one.
+/// Resets the guard in `std::process::exit`, so that other threads can still call it.
 ///
-/// That function stores the address of its thread's `errno` in a private static variable, and sends all later callers to sleep for
-/// ever. The end of `main` is one of them. No other static variable has that address, so it is found by its value.
+/// `std::process::exit` stores the address of the caller's `errno` in a private static, and blocks all later callers
+/// forever, including a return from `main`. No other static holds that address, so a scan for the value finds the
+/// guard.
 fn release_guard() {
     // SAFETY: the function has no requirements.
     let own = unsafe { libc::__errno_location() } as usize;
     let words = variables().flat_map(|range| (range.start.next_multiple_of(8)..range.end & !7).step_by(8));
-    // SAFETY: the words are aligned, and in memory that stays mapped. One that has this value is writable.
+    // SAFETY: the words are aligned and stay mapped. A word that holds this value is writable.
     let mut words = words.map(|address| unsafe { AtomicUsize::from_ptr(address as *mut usize) });
     if let Some(guard) = words.find(|word| word.load(Relaxed) == own) {
         guard.store(0, Release);

@@ -16,30 +16,30 @@ use super::call::{Answer, Errno, zeroed};
 use super::descriptors::Description;
 use super::threads::{NS_PER_MS, Node, with_thread};
 
-/// The size of a block that `stat` reports.
+/// The block size reported by `stat`.
 const BLOCK_BYTES: u32 = 4_096;
 
 /// An open file or directory.
 pub(super) struct OpenFile {
     pub(super) inode: Inode,
-    /// The path with which it was opened.
+    /// The path used to open the file.
     pub(super) path: String,
     position: Cell<u64>,
-    /// The entries of a directory that were not read yet, in the form of `getdents64`.
+    /// The unread directory entries, encoded as `getdents64` records.
     entries: RefCell<Option<VecDeque<Vec<u8>>>>,
 }
 
-/// Calls `act` with the disk of a node, below which the real files lie.
+/// Calls `act` with a node's disk, overlaid on the real file system.
 pub(super) fn on_disk<R>(node: &Node, act: impl FnOnce(&mut Disk) -> io::Result<R>) -> Result<R, Errno> {
     Ok(kernel::with(|kernel| kernel.disk_of(node.host).over_real_files(act))??)
 }
 
-/// Syncs a file or a directory. The current thread waits for the simulated time that this takes.
+/// Fsyncs a file or directory, blocking the current thread for the simulated latency.
 pub(super) fn sync(node: &Node, inode: Inode, is_data_only: bool) -> Answer {
     sync_part(node, inode, &(0..u64::MAX), is_data_only)
 }
 
-/// Does the same for the pages that have these bytes of a file.
+/// Like `sync`, but covers only the pages that overlap `bytes`.
 pub(super) fn sync_part(node: &Node, inode: Inode, bytes: &Range<u64>, is_data_only: bool) -> Answer {
     on_disk(node, |disk| node.mappings.write_back(disk, inode))?;
     let (ticket, duration_ms) =
@@ -54,7 +54,7 @@ pub(super) fn set_len(node: &Node, inode: Inode, length: u64) -> Answer {
     Ok(0)
 }
 
-/// Returns the answer of `stat`. All times are that of the start of the run.
+/// Builds the `stat` result for an inode. All timestamps are the run's start time.
 pub(super) fn status(node: &Node, inode: Inode) -> Result<libc::stat, Errno> {
     let (metadata, links) = on_disk(node, |disk| Ok((disk.metadata(inode), disk.links(inode))))?;
     let mut status: libc::stat = zeroed();
@@ -66,7 +66,7 @@ pub(super) fn status(node: &Node, inode: Inode) -> Result<libc::stat, Errno> {
     Ok(status)
 }
 
-/// Converts the answer of `stat` to that of `statx`.
+/// Converts a `stat` structure to a `statx` structure.
 pub(super) fn extended(status: libc::stat) -> libc::statx {
     let mut extended: libc::statx = zeroed();
     extended.stx_mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME;
@@ -81,7 +81,7 @@ pub(super) fn extended(status: libc::stat) -> libc::statx {
     extended
 }
 
-/// Returns the answer of `statfs`: ext4 with a free gibibyte.
+/// Builds the `statfs` result: an ext4 file system with 1 GiB free.
 pub(super) fn file_system() -> libc::statfs {
     let mut system: libc::statfs = zeroed();
     (system.f_type, system.f_namelen) = (libc::EXT4_SUPER_MAGIC, 255);
@@ -91,7 +91,7 @@ pub(super) fn file_system() -> libc::statfs {
 }
 
 impl Description {
-    /// Fails with `errno` if the file was opened only in this way.
+    /// Fails with `errno` if the file's access mode is `access`.
     pub(super) fn refuse(&self, access: c_int, errno: c_int) -> Result<(), Errno> {
         if self.flags.get() & libc::O_ACCMODE == access { Err(Errno(errno)) } else { Ok(()) }
     }
@@ -107,7 +107,7 @@ impl OpenFile {
         let _ = kernel::with(|kernel| kernel.disk_of(node.host).close(self.inode));
     }
 
-    /// Reads from a place, or from the position of the file.
+    /// Reads at offset `at`, or at the current file offset if it is `None`.
     pub(super) fn read(
         &self,
         description: &Description,
@@ -125,7 +125,7 @@ impl OpenFile {
         Ok(count)
     }
 
-    /// Writes to a place, or to the position of the file.
+    /// Writes at offset `at`, or at the current file offset if it is `None`.
     pub(super) fn write(&self, description: &Description, at: Option<u64>, bytes: &[u8]) -> Answer {
         description.refuse(libc::O_RDONLY, libc::EBADF)?;
         if bytes.is_empty() {
@@ -163,7 +163,7 @@ impl OpenFile {
         Ok(self.position.get().cast_signed())
     }
 
-    /// Answers `getdents64`.
+    /// Simulates `getdents64`.
     pub(super) fn read_entries(&self, node: &Node, buffer: &mut [u8]) -> Answer {
         let mut entries = self.entries.borrow_mut();
         if entries.is_none() {

@@ -1,8 +1,9 @@
-//! Catches the system calls that bypass the replaced functions: a seccomp filter turns them into a signal, whose handler
-//! answers. The C library makes such calls for `fopen`, `readdir` and its locks, and `rustix` makes all its calls so.
+//! Traps system calls that bypass the interposed libc functions. A seccomp filter raises `SIGSYS`, and the signal
+//! handler simulates the call. libc makes such direct calls for `fopen`, `readdir` and its locks, and `rustix` always
+//! does.
 //!
-//! The filter belongs to the thread of one run and to the threads that it starts. It catches only calls from the code that this
-//! program has loaded, so programs that it starts are free.
+//! The filter applies to a run's thread and the threads that it spawns. It traps only calls from code loaded in this
+//! process, so child programs are unaffected.
 
 use std::ffi::{c_int, c_long, c_void};
 use std::ops::Range;
@@ -17,21 +18,21 @@ use super::call::{Call, zeroed};
 use super::descriptors::FIRST_DESCRIPTOR;
 use super::supervision::freeze;
 
-/// The code of a signal that a filter has sent.
+/// The `si_code` of a signal raised by a seccomp filter.
 const SYS_SECCOMP: c_int = 1;
-/// The number by which seccomp names this CPU.
+/// The seccomp `AUDIT_ARCH_*` value for the target architecture.
 const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
 
-/// The addresses of the program and of its libraries.
+/// The memory layout of the executable and its shared libraries.
 #[derive(Debug, Default)]
 struct Layout {
-    /// The code. That of the program is first.
+    /// The address ranges of the code segments, with the executable's first.
     code: Vec<Range<usize>>,
-    /// The static variables. Those of the program are first.
+    /// The address ranges of the data segments, with the executable's first.
     variables: Vec<Range<usize>>,
-    /// The number of parts of `variables` that are the program's.
+    /// The number of entries in `variables` that belong to the executable.
     own_parts: Option<usize>,
-    /// The difference between an address in the program and that in its file.
+    /// The executable's load bias: the difference between run-time addresses and those in the ELF file.
     base: Option<usize>,
 }
 
@@ -64,12 +65,12 @@ fn layout() -> &'static Layout {
     })
 }
 
-/// Returns the addresses of all static variables.
+/// Returns the address ranges that contain static variables.
 pub(super) fn variables() -> impl Iterator<Item = Range<usize>> {
     layout().variables.iter().cloned()
 }
 
-/// Returns the addresses of the static variables of the program, without those of its libraries.
+/// Returns the address ranges of the executable's static variables, excluding shared libraries.
 pub(super) fn own_variables() -> impl Iterator<Item = Range<usize>> {
     variables().take(layout().own_parts.unwrap_or(0))
 }
@@ -79,7 +80,7 @@ pub(super) fn base() -> usize {
     layout().base.unwrap_or(0)
 }
 
-/// Returns true if an address is that of a static variable.
+/// Returns true if an address lies within a static variable.
 pub(super) fn is_static(address: usize) -> bool {
     layout().variables.iter().any(|range| range.contains(&address))
 }
@@ -88,7 +89,7 @@ fn load(offset: u32) -> sock_filter {
     sock_filter { code: (BPF_LD | BPF_W | BPF_ABS) as u16, jt: 0, jf: 0, k: offset }
 }
 
-/// Skips `jt` instructions if the comparison holds, and otherwise `jf`.
+/// Builds a BPF jump that skips `jt` instructions if the comparison holds, and `jf` otherwise.
 fn jump(comparison: u32, k: u32, jt: usize, jf: usize) -> sock_filter {
     let short = |skipped| u8::try_from(skipped).expect("a short jump");
     sock_filter { code: (BPF_JMP | comparison) as u16, jt: short(jt), jf: short(jf), k }
@@ -98,7 +99,8 @@ fn end(action: u32) -> sock_filter {
     sock_filter { code: BPF_RET as u16, jt: 0, jf: 0, k: action }
 }
 
-/// Returns the filter. The offsets are those of `seccomp_data`: number, architecture, instruction pointer, arguments.
+/// Builds the BPF program. Load offsets refer to `seccomp_data`: syscall number, architecture, instruction pointer,
+/// arguments.
 fn program() -> Vec<sock_filter> {
     let (allow, first) = (end(libc::SECCOMP_RET_ALLOW), FIRST_DESCRIPTOR.cast_unsigned());
     let is = |number: c_long, jt, jf| jump(BPF_JEQ, number as u32, jt, jf);
@@ -112,7 +114,7 @@ fn program() -> Vec<sock_filter> {
     ];
     let mut program = vec![load(4), jump(BPF_JEQ, ARCHITECTURE, 1, 0), allow, load(0)];
     let (caught, free) = (CAUGHT.concat(), WITHOUT_DESCRIPTOR.concat());
-    // A call that is caught goes on behind all these instructions, and a free one at the last of them.
+    // Trapped calls jump past all these instructions. Allowed calls jump to the last one.
     let end_of_numbers = program.len() + caught.len() + free.len() + by_argument.len();
     for (numbers, target) in [(caught, end_of_numbers), (free, end_of_numbers - 1)] {
         numbers.into_iter().for_each(|number| program.push(is(number, target - program.len() - 1, 0)));
@@ -130,14 +132,14 @@ fn program() -> Vec<sock_filter> {
     program
 }
 
-/// Puts the filter on the current thread. Returns false if the system has no seccomp.
+/// Installs the filter on the current thread. Returns false if seccomp is unavailable.
 pub(super) fn install() -> bool {
     static PROGRAM: OnceLock<Vec<sock_filter>> = OnceLock::new();
     let program = PROGRAM.get_or_init(|| {
         let mut action: libc::sigaction = zeroed();
         (action.sa_sigaction, action.sa_flags) =
             (on_signal as *const () as usize, libc::SA_SIGINFO | libc::SA_NODEFER);
-        // SAFETY: the handler has the signature that the flags announce.
+        // SAFETY: the handler's signature matches the flags.
         unsafe { libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut()) };
         program()
     });
@@ -153,7 +155,7 @@ pub(super) fn install() -> bool {
     }
 }
 
-/// Returns the instruction pointer, the number and the arguments of an interrupted call, and the place of its result.
+/// Returns a trapped system call's instruction pointer, number and arguments, and a pointer to its result register.
 #[cfg(target_arch = "x86_64")]
 fn registers(context: &mut libc::mcontext_t) -> (usize, c_long, [c_long; 6], *mut c_long) {
     use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
@@ -168,9 +170,9 @@ fn registers(context: &mut libc::mcontext_t) -> (usize, c_long, [c_long; 6], *mu
     (context.pc as usize, context.regs[8] as c_long, arguments, context.regs.as_mut_ptr().cast())
 }
 
-/// Answers a call that the filter has caught, or freezes a run that makes no progress.
+/// The `SIGSYS` handler. Simulates a trapped system call, or freezes a stalled run.
 unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: *mut libc::ucontext_t) {
-    // SAFETY: the kernel passes the signal and the interrupted registers, and the C library the place of `errno`.
+    // SAFETY: the kernel passes valid signal information and context, and libc returns a valid `errno` pointer.
     let (signal, context, errno) = unsafe { (&*signal, &mut *context, *libc::__errno_location()) };
     let (address, number, arguments, result) = registers(&mut context.uc_mcontext);
     let is_of_library = !layout().code[0].contains(&address);
@@ -181,11 +183,11 @@ unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: 
     let mut call = unsafe { Call::new(number, arguments) };
     call.is_of_library = is_of_library;
     let answer = if number == libc::SYS_rt_sigprocmask {
-        // A blocked SIGSYS would end the program. The kernel restores this mask after the handler.
-        // SAFETY: the first word of a set has the signals of the kernel.
+        // A blocked SIGSYS would kill the process. The kernel restores this mask after the handler.
+        // SAFETY: the first word of a `sigset_t` holds the kernel's signal mask.
         let mask = unsafe { &mut *(&raw mut context.uc_sigmask).cast::<u64>() };
         let [_, new, old, ..] = call.arguments();
-        // SAFETY: this call has a set of signals and a place for one. Each may be null.
+        // SAFETY: this call takes pointers to the new and old signal sets. Either may be null.
         let (new, old) = unsafe { (new.pointer::<u64>(), old.pointer()) };
         let blocked = new.read().unwrap_or(0);
         old.write(*mask);
@@ -194,7 +196,7 @@ unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: 
     } else {
         answers::answer(&call).unwrap_or_else(|| call.pass())
     };
-    // SAFETY: both places are valid, as above.
+    // SAFETY: both pointers are valid, as above.
     unsafe {
         result.write(answer.unwrap_or_else(|errno| (-errno.0).into()));
         *libc::__errno_location() = errno;

@@ -1,7 +1,8 @@
-//! More functions of the C library, defined again. Outside a confined run they call the original.
+//! Additional libc functions interposed for confined runs. Outside such a run, they call the original.
 //!
-//! Most are a system call, and are here only because a call is much faster than the signal of the filter. The others start threads
-//! and programs, end the process, resolve names and handle signals, which cannot be done call by call.
+//! Most are plain syscall wrappers, interposed only because a function call is much faster than a seccomp trap. The
+//! rest spawn threads and programs, exit, resolve names or handle signals, which cannot be simulated one system call at
+//! a time.
 
 use std::arch::naked_asm;
 use std::ffi::{CString, c_int, c_long, c_void};
@@ -19,31 +20,31 @@ use super::exits::{notice_pause, status_outside_of_runs, terminate};
 use super::threads::{self, Start, with_thread};
 use super::world::{World, inside, is_inside, with_world};
 
-/// The six registers in which a C function gets numbers and addresses. Those that it does not declare have any value.
+/// The six integer argument registers of a C function. Those that it does not declare hold arbitrary values.
 type Arguments = [c_long; 6];
 
-/// A function of the C library that this module has replaced.
+/// The original implementation of an interposed libc function.
 struct Original {
-    /// The name, with a zero at its end.
+    /// The NUL-terminated symbol name.
     name: &'static str,
     address: AtomicUsize,
 }
 
 impl Original {
     fn look_up(&self) {
-        // SAFETY: the name ends with a zero.
+        // SAFETY: the name is NUL-terminated.
         self.address
             .store(unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr().cast()) } as usize, Relaxed);
     }
 
-    /// Calls the function.
+    /// Calls the original function.
     ///
     /// # Safety
     ///
-    /// The arguments must be valid for it.
+    /// The arguments must be valid for the original function.
     unsafe fn call(&self, [a, b, c, d, e, f]: Arguments) -> c_long {
         type Function = unsafe extern "C-unwind" fn(c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
-        // Other libraries may call it before the program has begun.
+        // Other libraries may call the function before the executable is initialized.
         if self.address.load(Relaxed) == 0 {
             self.look_up();
         }
@@ -56,8 +57,8 @@ impl Original {
     }
 }
 
-/// Defines C functions that pass their original and their arguments to a handler. The jump hides from the optimiser that the
-/// signatures differ from those in C.
+/// Defines C functions that forward the original function and their arguments to a handler. An assembly jump hides the
+/// signature mismatch from the optimizer.
 ///
 /// A handler is unsafe to call: the arguments must be valid for its C function.
 macro_rules! replace {
@@ -85,14 +86,15 @@ macro_rules! replace {
             }
         })+)*
 
-        /// Looks up the originals before `main`, since a signal handler must not, and makes the linker keep the replacements.
+        /// Resolves the original functions before `main`, since signal handlers cannot, and keeps the linker from
+        /// discarding the replacements.
         extern "C" fn look_up() {
             $($($name::ORIGINAL.look_up(); std::hint::black_box($name::$name as *const ());)+)*
         }
     };
 }
 
-/// Returns the handler of a function that is a system call, with the same arguments or with others.
+/// Generates the handler for a libc syscall wrapper, optionally remapping its arguments.
 macro_rules! call {
     ($number:ident) => {
         call!($number, arguments => arguments)
@@ -174,7 +176,7 @@ fn is_in_node() -> bool {
     !is_inside() && with_thread(|_| ()).is_some()
 }
 
-/// Answers a function that is a system call.
+/// Handles a call to a libc syscall wrapper.
 ///
 /// # Safety
 ///
@@ -185,7 +187,7 @@ unsafe fn system_call(
     number: c_long,
     mut arguments: Arguments,
 ) -> c_long {
-    // The first argument has 32 bits, and the rest of its register any value.
+    // The first argument is 32 bits wide, and the upper half of its register is unspecified.
     arguments[0] = (arguments[0] as c_int).into();
     // SAFETY: the caller passes valid arguments.
     let call = unsafe { Call::new(number, arguments) };
@@ -196,7 +198,7 @@ unsafe fn system_call(
     }
 }
 
-/// The handler of `pthread_create`.
+/// Handles `pthread_create`.
 unsafe fn create_thread(original: &Original, arguments: Arguments) -> c_long {
     with_world(|world| match world.filter(|_| !is_inside()) {
         // SAFETY: these are the arguments of `pthread_create`.
@@ -214,8 +216,8 @@ unsafe fn create_thread_in(world: &World, original: &Original, arguments: Argume
     let Some(node) = threads::node_of_new_thread(world) else {
         if !world.allows("thread") {
             let remedy = format!(
-                "Only the threads that `System::serve` starts take turns. Start it there, allow it with \
-                 .allow_escape(\"thread\"), or {OWN_PROCESSES}"
+                "Squall schedules only threads started from `System::serve`. Start it there, allow it \
+                 with .allow_escape(\"thread\"), or {OWN_PROCESSES}"
             );
             world.escape("starts a thread that Squall does not control", &remedy);
         }
@@ -239,7 +241,7 @@ unsafe fn create_thread_in(world: &World, original: &Original, arguments: Argume
     }
 }
 
-/// The handler of `pthread_join`.
+/// Handles `pthread_join`.
 unsafe fn join_thread(original: &Original, arguments: Arguments) -> c_long {
     // SAFETY: these are the arguments of the function.
     let join = || unsafe { original.call(arguments) };
@@ -252,11 +254,11 @@ unsafe fn join_thread(original: &Original, arguments: Arguments) -> c_long {
     })
 }
 
-/// The handler of `getaddrinfo`, which resolves the name of a simulated host. The original gets its address as a text, and builds
-/// the list.
+/// Handles `getaddrinfo`. Resolves a simulated host name, then passes the numeric address to the original function to
+/// build the result list.
 unsafe fn resolve(original: &Original, arguments @ [name, service, hints, list, ..]: Arguments) -> c_long {
     let (name, hints) = (Argument::new(name), Argument::new(hints));
-    // SAFETY: the first argument is a text, or null.
+    // SAFETY: the first argument is a C string or null.
     let Some(name) = is_in_node().then(|| unsafe { name.text() }.ok()).flatten() else {
         // SAFETY: these are the arguments of the function.
         return unsafe { original.call(arguments) };
@@ -266,13 +268,13 @@ unsafe fn resolve(original: &Original, arguments @ [name, service, hints, list, 
     let mut hints = unsafe { hints.pointer::<libc::addrinfo>() }.read().unwrap_or_else(zeroed);
     hints.ai_flags = hints.ai_flags & !libc::AI_ADDRCONFIG | libc::AI_NUMERICHOST;
     let ip = CString::new(ip.to_string()).unwrap_or_default();
-    // SAFETY: the text and the hints outlive the call, and the other arguments are those of the software.
+    // SAFETY: the string and the hints outlive the call, and the other arguments come from the caller.
     inside(|| unsafe {
         original.call([ip.as_ptr() as c_long, service, &raw const hints as c_long, list, 0, 0])
     })
 }
 
-/// The handler of `sched_getaffinity`. It gives a node two CPUs, so that its pools have the same size on every machine.
+/// Handles `sched_getaffinity`. Nodes always see two CPUs, so their thread pools have the same size on every machine.
 unsafe fn count_processors(original: &Original, arguments @ [_, length, set, ..]: Arguments) -> c_long {
     if !is_in_node() {
         // SAFETY: these are the arguments of the function.
@@ -286,19 +288,19 @@ unsafe fn count_processors(original: &Original, arguments @ [_, length, set, ..]
     0
 }
 
-/// The handler of the functions that change how signals are handled. It lets a node believe that it has done so, and no signal ever
-/// comes to it. The third argument is the place for the old value, a `T`.
+/// Handles the functions that configure signal handling. In a node, they succeed without effect, and no signal is ever
+/// delivered. The third argument is an output pointer for the old value, of type `T`.
 unsafe fn ignore_signals<T: Plain>(original: &Original, arguments: Arguments) -> c_long {
     if !is_in_node() {
         // SAFETY: these are the arguments of the function.
         return unsafe { original.call(arguments) };
     }
-    // SAFETY: the place has room for a `T`, or is null.
+    // SAFETY: the pointer is null or valid for writing a `T`.
     unsafe { Argument::new(arguments[2]).pointer().write(zeroed::<T>()) };
     0
 }
 
-/// The handler of `exit` and its kind.
+/// Handles `exit` and its variants.
 unsafe fn exit_with_status(original: &Original, mut arguments: Arguments) -> c_long {
     terminate(Termination::Exit);
     arguments[0] = status_outside_of_runs(arguments[0] as c_int).into();
@@ -306,21 +308,21 @@ unsafe fn exit_with_status(original: &Original, mut arguments: Arguments) -> c_l
     unsafe { original.call(arguments) }
 }
 
-/// The handler of `abort`, and of the function that a failed assertion calls in C.
+/// Handles `abort` and failed C assertions.
 unsafe fn abort_process(original: &Original, arguments: Arguments) -> c_long {
     terminate(Termination::Abort);
     // SAFETY: these are the arguments of the function.
     unsafe { original.call(arguments) }
 }
 
-/// The handler of `pause`.
+/// Handles `pause`.
 unsafe fn pause_thread(original: &Original, arguments: Arguments) -> c_long {
     notice_pause();
     // SAFETY: the function has no arguments.
     unsafe { original.call(arguments) }
 }
 
-/// The handler of `chdir`.
+/// Handles `chdir`.
 unsafe fn change_directory(original: &Original, arguments: Arguments) -> c_long {
     with_world(|world| match world.filter(|_| is_in_node()) {
         Some(world) => fail(inside(|| world.unsupported("changes its working directory")).0).into(),
@@ -329,19 +331,19 @@ unsafe fn change_directory(original: &Original, arguments: Arguments) -> c_long 
     })
 }
 
-/// The handler of the functions that start a program, and report an error in `errno`.
+/// Handles process-spawning functions that report errors through `errno`.
 unsafe fn start_program_or_fail(original: &Original, arguments: Arguments) -> c_long {
     // SAFETY: these are the arguments of the function.
     start_program(|| unsafe { original.call(arguments) }).unwrap_or_else(|| fail(libc::EPERM).into())
 }
 
-/// The handler of the functions that start a program, and report an error by this result.
+/// Handles process-spawning functions that report errors through their return value. A denied call returns `REFUSAL`.
 unsafe fn start_program_or_return<const REFUSAL: c_int>(original: &Original, arguments: Arguments) -> c_long {
     // SAFETY: these are the arguments of the function.
     start_program(|| unsafe { original.call(arguments) }).unwrap_or(REFUSAL.into())
 }
 
-/// Calls `start`, unless a node does so without permission.
+/// Calls `start` to spawn a process. Returns `None` if the caller is a node that is not allowed to do so.
 fn start_program(start: impl FnOnce() -> c_long) -> Option<c_long> {
     with_world(|world| {
         let Some(world) = world.filter(|world| is_in_node() || world.is_watching.get()) else {

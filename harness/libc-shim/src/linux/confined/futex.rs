@@ -1,8 +1,8 @@
-//! Futexes, on which all locks, condition variables and channels wait.
+//! Simulated futexes, which underlie all locks, condition variables and channels.
 //!
-//! A thread that waits for another thread of its run ends its turn. But some locks belong to the whole program, such as those of
-//! the allocator and of standard output, and another run may hold them. The thread then waits in the real kernel and keeps its
-//! turn, so that its run does not depend on others.
+//! A thread that waits for another thread in its run yields to the scheduler. Some locks are process-wide, such as
+//! those for the allocator and stdout, and another run may hold them. The thread then blocks in the real kernel without
+//! yielding, so that its run's schedule does not depend on other runs.
 
 use std::collections::BTreeMap;
 use std::ffi::{c_int, c_long};
@@ -22,23 +22,24 @@ use super::place::Place;
 use super::threads::Thread;
 use super::world::{SLOTS, World, inside, is_inside, with_world};
 
-/// The value of a futex on which a thread is parked, in Rust's standard library. Unparking sets it to 1.
+/// The futex value for a parked thread in Rust's standard library. Unparking sets it to 1.
 const PARKED: u32 = u32::MAX;
-/// The value of a lock of the C library for which threads wait.
+/// The futex value of a libc lock that has waiters.
 const CONTENDED: u32 = 2;
-/// The place in a `pthread_mutex_t` that has the number of its holder.
+/// The byte offset of the owner's thread ID in a `pthread_mutex_t`.
 const HOLDER_OFFSET: usize = 8;
-/// One real wait for a holder outside the run.
+/// The timeout for each real futex wait on a lock that is held outside the run.
 const REAL_WAIT: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 100_000 };
-/// The most such waits, and the fewest for a lock in a static variable, which any thread may hold.
+/// The maximum number of real futex waits. A lock in a static variable, which any thread may hold, gets at least
+/// `STATIC_WAITS_MIN`.
 const REAL_WAITS_MAX: u32 = 5_000;
 const STATIC_WAITS_MIN: u32 = 200;
 
-/// The futexes on which abandoned threads wait, each with the number of its run and its value.
+/// Maps each futex address on which an abandoned thread waits to its run ID and expected value.
 static ABANDONED: Mutex<BTreeMap<usize, (u64, u32)>> = Mutex::new(BTreeMap::new());
 static HAS_MET_STATIC_THREAD: AtomicBool = AtomicBool::new(false);
 
-/// Parts of the names of functions that wait for a lock, in the standard library and in `parking_lot`.
+/// Substrings that identify lock-waiting functions of `std` and `parking_lot` in a backtrace.
 const LOCKING: [&str; 7] = [
     "lock_contended",
     "read_contended",
@@ -55,12 +56,12 @@ pub(super) fn note_static_thread() {
 
 /// Returns true if a node of any run has handed work to a thread that is gone, or that belongs to another run.
 ///
-/// Only the first such node is noticed, because a thread is not woken twice. All later ones wait in silence.
+/// Only the first such node is detected, because a thread is not woken twice. Later nodes hang silently.
 pub fn has_met_static_thread() -> bool {
     HAS_MET_STATIC_THREAD.load(Relaxed)
 }
 
-/// Returns the threads of the current run that wait for a lock, if the run records places.
+/// Returns the current run's threads that are blocked on a lock, if the run records source locations.
 pub fn lock_waits() -> Vec<LockWait> {
     let wait = |thread: &Rc<Thread>| {
         let blocked = thread.blocked.borrow();
@@ -70,25 +71,26 @@ pub fn lock_waits() -> Vec<LockWait> {
     with_world(|world| Some(world?.threads.borrow().iter().filter_map(wait).collect())).unwrap_or_default()
 }
 
-/// Reads the word of a futex, which other threads may change.
+/// Atomically loads a futex word, which other threads may modify.
 ///
 /// # Safety
 ///
-/// A thread must be in a call that waits for this futex. It has promised an aligned word that lives until the call returns.
+/// A thread must currently be waiting on this futex, which guarantees that the word is aligned and live.
 unsafe fn load(word: Argument) -> u32 {
-    // SAFETY: the caller promises the word.
+    // SAFETY: the caller guarantees that the word is valid.
     unsafe { AtomicU32::from_ptr(word.size() as *mut u32) }.load(Relaxed)
 }
 
-/// Returns true if an address holds a value. The kernel compares them, so any address is allowed.
+/// Returns true if the word at `address` equals `value`. The kernel does the comparison, so invalid addresses are safe.
 fn holds(address: usize, value: c_int) -> bool {
     let operation = libc::FUTEX_CMP_REQUEUE | libc::FUTEX_PRIVATE_FLAG;
     let address = address as c_long;
-    // SAFETY: the call wakes and moves no thread, and writes nothing. It fails if it cannot read the word, or that has another value.
+    // SAFETY: the call wakes and requeues no threads, and writes nothing. It fails if the word is unreadable or
+    // differs.
     unsafe { raw(libc::SYS_futex, [address, operation.into(), 0, 0, address, value.into()]) >= 0 }
 }
 
-/// The wait of a thread for a futex. The thread has this value only while it is in its call.
+/// A futex wait in progress. It exists only while the thread is inside the system call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FutexWait {
     word: Argument,
@@ -96,9 +98,9 @@ pub(super) struct FutexWait {
 }
 
 impl FutexWait {
-    /// Returns true if the futex has another value, although no thread of the run has woken the waiting one.
+    /// Returns true if the futex value has changed without a wake-up from a thread in this run.
     pub(super) fn has_changed(self, world: &World) -> bool {
-        // SAFETY: the thread of this wait is in its call.
+        // SAFETY: the waiting thread is still inside the futex call.
         let now = unsafe { load(self.word) };
         if (self.value, now) == (PARKED, 1) {
             world.note_disturbance();
@@ -111,7 +113,7 @@ pub(super) fn note_abandoned(world: &World, wait: FutexWait) {
     ABANDONED.lock().map(|mut all| all.insert(wait.word.size(), (world.run, wait.value))).ok();
 }
 
-/// Answers the system call `futex`. The allocator makes it too, so nothing is allocated for its locks.
+/// Simulates the `futex` system call. The allocator also uses futexes, so handling its locks must not allocate.
 pub(super) fn answer(world: &World, call: &Call) -> Option<Answer> {
     assert_eq!(call.number(), libc::SYS_futex);
     match call.arguments()[1].int() & libc::FUTEX_CMD_MASK {
@@ -145,17 +147,17 @@ fn wake(world: &World, call: &Call) -> Option<c_long> {
     let earlier = ABANDONED.try_lock().ok().and_then(|all| all.get(&word.size()).copied());
     let is_of_node = world.current_thread().is_some_and(|thread| !thread.is_dying()) && !is_inside();
     let (run, value) = earlier.filter(|_| is_of_node)?;
-    // Within one run, the threads of two starts may share a field of the system.
+    // Within a run, threads from before and after a restart may share a field of the `System`.
     if run != world.run || value == PARKED || is_static(word.size()) {
         note_static_thread();
     }
     if run != world.run {
         inside(|| {
             let remedy = format!(
-                "A thread in a static variable, such as the global pool of rayon, ends with the node that has started it. Create \
-                 it in `serve`, or {OWN_PROCESSES}"
+                "A thread stored in a static variable, such as rayon's global pool, dies with the node \
+                 that started it. Create it in `serve`, or {OWN_PROCESSES}"
             );
-            world.escape("hands work to a thread of an earlier run", &remedy)
+            world.escape("hands work to a thread from an earlier run", &remedy)
         });
     }
     None
@@ -170,8 +172,8 @@ fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
         return Some(Err(Errno(libc::EAGAIN)));
     }
     if call.is_of_library && is_relative && value == CONTENDED {
-        // The lock may be no `pthread_mutex_t`, but a single word of the allocator. The bytes after such a word are
-        // often 0. A thread that has not started also has the id 0, so 0 never names a holder.
+        // The lock may be a single allocator word instead of a `pthread_mutex_t`, and the following bytes are often 0.
+        // A thread that has not started also has ID 0, so never treat 0 as an owner.
         let is_holder = |id: c_int| id != 0 && holds(word.size() + HOLDER_OFFSET, id);
         world
             .threads
@@ -187,7 +189,7 @@ fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
     }
     let clock = if operation.has(libc::FUTEX_CLOCK_REALTIME) { Clock::Wall } else { Clock::Monotonic };
     let start_ns = if is_relative { 0 } else { simulated::peek(clock) };
-    // SAFETY: the fourth argument of a wait is a time, or null.
+    // SAFETY: the fourth argument of a wait is a `timespec` pointer or null.
     let time = unsafe { time.pointer() }.read();
     let length_ns = time.map_or(u64::MAX, |time| to_ns(time).saturating_sub(start_ns).max(1).cast_unsigned());
     let until_ns = simulated::node_ns().saturating_add(length_ns);
@@ -204,7 +206,8 @@ fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
     Some(Err(Errno(libc::ETIMEDOUT)))
 }
 
-/// Waits in the real kernel until every other run has ended its current turn. Returns true if the futex has changed meanwhile.
+/// Blocks in the real kernel until every other run has finished its current time slice. Returns true if the futex
+/// changed in the meantime.
 fn is_released_from_outside(world: &World, call: &Call, value: u32) -> bool {
     let word = call.arguments()[0];
     // Two runs must not wait for each other.
@@ -215,7 +218,7 @@ fn is_released_from_outside(world: &World, call: &Call, value: u32) -> bool {
     let operation = Argument::new(libc::FUTEX_WAIT | call.arguments()[1].int() & libc::FUTEX_PRIVATE_FLAG);
     let time = REAL_WAIT;
     let arguments = [word, operation, Argument::new(value), Argument::new(&raw const time as usize)];
-    // SAFETY: this is the wait of the software, with a time that outlives it.
+    // SAFETY: this is the caller's own wait, with a timeout that outlives the call.
     let wait = unsafe { call.like(libc::SYS_futex, &arguments) };
     let is_released = (0..REAL_WAITS_MAX)
         .take_while(|waits| {

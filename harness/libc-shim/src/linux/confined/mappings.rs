@@ -1,8 +1,10 @@
-//! Files that are mapped into memory. Each has a twin in real memory, which the mappings show.
+//! Memory-mapped files. Each mapped file has a shadow copy in a memfd, which backs its mappings.
 //!
-//! Writes go to both. What software stores through a shared mapping is found by comparing, before a read, a sync or a crash.
+//! Writes go to both the simulated file and its shadow copy. Stores through a shared mapping are detected by comparing
+//! the two before a read, an fsync or a crash.
 //!
-//! The mappings themselves are the kernel's. Software may move, protect and remove them, so `msync` asks the kernel what they show.
+//! The mappings themselves are real. Software may remap, protect and unmap them, so `msync` queries the kernel for the
+//! current mappings.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,29 +25,29 @@ use super::threads::Node;
 /// The number of bytes that are compared at a time.
 const PAGE_BYTES: usize = 4_096;
 
-/// The twin of a file.
+/// A memfd copy of a simulated file, which backs the file's memory mappings.
 struct Twin {
     memory: File,
-    /// The number of that memory in the kernel's list of mappings.
+    /// The memfd's inode number, which identifies it in the kernel's list of mappings.
     number: u64,
-    /// True if it has had a shared mapping that is writable, or that software can make so.
+    /// True if the file has ever had a shared mapping that is writable or could be made writable.
     is_shared: bool,
 }
 
-/// The mapped files of a node.
+/// A node's memory-mapped files.
 #[derive(Default)]
 pub(super) struct Mappings(RefCell<BTreeMap<Inode, Twin>>);
 
-/// A shared mapping of a twin.
+/// A shared mapping of a file's shadow copy.
 struct Mapping {
     addresses: Range<u64>,
-    /// The place of its first byte in the file, and the [number](Twin::number) of the twin.
+    /// The file offset of the mapping's first byte. `number` is the shadow copy's [inode number](Twin::number).
     offset: u64,
     number: u64,
 }
 
 impl Mapping {
-    /// Reads a line of the kernel's list: `7f10-7f20 rw-s 00001000 00:01 73 /memfd:squall (deleted)`.
+    /// Parses a line of the procfs `maps` file, such as `7f10-7f20 rw-s 00001000 00:01 73 /memfd:squall (deleted)`.
     fn of_twin(line: &str) -> Option<Self> {
         let fields = line.strip_suffix("/memfd:squall (deleted)")?.split_whitespace();
         let [addresses, access, offset, _device, number] = fields.collect::<Vec<_>>().try_into().ok()?;
@@ -59,9 +61,9 @@ impl Mapping {
     }
 }
 
-/// Answers `msync`, which covers only the pages in its range.
+/// Simulates `msync`, which syncs only the pages in the given range.
 pub(super) fn sync(node: &Node, call: &Call) -> Answer {
-    // The kernel refuses a range that is not aligned, or not mapped.
+    // Let the kernel reject unaligned or unmapped ranges.
     call.pass()?;
     let [start, length] = [0, 1].map(|index| call.arguments()[index].size() as u64);
     for (inode, bytes) in node.mappings.shown_at(&(start..start + length))? {
@@ -72,7 +74,7 @@ pub(super) fn sync(node: &Node, call: &Call) -> Answer {
 
 impl Twin {
     fn new(disk: &mut Disk, inode: Inode) -> io::Result<Self> {
-        // SAFETY: the name ends with a zero, and nothing else owns the new descriptor.
+        // SAFETY: the name is NUL-terminated, and nothing else owns the new descriptor.
         let memory = match unsafe { libc::memfd_create(c"squall".as_ptr(), libc::MFD_CLOEXEC) } {
             -1 => return Err(io::Error::last_os_error()),
             // SAFETY: as above.
@@ -87,14 +89,14 @@ impl Twin {
         Ok(Self { number: memory.metadata()?.ino(), memory, is_shared: false })
     }
 
-    /// Writes the pages to the disk in which the twin differs.
+    /// Writes the shadow copy's modified pages back to the simulated disk.
     fn write_back(&self, disk: &mut Disk, inode: Inode) -> io::Result<()> {
         if !self.is_shared {
             return Ok(());
         }
         let (mut old, mut new, mut at) = ([0; PAGE_BYTES], [0; PAGE_BYTES], 0);
         loop {
-            // SAFETY: the call only moves the place of a descriptor, here over a hole.
+            // SAFETY: the call only moves the file offset, to skip a hole.
             let data = unsafe { libc::lseek(self.memory.as_raw_fd(), at, libc::SEEK_DATA) };
             let Ok(start) = u64::try_from(data) else { break };
             let count = disk.read(inode, start, &mut old)?;
@@ -109,7 +111,7 @@ impl Twin {
 }
 
 impl Mappings {
-    /// Answers `mmap` of a file.
+    /// Simulates `mmap` for a file.
     pub(super) fn map(&self, disk: &mut Disk, inode: Inode, is_writable: bool, call: &Call) -> Answer {
         let mut twins = self.0.borrow_mut();
         let twin = match twins.entry(inode) {
@@ -125,7 +127,7 @@ impl Mappings {
             return Err(Errno(libc::EACCES));
         }
         let descriptor = Argument::new(twin.memory.as_raw_fd());
-        // SAFETY: this is the call of the software, for another file.
+        // SAFETY: this is the caller's own `mmap` call, with a different descriptor.
         let start =
             unsafe { call.like(libc::SYS_mmap, &[address, length, access, flags, descriptor, offset]) }
                 .pass()?;
@@ -133,7 +135,7 @@ impl Mappings {
         Ok(start)
     }
 
-    /// Returns the parts of files that shared mappings show at these addresses.
+    /// Returns the file ranges that shared mappings expose within an address range.
     fn shown_at(&self, addresses: &Range<u64>) -> io::Result<Vec<(Inode, Range<u64>)>> {
         let twins = self.0.borrow();
         let part = |mapping: Mapping| {
@@ -149,7 +151,7 @@ impl Mappings {
         Ok(String::from_utf8_lossy(&list).lines().filter_map(Mapping::of_twin).filter_map(part).collect())
     }
 
-    /// Repeats a change of a file in its twin, if it has one.
+    /// Mirrors a file change to the file's shadow copy, if it has one.
     pub(super) fn repeat(
         &self,
         inode: Inode,
@@ -158,7 +160,7 @@ impl Mappings {
         self.0.borrow().get(&inode).map_or(Ok(()), |twin| change(&twin.memory))
     }
 
-    /// Hands the disk what software has stored in the mappings of a file.
+    /// Writes data stored through a file's mappings back to the simulated disk.
     pub(super) fn write_back(&self, disk: &mut Disk, inode: Inode) -> io::Result<()> {
         self.0.borrow().get(&inode).map_or(Ok(()), |twin| twin.write_back(disk, inode))
     }

@@ -1,4 +1,4 @@
-//! Confined runs: the files, sockets and threads of their nodes are simulated, and what leaves the simulation is noticed.
+//! Confined runs, which simulate each node's files, sockets and threads, and detect attempts to escape the simulation.
 //!
 //! ```text
 //! std, tokio, C libraries ─► functions (replaced by name) ─┐
@@ -57,7 +57,7 @@ pub fn is_confined() -> bool {
     with_world(|world| world.is_some())
 }
 
-/// Shows that the run of the current thread makes progress.
+/// Sends a heartbeat to the watchdog, to show that the current run is making progress.
 pub fn beat() {
     if let Some(slot) = with_world(|world| world.map(World::slot)) {
         let beats = &slot.beats;
@@ -65,7 +65,7 @@ pub fn beat() {
     }
 }
 
-/// Sets whether the current thread itself runs the software of nodes, which then must not reach real files and sockets.
+/// Sets whether the current thread is running node code directly. If so, using real files or sockets is an escape.
 pub fn watch(is_watching: bool) {
     with_world(|world| {
         if let Some(world) = world {
@@ -74,7 +74,7 @@ pub fn watch(is_watching: bool) {
     });
 }
 
-/// Returns the first escape in the run of the current thread.
+/// Returns the first escape from the simulation that was detected in the current run.
 pub fn escape() -> Option<Escape> {
     with_world(|world| {
         let world = world?;
@@ -85,17 +85,17 @@ pub fn escape() -> Option<Escape> {
     })
 }
 
-/// Returns the place in the user's code that runs now. Its text is empty if the place is unknown.
+/// Returns the current source location in the user's code. It displays as an empty string if unknown.
 pub fn place() -> Rc<dyn Display> {
     Rc::new(place::Place::here())
 }
 
-/// Lets simulated time pass for the current thread. Returns false if it is no thread of a node.
+/// Sleeps in simulated time. Returns false if the current thread does not belong to a node.
 pub(super) fn sleep(length_ns: u64) -> bool {
     !is_inside() && with_thread(|thread| thread.sleep(length_ns)).is_some()
 }
 
-/// Answers a call of the C function `syscall`; `None` if the real system is to do so.
+/// Handles a call to libc's `syscall` function. Returns `None` if it should go to the real kernel.
 ///
 /// # Safety
 ///

@@ -1,7 +1,7 @@
-//! The system calls that name files by their paths.
+//! Handlers for path-based system calls.
 //!
-//! A node sees the real file system with its own disk on top. It reads real files as they are, and everything that it writes
-//! stays on its disk. Devices, `/proc`, `/sys` and the paths that a trial allows are always real.
+//! A node sees its simulated disk overlaid on the real file system. It can read real files, but all writes stay on the
+//! simulated disk. Devices, `/proc`, `/sys` and paths that the trial allows are always real.
 
 use std::borrow::Cow;
 use std::ffi::{CString, c_int, c_long};
@@ -19,17 +19,18 @@ use super::world::World;
 const RANDOM_DEVICES: [&str; 2] = ["/dev/urandom", "/dev/random"];
 const CHANGING_FLAGS: c_int = libc::O_WRONLY | libc::O_RDWR | libc::O_TRUNC;
 
-/// Returns true for a path of the kernel. The allocator opens some, so this allocates nothing.
+/// Returns true for paths under `/proc`, `/sys` and `/dev`, except `/dev/shm`. Must not allocate, because allocators
+/// open such paths.
 pub(super) fn is_special(path: &str) -> bool {
     ["/proc/", "/sys/", "/dev/"].iter().any(|start| path.starts_with(start)) && !path.starts_with("/dev/shm/")
 }
 
-/// Returns what a real descriptor names: a path, or a text such as `socket:[7]`.
+/// Returns the target of a real descriptor: a path, or a string such as `socket:[7]`.
 pub(super) fn real_name(descriptor: c_int) -> String {
     std::fs::read_link(format!("/proc/self/fd/{descriptor}")).unwrap_or_default().to_string_lossy().into()
 }
 
-/// Returns the directory and the path with which a call names its first file; `None` if it names none.
+/// Returns a system call's first directory descriptor and path, or `None` if it takes no path.
 fn named(call: &Call) -> Option<(Argument, Argument)> {
     let [a, b, c, ..] = call.arguments();
     match call.number() {
@@ -39,7 +40,7 @@ fn named(call: &Call) -> Option<(Argument, Argument)> {
     }
 }
 
-/// Returns a path that is absolute or begins in the working directory.
+/// Resolves `path` against a directory descriptor. The result is absolute or relative to the working directory.
 fn joined<'a>(world: &World, directory: Argument, path: &'a str) -> Result<Cow<'a, str>, Errno> {
     if path.starts_with('/') || directory.int() == libc::AT_FDCWD {
         return Ok(path.into());
@@ -51,7 +52,7 @@ fn joined<'a>(world: &World, directory: Argument, path: &'a str) -> Result<Cow<'
     }
 }
 
-/// Answers a call with a path. `node` is `None` for software that has no simulated disk.
+/// Handles a path-based system call. `node` is `None` for software that has no simulated disk.
 pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Option<Answer> {
     let (directory, path) = named(call)?;
     // SAFETY: this argument of the call is a path.
@@ -122,20 +123,21 @@ fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Answe
             }
             on_disk(node, |disk| disk.rename(path, &to))?;
         }
-        // The disk has no symbolic links. A real one looks like its target.
+        // The simulated disk has no symlinks. A real symlink appears as its target.
         libc::SYS_readlinkat => return find().and(Err(Errno(libc::EINVAL))),
         libc::SYS_symlinkat | libc::SYS_mknodat => {
             return Err(world.unsupported("creates a symbolic link or a device"));
         }
         libc::SYS_openat2 => return Err(Errno(libc::ENOSYS)),
-        // Everything is permitted, and files have neither owners nor times.
+        // Permissions, ownership and timestamps are not simulated, so only check that the file exists.
         _ => _ = find()?,
     }
     Ok(0)
 }
 
-/// Returns a file that the node is about to change. A real one is copied if the test has put it in a temporary directory.
-/// Any other is left from a real run of the software, and would make this run depend on that one.
+/// Returns the inode of a file that the node is about to modify. A real file in a temporary directory is a test
+/// fixture, and is copied to the simulated disk. Any other real file is rejected, because leftovers from a real
+/// execution would affect this run.
 fn take_over(world: &World, node: &Node, path: &str) -> Result<Inode, Errno> {
     let (inode, real) = on_disk(node, |disk| {
         disk.find(path).map(|inode| (inode, disk.real_path(inode).map(ToOwned::to_owned)))
@@ -145,8 +147,8 @@ fn take_over(world: &World, node: &Node, path: &str) -> Result<Inode, Errno> {
         let is_prepared = real.starts_with(&temporary) && real.parent() != Some(&temporary);
         if !is_prepared || real.starts_with(&world.rules.working_directory) {
             let remedy = format!(
-                "The node would begin with its content. Remove the file, or let the node use the real one with \
-                 .allow_escape({path:?})"
+                "The node would start with that file's contents. Remove the file, or let the node use \
+                 the real one with .allow_escape({path:?})"
             );
             return Err(world.escape(&format!("changes {path}, which also exists on the real disk"), &remedy));
         }
@@ -175,7 +177,7 @@ fn open(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Result<c_lon
         (false, false, Some(real)) => {
             let path = Argument::new(real.as_ptr() as usize);
             let flags = Argument::new(flags.int() & !libc::O_CREAT);
-            // SAFETY: the path ends with a zero, and lives until the call has returned.
+            // SAFETY: the path is NUL-terminated and outlives the call.
             return unsafe { call.like(libc::SYS_openat, &[Argument::WORKING_DIRECTORY, path, flags]) }
                 .pass();
         }

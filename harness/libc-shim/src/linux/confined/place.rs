@@ -1,4 +1,5 @@
-//! The place in the user's code from which a call comes. Taking it is cheap; its file and line are looked up only for a message.
+//! Finds call sites in the user's code. Capturing a backtrace is cheap, and it is symbolized only when a message needs
+//! it.
 
 use std::backtrace::Backtrace;
 use std::fmt::{self, Display};
@@ -7,7 +8,7 @@ use std::rc::Rc;
 use super::threads::with_thread;
 use super::world::inside;
 
-/// Parts of the paths of sources that are not the user's.
+/// Path substrings that identify source files outside the user's code.
 const FOREIGN_PATHS: [&str; 12] = [
     "/rustc/",
     "/rustlib/src/",
@@ -24,10 +25,10 @@ const FOREIGN_PATHS: [&str; 12] = [
     concat!("squall-engine-", env!("CARGO_PKG_VERSION"), "/src/"),
 ];
 
-/// The beginnings of the names of functions that run the user's code, or that it calls to reach the system.
+/// Name prefixes of runtime and library functions, which are skipped when looking for the user's code.
 const FOREIGN_FUNCTIONS: [&str; 7] = ["std::", "core::", "alloc::", "tokio::", "mio::", "squall_", "turmoil"];
 
-/// The calls that have led to a place, and those that gave the thread its work.
+/// A backtrace of a call site, along with the backtrace that started or woke its thread.
 pub(super) struct Place {
     own: Backtrace,
     cause: Option<Rc<Place>>,
@@ -39,12 +40,12 @@ impl Place {
         Self { cause, ..Self::alone() }
     }
 
-    /// Returns the current place without a cause, so that places form no chain.
+    /// Captures the current backtrace without a `cause`, so that backtraces do not form a growing chain.
     pub(super) fn alone() -> Self {
         inside(Backtrace::force_capture).into()
     }
 
-    /// Returns true if one of the calls has one of these parts in its name.
+    /// Returns true if any backtrace frame contains one of these substrings.
     pub(super) fn is_within(&self, parts: &[&str]) -> bool {
         let calls = inside(|| self.own.to_string());
         parts.iter().any(|part| calls.contains(part))
@@ -65,7 +66,8 @@ fn line_in(backtrace: &str) -> Option<String> {
     Some(line.trim_start_matches("./").into())
 }
 
-/// Returns the innermost function of the crate that the runtime has called. Builds without debug information have only names.
+/// Returns the innermost function in the crate that the runtime called into. This is the fallback for builds without
+/// debug information.
 fn function_in(backtrace: &str) -> Option<String> {
     let names =
         backtrace.lines().filter_map(|line| Some(line.split_once(": ")?.1.trim_start_matches(['<', '&'])));

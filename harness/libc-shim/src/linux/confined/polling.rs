@@ -1,4 +1,4 @@
-//! The ways to wait for several descriptors: `epoll`, `poll`, and the counter of `eventfd` that interrupts them.
+//! Simulated I/O multiplexing: `epoll`, `poll`, and the `eventfd` used to wake them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -12,12 +12,12 @@ use super::descriptors::{Description, Kind};
 use super::threads::{wait_for, with_thread};
 use super::world::World;
 
-/// The work of looking without waiting, as a runtime does whose tasks yield.
+/// The work units charged for a zero-timeout poll, which a runtime makes when its tasks yield.
 const POLLING_WORK: u64 = 200;
-/// The events that are reported without being asked for.
+/// The events that are always reported, even if not requested.
 const ALWAYS: c_int = libc::EPOLLERR | libc::EPOLLHUP;
 
-/// Returns the events of a description, and wakes `context` when they change. `poll` has the same numbers for them.
+/// Returns a description's ready epoll events, and wakes `context` when they change. `poll` uses the same bit values.
 fn events_of(description: &Description, context: &Context<'_>) -> c_int {
     match &description.kind {
         Kind::Socket(socket) => socket.events(context),
@@ -27,7 +27,7 @@ fn events_of(description: &Description, context: &Context<'_>) -> c_int {
     }
 }
 
-/// Calls `look` until it has found events, for at most `limit_ns`. Returns their number.
+/// Calls `look` until it finds events or `limit_ns` elapses. Returns the number of events.
 fn wait_for_events(limit_ns: u64, mut look: impl FnMut(&Context<'_>) -> usize) -> Answer {
     if limit_ns == 0 {
         with_thread(|thread| thread.spend(POLLING_WORK));
@@ -39,7 +39,7 @@ fn wait_for_events(limit_ns: u64, mut look: impl FnMut(&Context<'_>) -> usize) -
     Ok(found.unwrap_or(0))
 }
 
-/// Answers `poll`. A real descriptor is never ready.
+/// Simulates `poll`. Real descriptors are never ready.
 pub(super) fn poll<'a>(
     world: &World,
     entries: impl Iterator<Item = Pointer<'a, libc::pollfd>> + Clone,
@@ -79,7 +79,7 @@ impl Counter {
         self.readers.borrow_mut().drain(..).for_each(Waker::wake);
     }
 
-    /// Waits for a value above 0, and takes it.
+    /// Waits until the counter is nonzero, then returns its value and resets it.
     pub(super) fn take(&self, limit_ns: u64) -> Result<u64, Errno> {
         wait_for(limit_ns, |context| match self.events(context) & libc::EPOLLIN {
             0 => Poll::Pending,
@@ -88,7 +88,7 @@ impl Counter {
     }
 }
 
-/// The descriptors of a poller that may have changed, and the thread that waits for them.
+/// An epoll instance's queue of possibly ready descriptors, and the waker for the thread waiting on it.
 #[derive(Default)]
 struct Changes(Mutex<(VecDeque<c_int>, Option<Waker>)>);
 
@@ -98,7 +98,7 @@ impl Changes {
     }
 }
 
-/// The waker that reports a change of one descriptor.
+/// A waker that adds one descriptor to an epoll instance's queue of possibly ready descriptors.
 struct Watcher(Arc<Changes>, c_int);
 
 impl Wake for Watcher {
@@ -119,7 +119,7 @@ struct Interest {
     waker: Waker,
 }
 
-/// An instance of `epoll`.
+/// A simulated epoll instance.
 #[derive(Default)]
 pub(super) struct Poller {
     interests: RefCell<BTreeMap<c_int, Interest>>,
@@ -127,8 +127,8 @@ pub(super) struct Poller {
 }
 
 impl Poller {
-    /// Answers `epoll_ctl`. A real descriptor, such as the one on which tokio waits for signals, is never ready.
-    /// Without an event, the descriptor is removed.
+    /// Simulates `epoll_ctl`. If `event` is `None`, removes the descriptor. Real descriptors, such as the one that
+    /// tokio uses for signals, are never ready.
     pub(super) fn control(&self, world: &World, descriptor: c_int, event: Option<libc::epoll_event>) {
         let old = self.interests.borrow_mut().remove(&descriptor);
         let Some(description) = world.description(descriptor) else { return };
@@ -142,21 +142,21 @@ impl Poller {
         self.interests.borrow_mut().insert(descriptor, interest);
     }
 
-    /// Answers `epoll_wait`.
+    /// Simulates `epoll_wait`.
     pub(super) fn wait<'a>(
         &self,
         places: impl Iterator<Item = Pointer<'a, libc::epoll_event>> + Clone,
         limit_ns: u64,
     ) -> Answer {
         wait_for_events(limit_ns, |context| {
-            // Taking an event may note its descriptor as changed again, which is for the next look.
+            // Taking an event may requeue its descriptor, which is left for the next pass.
             let changed = self.changes.lock().0.len();
             let events = (0..changed).filter_map(|_| {
                 let descriptor = self.changes.lock().0.pop_front()?;
                 self.take_event(descriptor)
             });
             let mut count = 0;
-            // The place comes first, so that no event is taken without one.
+            // Zip the output slots first, so that no event is consumed without a slot to store it.
             for (place, event) in places.clone().zip(events) {
                 place.write(event);
                 count += 1;

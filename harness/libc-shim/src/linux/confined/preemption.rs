@@ -1,16 +1,17 @@
-//! Interrupts the threads of a confined run after they have read or written, so that races between two critical sections happen.
+//! Preempts threads in a confined run after reads and writes, to expose races between critical sections.
 
 use std::ffi::c_long;
 
 use super::answers::WRITING_CALLS;
 use super::threads::{NS_PER_MS, Thread, decide};
 
-/// One in so many calls interrupts its thread.
+/// One in this many eligible system calls preempts its thread.
 const CALLS_PER_INTERRUPTION: u64 = 32;
-/// The longest interruption, in milliseconds.
+/// The maximum time that a preempted thread is suspended, in milliseconds.
 const INTERRUPTION_MS_MAX: u64 = 3;
 
-/// The calls beside [`WRITING_CALLS`] that may interrupt. Libraries make others only once in a program, to see what the kernel has.
+/// The system calls besides [`WRITING_CALLS`] that are preemption points. Others are excluded because libraries make
+/// them only once per process, to probe kernel features.
 const OTHER_CALLS: [c_long; 6] = [
     libc::SYS_read,
     libc::SYS_readv,
@@ -20,7 +21,7 @@ const OTHER_CALLS: [c_long; 6] = [
     libc::SYS_unlinkat,
 ];
 
-/// Lets the seed decide whether the current thread is interrupted after a simulated call.
+/// Randomly preempts the current thread after a simulated system call, as determined by the seed.
 pub(super) fn after_call(thread: &Thread, number: c_long) {
     if !(WRITING_CALLS.contains(&number) || OTHER_CALLS.contains(&number)) || !thread.has_rivals() {
         return;
@@ -31,7 +32,7 @@ pub(super) fn after_call(thread: &Thread, number: c_long) {
     }
 }
 
-/// Returns the length of an interruption for a random number.
+/// Maps a random number to a preemption duration in milliseconds.
 pub(super) fn length_ms(drawn: u64) -> u64 {
     1 + drawn % INTERRUPTION_MS_MAX
 }

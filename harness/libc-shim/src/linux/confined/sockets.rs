@@ -1,4 +1,4 @@
-//! Sockets of TCP and UDP on the simulated network. A Unix socket is one of these on a loopback port that its name stands for.
+//! TCP and UDP sockets on the simulated network. Unix sockets are emulated by mapping each name to a loopback port.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use super::files::on_disk;
 use super::threads::{Node, wait_for};
 use super::world::World;
 
-/// The part of the simulated network that a socket has.
+/// A socket's state, including the simulated port or connection that it holds.
 #[derive(Clone, Copy)]
 enum State {
     Fresh,
@@ -26,20 +26,20 @@ enum State {
     Datagrams((usize, u16)),
 }
 
-/// A socket of a node.
+/// A simulated socket owned by a node.
 pub(super) struct Socket {
     family: c_int,
     is_stream: bool,
     state: Cell<State>,
-    /// The address to which the socket is bound. For a Unix socket, it is the one behind its name.
+    /// The bound address. For a Unix socket, this is the loopback address that its name maps to.
     local: Cell<SocketAddr>,
-    /// The only address with which a socket of datagrams communicates.
+    /// The peer address of a connected datagram socket.
     peer: Cell<Option<SocketAddr>>,
     /// The options that were set, by level and name. Only timeouts have an effect.
     options: RefCell<BTreeMap<(c_int, c_int), Vec<u8>>>,
 }
 
-/// The data that a socket has received.
+/// The result of a receive operation on a socket.
 pub(super) struct Received {
     pub(super) count: usize,
     /// The sender of a datagram, as a `sockaddr`.
@@ -56,7 +56,7 @@ fn loopback(port: u16) -> SocketAddr {
 }
 
 impl Socket {
-    /// Returns a socket with these arguments of `socket`, if the simulation has its kind.
+    /// Creates a socket with the given family and type, or returns `None` if they are not simulated.
     pub(super) fn new(family: c_int, kind: c_int) -> Option<Self> {
         let kind = kind & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC);
         let is_known = [libc::AF_INET, libc::AF_INET6, libc::AF_UNIX].contains(&family);
@@ -89,7 +89,7 @@ impl Socket {
         Ok(other)
     }
 
-    /// Returns the port on which the socket listens or gets datagrams. Takes it, if it has none.
+    /// Returns the port on which the socket listens or receives datagrams, binding it first if necessary.
     pub(super) fn take_port(&self) -> Result<(usize, u16), Errno> {
         let wanted = self.local.get();
         let port = match self.state.get() {
@@ -107,7 +107,7 @@ impl Socket {
         match address {
             Address::Internet(address) => {
                 self.local.set(address);
-                // A stream takes its port when it listens or connects.
+                // A stream socket reserves its port only when it listens or connects.
                 if !self.is_stream {
                     self.take_port()?;
                 }
@@ -124,7 +124,7 @@ impl Socket {
         Ok(())
     }
 
-    /// Returns the address on the simulated network that an address stands for.
+    /// Maps an IP or Unix socket address to an address on the simulated network.
     fn resolve(node: &Node, address: Address) -> Result<SocketAddr, Errno> {
         let name = match address {
             Address::Internet(address) => return Ok(address),
@@ -139,7 +139,7 @@ impl Socket {
         port.map(|(_, port)| loopback(*port)).ok_or(Errno(libc::ECONNREFUSED))
     }
 
-    /// Returns an address of the simulated network as the `sockaddr` that this socket reports.
+    /// Encodes a simulated network address as a `sockaddr` for this socket's family.
     fn reported(&self, node: &Node, address: SocketAddr) -> Vec<u8> {
         if self.family != libc::AF_UNIX {
             return Address::Internet(address).to_bytes(self.family);
@@ -161,7 +161,7 @@ impl Socket {
         Ok(self.reported(node, if is_of_peer { peer.ok_or(Errno(libc::ENOTCONN))? } else { local }))
     }
 
-    /// Returns the longest time that a call waits, by the flags and by a timeout such as `SO_RCVTIMEO`.
+    /// Returns how long a call may block, based on the non-blocking flags and a timeout option such as `SO_RCVTIMEO`.
     fn limit_ns(&self, description: &Description, flags: c_int, option: c_int) -> u64 {
         if description.has(libc::O_NONBLOCK) || flags & libc::MSG_DONTWAIT != 0 {
             return 0;
@@ -212,7 +212,7 @@ impl Socket {
         self.another(State::Stream((id, 1))).open(world, &description.node, flags)
     }
 
-    /// Returns a descriptor for the socket.
+    /// Allocates a file descriptor for the socket.
     pub(super) fn open(self, world: &World, node: &Rc<Node>, flags: Argument) -> Answer {
         world.open(node, Kind::Socket(self), libc::O_RDWR | flags.int() & libc::O_NONBLOCK)
     }
@@ -241,7 +241,7 @@ impl Socket {
             Poll::Ready(Ok(()))
         });
         if sent < bytes.len() {
-            // Pollers must now wait for room.
+            // Epoll instances must now wait for buffer space.
             description.notify();
         }
         if sent == 0 { result.map(|()| 0) } else { Ok(sent as c_long) }
@@ -297,7 +297,7 @@ impl Socket {
     }
 
     pub(super) fn set_option(&self, level: c_int, name: c_int, value: &[u8]) -> Answer {
-        // One call sends or receives one datagram.
+        // Segmentation offload is unsupported: each call sends or receives one datagram.
         if level == libc::SOL_UDP {
             return Err(Errno(libc::ENOPROTOOPT));
         }
@@ -331,7 +331,7 @@ impl Socket {
         Ok(number.to_ne_bytes().into())
     }
 
-    /// Returns the events of `epoll` that hold now, and wakes `context` when they change.
+    /// Returns the socket's ready epoll events, and wakes `context` when they change.
     pub(super) fn events(&self, context: &Context<'_>) -> c_int {
         let readiness = kernel::with(|kernel| match self.state.get() {
             State::Fresh => None,
@@ -350,7 +350,7 @@ impl Socket {
     }
 
     pub(super) fn close(&self) {
-        // Without a simulation, the socket is gone already.
+        // If the simulation has ended, the socket is already gone.
         let _ = kernel::with(|kernel| match self.state.get() {
             State::Fresh => {}
             State::Listening(port) => kernel.close_listener(port),

@@ -1,4 +1,5 @@
-//! The static variables of the user's own crates. All nodes share them, and a restart does not renew them.
+//! Detects changes to static variables in the user's crates. Statics are shared by all nodes and are not reset on
+//! restart.
 
 use std::fs::File;
 
@@ -6,10 +7,10 @@ use object::{Object, ObjectSymbol, ReadCache, SymbolKind};
 
 use super::filter::{base, variables};
 
-/// The largest part of the program whose variables are copied, in bytes.
+/// The size of the largest data segment that is copied, in bytes.
 const PART_BYTES_MAX: usize = 16 << 20;
 
-/// The values of all static variables at one time: bytes, each with the address of the first.
+/// A snapshot of all static variables, as the start address and contents of each data segment.
 pub struct StaticVariables(Vec<(usize, Vec<u8>)>);
 
 impl std::fmt::Debug for StaticVariables {
@@ -19,11 +20,11 @@ impl std::fmt::Debug for StaticVariables {
 }
 
 impl StaticVariables {
-    /// Copies the current values.
+    /// Takes a snapshot of the current values.
     pub fn now() -> Self {
         let copy = |part: std::ops::Range<usize>| {
             let mut bytes = vec![0_u8; part.len()];
-            // SAFETY: the part stays mapped. Other threads may change it, which only a function of C may see.
+            // SAFETY: the segment stays mapped. Other threads may modify it, so only a C function may read it.
             unsafe {
                 libc::memmove(
                     bytes.as_mut_ptr().cast(),
@@ -36,7 +37,8 @@ impl StaticVariables {
         Self(variables().filter(|part| part.len() <= PART_BYTES_MAX).map(copy).collect())
     }
 
-    /// Returns the paths of the variables of these crates that have other values now; none if the program was stripped.
+    /// Returns the paths of the statics in `crates` that changed since the snapshot. Empty if the executable is
+    /// stripped.
     pub fn changed(&self, crates: &[&str]) -> Vec<String> {
         let Ok(cache) = File::open("/proc/self/exe").map(ReadCache::new) else { return Vec::new() };
         let Ok(program) = object::File::parse(&cache) else { return Vec::new() };
@@ -49,7 +51,7 @@ impl StaticVariables {
             }
             let path = format!("{:#}", rustc_demangle::try_demangle(symbol.name().ok()?).ok()?);
             let package = path.trim_start_matches('<').split("::").next()?;
-            // Macros, such as those of `tracing`, mark their variables so.
+            // Macros, such as those in `tracing`, prefix their variables with `__`.
             (crates.contains(&package) && !path.contains("::__")).then_some(path)
         };
         let data = program.symbols().filter(|symbol| symbol.kind() == SymbolKind::Data);

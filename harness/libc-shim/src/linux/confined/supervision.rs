@@ -1,7 +1,8 @@
-//! Runs a function on a confined thread, and gives it up if it stops to make progress.
+//! A watchdog that runs a function on a confined thread, and abandons the thread if it stops making progress.
 //!
-//! A signal freezes such a thread at any instruction, also in the middle of the allocator. So the handler neither allocates nor
-//! locks. It only lends its stack, and the supervising thread takes the backtrace there, with its own thread-local storage.
+//! A signal can freeze the thread at any instruction, even inside the allocator, so the handler neither allocates nor
+//! locks. It only hands over its stack. The supervising thread then captures a backtrace on that stack, using its own
+//! thread-local storage.
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
@@ -21,16 +22,17 @@ use super::filter;
 use super::place::Place;
 use super::world::{World, is_inside, slot_of, take_slot, with_world};
 
-/// The time between two looks at a run. Looks are counted, so a stop in a debugger counts as one.
+/// The interval between progress checks. The watchdog counts checks instead of time, so a debugger pause counts as one.
 const LOOK: Duration = Duration::from_millis(100);
-/// The number of attempts to freeze a run outside the C library, where it may hold locks of the whole program.
+/// How many times to try freezing a run outside libc before forcing it. Inside libc, the thread may hold process-wide
+/// locks.
 const GENTLE_ATTEMPTS: u32 = 200;
 
 thread_local! {
     static IS_FROZEN: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Leaves the world when the function of a run returns or panics.
+/// A guard that detaches the thread from its run when the run's function returns or panics.
 struct Membership;
 
 impl Drop for Membership {
@@ -59,7 +61,7 @@ fn run_confined<T>(run: u64, rules: Confinement, act: impl FnOnce() -> T) -> T {
         world.escape("may make system calls that Squall does not see", remedy);
     }
     let _membership = Membership;
-    // SAFETY: the membership ends before the world.
+    // SAFETY: the guard is dropped before the world.
     unsafe { World::set_current(&raw const world) };
     act()
 }
@@ -68,7 +70,7 @@ fn run_confined<T>(run: u64, rules: Confinement, act: impl FnOnce() -> T) -> T {
 ///
 /// # Errors
 ///
-/// If `act` has not called [`beat`](super::beat) for the time that the rules allow. Its thread then never runs again.
+/// Fails if `act` does not call [`beat`](super::beat) within `rules.stall_max`. Its thread is then frozen permanently.
 pub fn confine<T: Send>(
     rules: Confinement,
     stack_bytes: usize,
@@ -81,9 +83,10 @@ pub fn confine<T: Send>(
         let _alive = alive;
         run_confined(run, rules, act)
     };
-    // SAFETY: this function returns only after the thread has ended or is frozen for ever, so its borrows are not used later.
+    // SAFETY: this function returns only after the thread has exited or is permanently frozen, so its borrows are not
+    // used later.
     let thread = unsafe { thread::Builder::new().stack_size(stack_bytes).spawn_unchecked(confined) };
-    let thread = thread.expect("the system has threads");
+    let thread = thread.expect("failed to spawn the simulation thread");
     let (mut beats, mut looks, mut attempts) = (0, 0, 0);
     while ended.recv_timeout(if looks > looks_max { LOOK / 20 } else { LOOK })
         == Err(RecvTimeoutError::Timeout)
@@ -108,20 +111,20 @@ pub fn confine<T: Send>(
     Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
 }
 
-/// A thread that was stopped for ever in its signal handler.
+/// A thread that is permanently stopped in its signal handler.
 #[derive(Debug)]
 pub(super) struct Frozen {
     node: Option<usize>,
     termination: Option<Termination>,
     loan: Loan,
-    /// The registers of the supervising thread, while it is on the frozen stack.
+    /// The supervising thread's saved context while it runs on the frozen thread's stack.
     supervisor: Registers,
-    /// Only the supervising thread uses this, on either stack.
+    /// The captured backtrace. Only the supervising thread accesses it, from either stack.
     backtrace: Mutex<Option<Backtrace>>,
 }
 
 impl Frozen {
-    /// Returns the calls in which the thread was frozen.
+    /// Returns the frozen thread's backtrace.
     fn backtrace(&self) -> Backtrace {
         self.loan.wait_until_lent();
         self.supervisor.claim();
@@ -130,7 +133,8 @@ impl Frozen {
         self.backtrace.lock().expect("no panic in `capture`").take().expect("`capture` has run")
     }
 
-    /// Runs on the frozen stack, but in the supervising thread. It is not inlined, so that it finds the storage of that thread.
+    /// Captures a backtrace on the frozen stack, as the supervising thread. Never inlined, so that it uses that
+    /// thread's thread-local storage.
     #[inline(never)]
     fn capture(&self) -> ! {
         *self.backtrace.lock().expect("no panic before this") = Some(Backtrace::force_capture());
@@ -140,7 +144,7 @@ impl Frozen {
     }
 }
 
-/// Stops the current thread for ever, in a signal handler, if that is safe or can wait no longer.
+/// Permanently stops the current thread from a signal handler, if that is safe or the watchdog forces it.
 pub(super) fn freeze(is_in_library: bool) {
     with_world(|world| {
         let Some(world) = world else { return };
@@ -151,10 +155,10 @@ pub(super) fn freeze(is_in_library: bool) {
     });
 }
 
-/// Stops the current thread for ever, and with it the run.
+/// Permanently stops the current thread, and therefore its run.
 pub(super) fn give_up(world: &World, termination: Option<Termination>) -> ! {
     IS_FROZEN.set(true);
-    // Other runs need not wait for this turn.
+    // Other runs need not wait for this time slice to end.
     world.slot().turns.store(0, Relaxed);
     let frozen = Frozen {
         node: (world.rules.node)(),

@@ -1,4 +1,5 @@
-//! The thread-local variables of the user's own crates. Each node has its own, so a check that reads one would see nothing, and pass.
+//! Detects the use of thread-local variables in the user's crates. Each node has its own copy, so a check that reads
+//! one would miss the node's changes and wrongly pass.
 
 use std::ffi::{c_int, c_void};
 use std::fs::File;
@@ -10,14 +11,14 @@ use crate::confinement::Escape;
 
 use super::world::{World, inside, with_world};
 
-/// A thread-local variable of the program.
+/// A thread-local variable in the executable.
 struct Variable {
-    /// Its path, which begins with its crate.
+    /// The variable's full path, starting with the crate name.
     name: String,
     package_bytes: usize,
-    /// Its address minus the thread pointer, which is the same in all threads.
+    /// The variable's offset from the thread pointer, which is the same in all threads.
     offset: usize,
-    /// Its bytes in a new thread.
+    /// The variable's initial bytes in a new thread.
     first: Vec<u8>,
 }
 
@@ -27,7 +28,7 @@ impl Variable {
     }
 }
 
-/// Records an escape if the first thread of a node has changed a thread-local variable of one of these crates.
+/// Records an escape if a node's main thread has modified a thread-local variable defined in one of `crates`.
 pub fn notice_thread_locals(crates: [&str; 2]) {
     with_world(|world| {
         if let Some(world) = world.filter(|world| !world.allows("thread-local")) {
@@ -47,7 +48,7 @@ fn notice_in(world: &World, crates: [&str; 2]) {
         for thread in world.threads.borrow().iter().filter(|thread| thread.is_first && !thread.is_dying()) {
             thread.loan.wait_until_lent();
             let address = thread.loan.registers.thread_pointer().wrapping_add(variable.offset) as *const u8;
-            // SAFETY: the thread lives and does not run, and the symbol table gives the place and size of the variable.
+            // SAFETY: the thread is alive and suspended, and the variable's offset and size come from the symbol table.
             let is_changed =
                 unsafe { libc::memcmp(address.cast(), variable.first.as_ptr().cast(), variable.first.len()) }
                     != 0;
@@ -55,7 +56,7 @@ fn notice_in(world: &World, crates: [&str; 2]) {
                 world.escape.replace(Some(Escape {
                     node: Some(thread.node.host),
                     act: format!(
-                        "uses the thread-local variable {}, of which `probe` and `settled` see another copy",
+                        "uses the thread-local variable {}, but `probe` and `settled` see a different copy",
                         variable.name
                     ),
                     place: String::new(),
@@ -70,7 +71,8 @@ fn notice_in(world: &World, crates: [&str; 2]) {
     }
 }
 
-/// Returns the variables in the symbol table of the program; none if it was stripped. The argument is that of the current thread.
+/// Reads the thread-local variables from the executable's symbol table, or none if it is stripped. `thread_pointer`
+/// must be the current thread's.
 fn read(thread_pointer: usize) -> Vec<Variable> {
     let mut block: (usize, &[u8]) = (0, &[]);
     // SAFETY: the function gets the pair that it expects.
@@ -97,7 +99,8 @@ fn read(thread_pointer: usize) -> Vec<Variable> {
     variables
 }
 
-/// Takes the address of the current thread's variables, and their first bytes, from the first loaded object. That is the program.
+/// A `dl_iterate_phdr` callback that stores the current TLS block address and the TLS initialization image of the first
+/// loaded object, which is the executable.
 unsafe extern "C" fn find_block(object: *mut libc::dl_phdr_info, _: usize, block: *mut c_void) -> c_int {
     // SAFETY: the C library describes an object that stays loaded, and `read` passes a pair.
     unsafe {

@@ -1,7 +1,8 @@
-//! The threads of a node. One runs at a time, until it waits or is interrupted; the seed decides which is next, and how soon a woken one runs.
+//! The scheduler for a node's threads. One thread runs at a time, until it blocks or is preempted. The seed determines
+//! which thread runs next, and how soon a woken thread runs.
 //!
-//! A crash cannot stop a thread in the middle, because it may hold locks of the whole program. The threads run on without a
-//! network and with a disk that is thrown away, until they end. Those that do not end are abandoned.
+//! A crash cannot kill a thread at an arbitrary point, because it may hold process-wide locks. Instead, the threads
+//! keep running without a network and on a scratch disk until they exit. Threads that do not exit are abandoned.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -25,32 +26,33 @@ use super::place::Place;
 use super::world::{World, inside, with_world};
 
 pub(super) const NS_PER_MS: u64 = 1_000_000;
-/// The work after which a thread waits for the next millisecond, so that time passes while it polls. A system call is 1.
+/// A thread's work budget per simulated millisecond, which makes time advance during busy polling. A system call
+/// costs 1.
 const WORK_MAX: u64 = 20_000;
-/// The work of one turn.
+/// The work units charged each time a thread is scheduled.
 const TURN_WORK: u64 = 10;
-/// The number of times that the clock of a crashed node jumps to its next timer, so that its threads can end.
+/// The maximum number of times that a crashed node's clock skips to its next timer to let its threads exit.
 const LAST_TIMERS_MAX: u32 = 64;
-/// The size of the stack of a node's first thread, as large as that of a main thread.
+/// The stack size of a node's main thread, matching that of a real main thread.
 const STACK_BYTES: usize = 8 << 20;
 
-/// The function with which a thread begins.
+/// A thread's start routine.
 pub(super) type Start = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
 
-/// The state that the threads of a node share, from one start to the next crash.
+/// The state shared by a node's threads, from startup until the next crash.
 pub(super) struct Node {
     pub(super) host: usize,
-    /// The number of the node's device. Libraries tell files apart by it, in tables of the whole program.
+    /// The node's unique `st_dev` value. Libraries use it to distinguish files in process-wide tables.
     pub(super) device: u64,
-    /// The time on the monotonic clock.
+    /// The current time on the node's monotonic clock.
     now_ns: Cell<u64>,
     pub(super) is_dying: Cell<bool>,
     pub(super) is_dead: Cell<bool>,
     pub(super) mappings: Mappings,
-    /// The ports behind the names of Unix sockets.
+    /// Maps Unix socket names to loopback ports.
     pub(super) unix_ports: RefCell<BTreeMap<String, u16>>,
     threads: RefCell<Vec<Rc<Thread>>>,
-    /// True if a thread has ended the process, and its call until that is taken.
+    /// True if a thread has called `exit` or `abort`. The `exit` field holds the details until they are taken.
     has_exited: Cell<bool>,
     exit: Cell<Option<NodeExit>>,
 }
@@ -64,7 +66,7 @@ impl Wake for WakeFlag {
     }
 }
 
-/// A thread of a node.
+/// A simulated thread in a node.
 pub(super) struct Thread {
     pub(super) node: Rc<Node>,
     pub(super) loan: Arc<Loan>,
@@ -72,22 +74,22 @@ pub(super) struct Thread {
     pub(super) is_first: bool,
     flag: Arc<WakeFlag>,
     waker: Waker,
-    /// The time at which the thread's wait ends at the latest.
+    /// The deadline of the thread's current wait.
     until_ns: Cell<u64>,
-    /// The time before which the thread does not run, even if it is woken.
+    /// The earliest time at which the thread may run, even if it is woken sooner.
     not_before_ns: Cell<u64>,
     pub(super) futex: Cell<Option<FutexWait>>,
-    /// A millisecond, and the work that the thread has done in it.
+    /// The last millisecond in which the thread ran, and the work units that it used in that millisecond.
     work: Cell<(u64, u64)>,
     has_ended: Cell<bool>,
     joiner: Cell<Option<Waker>>,
-    /// The place from which the thread was started or last woken, in a run that records places.
+    /// The source location that started or last woke this thread, if the run records locations.
     pub(super) cause: RefCell<Option<Rc<Place>>>,
-    /// The time and the place at which the thread began to wait for a futex without a limit, in such a run.
+    /// When and where the thread began an untimed futex wait, if the run records locations.
     pub(super) blocked: RefCell<Option<(Duration, Place)>>,
 }
 
-/// Everything that a new thread needs for its first turn.
+/// The startup data passed to a new thread.
 struct Birth {
     loan: Arc<Loan>,
     thread: *const Thread,
@@ -99,7 +101,7 @@ struct Birth {
 
 thread_local! {
     static CURRENT: Cell<*const Thread> = const { Cell::new(std::ptr::null()) };
-    /// The node whose first thread the current thread is creating.
+    /// The node whose main thread is being spawned by the current thread.
     static STARTING: Cell<*const Rc<Node>> = const { Cell::new(std::ptr::null()) };
 }
 
@@ -110,8 +112,8 @@ pub(super) fn decide(site: &'static str) -> u64 {
 impl World {
     /// Returns the current thread, if it belongs to a node.
     pub(super) fn current_thread(&self) -> Option<&Thread> {
-        // SAFETY: the node keeps the thread until it has ended or never runs again. A thread ends only after it has left its world,
-        // so the borrow of the world ends before.
+        // SAFETY: the node keeps the thread alive until it exits or is abandoned. A thread leaves its world before
+        // exiting, so the borrow of the world ends first.
         unsafe { CURRENT.get().as_ref() }
     }
 }
@@ -126,23 +128,24 @@ impl Thread {
         self.node.is_dying.get()
     }
 
-    /// Returns true if the node runs, and has other threads.
+    /// Returns true if the node has not crashed and has other threads.
     pub(super) fn has_rivals(&self) -> bool {
         !self.is_dying() && self.node.threads.borrow().len() > 1
     }
 
-    /// Ends the turn of the current thread, until it is woken or its clock shows `until_ns`.
+    /// Yields to the scheduler until the thread is woken or its clock reaches `until_ns`.
     pub(super) fn wait(&self, until_ns: u64) {
         self.until_ns.set(until_ns);
         assert!(std::ptr::eq(self, CURRENT.get()), "only the current thread can wait");
         with_world(|world| {
-            let world = world.expect("a thread of a node has a world");
-            // SAFETY: this is the current thread. The driving thread has saved its registers when it began this turn.
+            let world = world.expect("a node's thread belongs to a run");
+            // SAFETY: this is the current thread. The simulation thread saved its registers when it began this time
+            // slice.
             unsafe { self.loan.registers.switch_to(&world.driver) }
         });
     }
 
-    /// Ends the process of the current thread, which never runs again.
+    /// Terminates the current thread's simulated process. The thread never runs again.
     pub(super) fn exit(&self, describe: impl FnOnce() -> NodeExit) -> ! {
         if !self.is_dying() {
             self.node.exit.set(Some(describe()));
@@ -150,10 +153,10 @@ impl Thread {
         }
         self.not_before_ns.set(u64::MAX);
         self.wait(u64::MAX);
-        unreachable!("a thread that has exited gets no turn")
+        unreachable!("a thread that has exited is never scheduled")
     }
 
-    /// Lets simulated time pass for the current thread.
+    /// Suspends the current thread for `length_ns` of simulated time.
     pub(super) fn sleep(&self, length_ns: u64) {
         let until_ns = simulated::node_ns().saturating_add(length_ns);
         while simulated::node_ns() < until_ns {
@@ -161,7 +164,7 @@ impl Thread {
         }
     }
 
-    /// Counts work of the current thread. After much of it, the thread waits for the next millisecond.
+    /// Charges work units to the current thread. If that exceeds its budget, it waits for the next millisecond.
     pub(super) fn spend(&self, work: u64) {
         if self.is_exhausted_after(work) {
             self.wait(0);
@@ -178,7 +181,7 @@ impl Thread {
         done > WORK_MAX
     }
 
-    /// Hands work to this thread. Unless it is the first of its node, it may begin some milliseconds later.
+    /// Wakes this thread. Unless it is the node's main thread, it may be randomly delayed by a few milliseconds.
     pub(super) fn hand_over(&self, world: &World) {
         self.waker.wake_by_ref();
         if self.is_first || self.is_dying() {
@@ -200,7 +203,7 @@ impl Thread {
     }
 }
 
-/// Calls `attempt` until it is ready. Between attempts the current thread waits to be woken, for at most `limit_ns` in all.
+/// Polls `attempt` until it is ready, blocking the thread between polls. Fails with `EAGAIN` after `limit_ns` in total.
 pub(super) fn wait_for<T>(
     limit_ns: u64,
     mut attempt: impl FnMut(&mut Context<'_>) -> Poll<Result<T, Errno>>,
@@ -218,13 +221,13 @@ pub(super) fn wait_for<T>(
     })
 }
 
-/// Returns the node to which a thread belongs that the current one creates.
+/// Returns the node that will own a thread spawned by the current thread.
 pub(super) fn node_of_new_thread(world: &World) -> Option<Rc<Node>> {
     // SAFETY: `Process::start` sets the pointer only while its node lives.
     unsafe { STARTING.get().as_ref() }.or(world.current_thread().map(|thread| &thread.node)).cloned()
 }
 
-/// Creates a thread of a node. `create` starts a real thread with a function and its argument, and returns its id.
+/// Spawns a thread in a node. `create` must start an OS thread with the given routine and argument, and return its ID.
 ///
 /// # Safety
 ///
@@ -265,7 +268,7 @@ pub(super) unsafe fn create(
         Err(error) => {
             world.escape(
                 "cannot start another thread",
-                "Let the threads of a node end when `serve` is dropped",
+                "Make the node's threads exit when `serve` is dropped",
             );
             return error;
         }
@@ -276,16 +279,16 @@ pub(super) unsafe fn create(
     0
 }
 
-/// Begins on a real thread, and continues on the thread of the run.
+/// The entry point for node threads. It starts on a new OS thread and continues on the simulation thread.
 unsafe extern "C-unwind" fn begin(birth: *mut c_void) -> *mut c_void {
     let birth = birth.cast::<Birth>();
-    // SAFETY: `create` has passed a `Birth`, and does not use it again. Before the loan, only the `Arc` in it is read.
+    // SAFETY: `create` passed ownership of a `Birth`. Only its `Arc` is read before the context is handed over.
     let Birth { thread, world, inherit, start, argument, .. } = unsafe {
         (*birth).loan.lend();
         *Box::from_raw(birth)
     };
     CURRENT.set(thread);
-    // SAFETY: a thread runs only in the turns that its world gives it. The key exists, and `start` gets its own argument.
+    // SAFETY: a thread runs only when its world schedules it. The key exists, and `start` receives its own argument.
     unsafe {
         World::set_current(world);
         inherit();
@@ -294,20 +297,21 @@ unsafe extern "C-unwind" fn begin(birth: *mut c_void) -> *mut c_void {
     }
 }
 
-/// Returns the key whose destructor ends a thread's loan.
+/// Returns the pthread key whose destructor hands an exiting thread's context back to its OS thread.
 fn end_key() -> libc::pthread_key_t {
     static KEY: OnceLock<libc::pthread_key_t> = OnceLock::new();
     *inside(|| {
         KEY.get_or_init(|| {
             let mut key = 0;
-            // SAFETY: `key` is a place for the key.
+            // SAFETY: `key` is valid for writes.
             assert_eq!(unsafe { libc::pthread_key_create(&raw mut key, Some(end)) }, 0, "a free key");
             key
         })
     })
 }
 
-/// Ends the current thread's last turn, in the last of the four rounds in which the C library calls destructors.
+/// A pthread key destructor that removes the exiting thread from the simulation, in the last of libc's four destructor
+/// rounds.
 unsafe extern "C" fn end(round: *mut c_void) {
     if (round as usize) < 4 {
         // SAFETY: the key exists, and its value is only a number.
@@ -327,14 +331,14 @@ unsafe extern "C" fn end(round: *mut c_void) {
     let Some((loan, driver)) = last_turn else { return };
     CURRENT.set(std::ptr::null());
     simulated::unshare();
-    // SAFETY: the thread leaves its world. The driving thread has saved its registers when it began this turn.
+    // SAFETY: the thread leaves its world. The simulation thread saved its registers when it began this time slice.
     unsafe {
         World::set_current(std::ptr::null());
         loan.registers.switch_to(driver);
     }
 }
 
-/// Waits until the thread with this id has had its last turn, if it belongs to the run.
+/// Waits for the thread with this ID to finish, if it belongs to the run.
 pub(super) fn wait_for_end(world: &World, id: libc::pthread_t) {
     let Some(thread) = world.threads.borrow().iter().find(|thread| thread.id.get() == id).cloned() else {
         return;
@@ -345,7 +349,7 @@ pub(super) fn wait_for_end(world: &World, id: libc::pthread_t) {
     });
 }
 
-/// The threads of a node, from one start to the next crash. Dropping this lets them run to their ends.
+/// A node's simulated process, from startup until the next crash. Dropping it runs its threads to completion.
 pub struct Process(Rc<Node>);
 
 impl std::fmt::Debug for Process {
@@ -355,20 +359,20 @@ impl std::fmt::Debug for Process {
 }
 
 impl Process {
-    /// Creates the first thread of a host whose clock shows `now_ms`. It calls `main` in its first turn.
+    /// Spawns a host's main thread, with the clock at `now_ms`. The thread calls `main` when it is first scheduled.
     ///
     /// # Panics
     ///
-    /// If the current thread does not drive a confined run.
+    /// If the current thread is not the simulation thread of a confined run.
     pub fn start(host: usize, now_ms: u64, main: Box<dyn FnOnce()>) -> Self {
-        /// A function that stays on one kernel thread.
+        /// Wraps a non-`Send` closure that never actually leaves its kernel thread.
         struct Main(Box<dyn FnOnce()>);
-        // SAFETY: the function is called in a turn, on the kernel thread that has created it.
+        // SAFETY: the scheduler calls the closure on the kernel thread that created it.
         unsafe impl Send for Main {}
         static DEVICES: AtomicU64 = AtomicU64::new(1 << 16);
 
         let is_driver = with_world(|world| world.is_some_and(|world| world.current_thread().is_none()));
-        assert!(is_driver, "a confined run starts processes");
+        assert!(is_driver, "only a confined run can start processes");
         let node = Rc::new(Node {
             host,
             device: DEVICES.fetch_add(1, Relaxed),
@@ -389,7 +393,7 @@ impl Process {
         Self(node)
     }
 
-    /// Lets the threads take turns until all wait. The clock of the host shows `now_ms`.
+    /// Advances the host's clock to `now_ms`, and runs its threads until all are blocked.
     pub fn run(&mut self, now_ms: u64) {
         with_world(|world| self.run_at(world.expect("a process lives within its run"), now_ms * NS_PER_MS));
     }
@@ -404,7 +408,7 @@ impl Process {
             thread.loan.wait_until_lent();
             simulated::enter_node(node.now_ns.get(), readings);
             world.slot().count_turn();
-            // SAFETY: this is the driving thread, and the other one has lent or saved its registers.
+            // SAFETY: this is the simulation thread, and the other thread has saved its registers.
             unsafe { world.driver.switch_to(&thread.loan.registers) };
             world.slot().count_turn();
             node.now_ns.set(simulated::node_ns());
@@ -418,7 +422,7 @@ impl Process {
         }
     }
 
-    /// Chooses one of the threads that can run.
+    /// Picks a runnable thread at random.
     fn next(&self, world: &World) -> Option<Rc<Thread>> {
         if self.0.has_exited.get() && !self.0.is_dying.get() {
             return None;
@@ -431,17 +435,17 @@ impl Process {
         Some(Rc::clone(others.get(chosen).unwrap_or(&first)))
     }
 
-    /// Returns the call with which a thread has ended the process, once.
+    /// Takes the record of the `exit` or `abort` call that terminated the process, if any.
     pub fn take_exit(&self) -> Option<NodeExit> {
         self.0.exit.take()
     }
 
-    /// Hands the changes of mapped files to the disk.
+    /// Writes changes in memory-mapped files back to the simulated disk.
     pub fn write_back(&self) {
         inside(|| self.0.mappings.write_back_all(self.0.host));
     }
 
-    /// Lets the threads run to their ends, and abandons those that do not get there.
+    /// Runs the threads to completion, and abandons any that do not finish.
     fn end(&mut self, world: &World) {
         self.0.is_dying.set(true);
         self.0.threads.borrow().iter().for_each(|thread| thread.waker.wake_by_ref());

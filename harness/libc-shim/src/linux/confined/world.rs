@@ -1,4 +1,4 @@
-//! The state that the threads of a confined run share, and the few words that other runs see of it.
+//! The state shared by the threads of a confined run, and the atomics that it exposes to other runs.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -15,23 +15,23 @@ use super::place::Place;
 use super::supervision::Frozen;
 use super::threads::Thread;
 
-/// The largest number of runs at a time in one program.
+/// The maximum number of concurrent runs in one process.
 pub(super) const SLOTS_MAX: usize = 1 << 10;
 
-/// The part of a run that other threads of the program read.
+/// The per-run state that threads outside the run can access.
 #[derive(Debug)]
 #[repr(align(64))]
 pub(super) struct Slot {
     is_used: AtomicBool,
-    /// The number of times that a turn has begun or ended. It is odd during a turn.
+    /// Incremented at the start and end of each time slice, so it is odd while a node's thread is running.
     pub(super) turns: AtomicU64,
-    /// The number of times that the run has shown progress.
+    /// The number of heartbeats that the run has sent to the watchdog.
     pub(super) beats: AtomicU64,
     /// True if a thread outside the run has used one of its descriptors.
     pub(super) is_disturbed: AtomicBool,
-    /// True if the run is to be frozen even within a library.
+    /// True if the run must be frozen even while it is inside a shared library.
     pub(super) must_freeze: AtomicBool,
-    /// The thread that was frozen, on whose stack this value stays for ever; null while the run goes on.
+    /// Points to the frozen thread's state, which stays on its stack permanently. Null while the run is active.
     pub(super) frozen: AtomicPtr<Frozen>,
 }
 
@@ -46,12 +46,12 @@ pub(super) static SLOTS: [Slot; SLOTS_MAX] = [const {
     }
 }; SLOTS_MAX];
 
-/// Returns a number for a new run, whose remainder is the index of a slot that is now taken.
+/// Reserves a slot and returns a new run ID. The slot index is the ID modulo `SLOTS_MAX`.
 pub(super) fn take_slot() -> u64 {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     let mut numbers = std::iter::repeat_with(|| RUNS.fetch_add(1, Relaxed)).take(8 * SLOTS_MAX);
     let number = numbers.find(|number| !slot_of(*number).is_used.swap(true, Relaxed));
-    let number = number.unwrap_or_else(|| panic!("a program has at most {SLOTS_MAX} runs at a time"));
+    let number = number.unwrap_or_else(|| panic!("a process supports at most {SLOTS_MAX} concurrent runs"));
     slot_of(number).is_disturbed.store(false, Relaxed);
     number
 }
@@ -69,7 +69,7 @@ impl Slot {
         self.is_used.store(false, Relaxed);
     }
 
-    /// Counts the beginning or the end of a turn. Only the thread of the run does so.
+    /// Records the start or end of a time slice. Only the run's own thread calls this.
     pub(super) fn count_turn(&self) {
         self.turns.store(self.turns.load(Relaxed) + 1, Relaxed);
     }
@@ -77,17 +77,17 @@ impl Slot {
 
 /// The state of a confined run.
 pub(super) struct World {
-    /// The number of the run in this program.
+    /// The run's ID, unique within this process.
     pub(super) run: u64,
     pub(super) rules: Confinement,
-    /// The registers of the thread that drives the simulation.
+    /// The saved context of the thread that drives the simulation.
     pub(super) driver: Registers,
     /// The threads of all nodes.
     pub(super) threads: RefCell<Vec<Rc<Thread>>>,
     pub(super) descriptors: RefCell<Table>,
     /// The addresses of futexes on which the threads of this run wake each other.
     pub(super) own_futexes: RefCell<BTreeSet<usize>>,
-    /// True while the driving thread runs software of nodes itself.
+    /// True while the simulation thread is running node code directly.
     pub(super) is_watching: Cell<bool>,
     pub(super) escape: RefCell<Option<Escape>>,
 }
@@ -97,19 +97,19 @@ thread_local! {
     static IS_INSIDE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Calls `act` with the run of the current thread, if it belongs to one.
+/// Calls `act` with the current thread's run state, or with `None` outside a run.
 pub(super) fn with_world<R>(act: impl FnOnce(Option<&World>) -> R) -> R {
     // SAFETY: the world lives as long as a thread belongs to it and runs, and no thread leaves its world within this call. All its
     // threads run on one kernel thread.
     act(unsafe { WORLD.get().as_ref() })
 }
 
-/// Returns true while this crate works for the current thread. Its own calls reach the real system.
+/// Returns true while the current thread is inside the shim, whose own system calls go to the real kernel.
 pub(super) fn is_inside() -> bool {
     IS_INSIDE.get()
 }
 
-/// Calls `act`, whose system calls reach the real system.
+/// Calls `act` with interception disabled, so that its system calls go to the real kernel.
 pub(super) fn inside<R>(act: impl FnOnce() -> R) -> R {
     let before = IS_INSIDE.replace(true);
     let result = act();
@@ -118,7 +118,7 @@ pub(super) fn inside<R>(act: impl FnOnce() -> R) -> R {
 }
 
 impl World {
-    /// Lets the current thread belong to a run, or to none.
+    /// Attaches the current thread to a run, or detaches it if `world` is null.
     ///
     /// # Safety
     ///
@@ -131,18 +131,18 @@ impl World {
         slot_of(self.run)
     }
 
-    /// Returns true if the trial allows the escape with this name.
+    /// Returns true if the trial allows this kind of escape, such as `thread` or `socket`.
     pub(super) fn allows(&self, name: &str) -> bool {
         self.rules.allowed.iter().any(|allowed| allowed == name)
     }
 
-    /// Returns true if the trial allows a real file: it, or a directory above it.
+    /// Returns true if the trial allows real access to `path` or one of its ancestors.
     pub(super) fn allows_path(&self, path: &str) -> bool {
         let absolute = |path: &str| self.rules.working_directory.join(path);
         self.rules.allowed.iter().any(|allowed| absolute(path).starts_with(absolute(allowed)))
     }
 
-    /// Records an escape of the running software, if it is the first. Returns the error for a call that is refused.
+    /// Records an escape from the simulation, unless one is already recorded. Returns the errno for the rejected call.
     pub(super) fn escape(&self, act: &str, remedy: &str) -> Errno {
         if self.escape.borrow().is_none() && !self.current_thread().is_some_and(Thread::is_dying) {
             let (node, place) = ((self.rules.node)(), Place::here().to_string());
@@ -157,9 +157,9 @@ impl World {
         Errno(libc::EPERM)
     }
 
-    /// Records a call that the simulation does not have.
+    /// Records an unsupported call as an escape, and returns `ENOSYS`.
     pub(super) fn unsupported(&self, act: &str) -> Errno {
-        let remedy = format!("Switch that feature off in tests, or {OWN_PROCESSES}");
+        let remedy = format!("Disable that feature in tests, or {OWN_PROCESSES}");
         self.escape(&format!("{act}, which is not simulated"), &remedy);
         Errno(libc::ENOSYS)
     }
