@@ -1,13 +1,13 @@
-//! The clocks of the real world, for the names of results and for figures that people read.
+//! Wall clock and CPU time, used to name results and to report statistics.
 //!
-//! A run never reads these clocks: it has simulated time only.
+//! A run never reads these clocks: it sees only simulated time.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cpu_time::{ProcessTime, ThreadTime};
 
-/// The last second of the year 9999. The text formats of a time have four digits for the year.
+/// The last second of the year 9999, because formatted timestamps have a four-digit year.
 const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
 
 /// Measures the wall time since its creation.
@@ -33,7 +33,7 @@ impl Stopwatch {
     }
 }
 
-/// Converts a count of milliseconds or microseconds; it saturates at the largest `u64`.
+/// Converts milliseconds or microseconds to `u64`, saturating at `u64::MAX`.
 pub fn saturated(count: u128) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX)
 }
@@ -44,11 +44,11 @@ pub fn process_cpu_time() -> Duration {
 }
 
 thread_local! {
-    /// The CPU time that other threads and programs have used for this thread.
+    /// The CPU time that other threads and child processes have used on behalf of this thread.
     static DELEGATED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// Charges the current thread with the CPU time of a run that had threads or programs of its own.
+/// Charges the current thread with the CPU time that a run spent in other threads or child processes.
 pub(crate) fn charge_thread(time: Duration) {
     DELEGATED.set(DELEGATED.get() + time);
 }
@@ -64,12 +64,12 @@ pub(crate) fn thread_cpu_us_since(began: Duration) -> u64 {
     saturated(thread_cpu_time().saturating_sub(began).as_micros())
 }
 
-/// A time in UTC, in two text formats.
+/// A UTC timestamp in two string formats.
 #[derive(Clone, Debug)]
 pub struct Timestamp {
-    /// The time as people read it: `2026-07-12T10:15:00Z`.
+    /// The human-readable form: `2026-07-12T10:15:00Z`.
     pub text: String,
-    /// The time as a part of a file name: `20260712T101500Z`.
+    /// The compact form for file names: `20260712T101500Z`.
     pub stamp: String,
 }
 
@@ -79,7 +79,7 @@ impl Timestamp {
         Self::at(SystemTime::now())
     }
 
-    /// Formats a time. One before 1970 or after 9999, from a clock that is wrong, becomes the nearest year between.
+    /// Formats a time, clamped to the years 1970 to 9999 in case the system clock is wrong.
     fn at(time: SystemTime) -> Self {
         let time = time.clamp(UNIX_EPOCH, UNIX_EPOCH + TIME_MAX);
         let text = humantime::format_rfc3339_seconds(time).to_string();

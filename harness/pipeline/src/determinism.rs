@@ -1,7 +1,7 @@
-//! Checks that a plan gives the same run twice, and finds the first event that differs if it does not.
+//! Checks that running a plan is deterministic, and locates the first diverging event if it is not.
 //!
-//! A failing run is repeated to record its full trace. The recording counts only if it is the same run, to the last
-//! event of the digest, or if it fails in the same way. Runs of programs are compared by their system calls.
+//! A failing plan is rerun to record a full trace. The recording is accepted only if the rerun has the same event
+//! digest or fails in the same way. Runs of programs are compared by their system calls.
 
 use std::fmt;
 
@@ -14,14 +14,14 @@ use squall_engine::trial::{RunContext, RunResult};
 #[doc(hidden)]
 pub use crate::compat::{names::in_determinism::*, runs::rerun};
 
-/// The largest number of equal events that a [`Divergence`] keeps from before the first different one.
+/// The maximum number of preceding events that a [`Divergence`] keeps as context.
 const EVENTS_BEFORE: usize = 5;
-/// The number of pairs of fully recorded runs that are compared. A rare difference may not show in the first pair.
+/// How many pairs of fully traced runs to compare. Rare nondeterminism may not show up in the first pair.
 const ATTEMPTS: usize = 3;
-/// The beginning of an event that is a system call.
+/// The prefix that marks an event description as a system call.
 const CALL: &str = "call: ";
 
-/// The error for two runs of one plan that differ.
+/// The error returned when two runs of the same plan differ.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "not deterministic: one plan gave digest {first}, then {second}; {difference}\nusual suspects: {}",
@@ -39,7 +39,8 @@ pub struct NotDeterministic {
 /// Lists the common reasons why two runs of a plan differ.
 fn usual_suspects(difference: &Difference) -> String {
     if matches!(difference, Difference::At(event) if event.is_call()) {
-        return "a result of one of these calls that shows the host, a file of the host that changes, the instruction RDRAND in code that is made at run time".into();
+        return "a system call result that depends on the host, a host file that changes, the RDRAND \
+         instruction in JIT-compiled code".into();
     }
     let suspects = "an unbiased select! (deterministic with `squall test`), another thread, a static \
                     variable";
@@ -54,7 +55,7 @@ fn usual_suspects(difference: &Difference) -> String {
 pub enum Difference {
     /// The first event that differs.
     At(Box<Divergence>),
-    /// No event differs: only the digests do, or later runs of the plan were equal.
+    /// No diverging event was found: either only the digests differ, or later reruns were identical.
     Hidden,
 }
 
@@ -63,13 +64,13 @@ pub enum Difference {
 pub struct Divergence {
     /// The simulated time of the event, in microseconds.
     pub time_us: u64,
-    /// The node or process of the event, or `nemesis`.
+    /// The node or process on which the event occurred, or `nemesis`.
     pub node: String,
     /// The event in the first run; `None` if that run has no more events.
     pub one: Option<String>,
     /// The event in the second run; `None` if that run has no more events.
     pub other: Option<String>,
-    /// The last events before the different one, which are the same in both runs.
+    /// The events just before the divergence, which are identical in both runs.
     pub before: Vec<String>,
 }
 
@@ -97,11 +98,11 @@ impl fmt::Display for Difference {
     }
 }
 
-/// The outcome of a plan, and the difference from its second run if there is one.
+/// A run result, plus the nondeterminism error if the rerun differed.
 pub type ConfirmedRun = (RunResult, Option<Box<NotDeterministic>>);
 
-/// Runs a plan a second time if its first run has failed, with every message and event recorded, or if `is_repeated`. Returns
-/// the second outcome if both runs are equal or fail in the same way, and otherwise the first one.
+/// Reruns a plan if the first run failed (with full tracing) or if `is_repeated` is set. Returns the second result if
+/// both runs are identical or fail in the same way, and the first result otherwise.
 pub fn confirm(
     run: &dyn Fn(&RunContext) -> RunResult,
     options: RunOptions,
@@ -121,7 +122,8 @@ pub fn confirm(
     (if is_equal || fail_alike(&first, &second) { second } else { first }, difference)
 }
 
-/// Returns false for a run of programs in real time, which has no digest of calls. Other runs can be repeated, at least nearly.
+/// Returns true if the run used simulated time and is therefore at least nearly reproducible. Programs run in real time
+/// have no syscall digest.
 pub(crate) fn has_simulated_time(outcome: &RunResult) -> bool {
     outcome.is_repeatable || outcome.calls_digest != 0
 }
@@ -137,7 +139,8 @@ fn fail_alike(one: &RunResult, other: &RunResult) -> bool {
     check(one).is_some() && check(one) == check(other)
 }
 
-/// Repeats a run by calling `run`, and compares both runs to the last event. Runs that are not repeatable are not compared.
+/// Reruns a plan by calling `run` and compares the two runs event by event. Runs marked as not reproducible are not
+/// compared.
 pub(crate) fn rerun_with(
     run: &dyn Fn(&RunContext) -> RunResult,
     first: &RunResult,
@@ -149,12 +152,13 @@ pub(crate) fn rerun_with(
     let second = run(&options.into());
     match compare(run, first, &second, options) {
         Some(difference) => Err(difference),
-        // A run that is not repeatable says so itself, and shows nothing about the first one.
+        // A rerun that is marked as not reproducible says nothing about the first run.
         None => Ok(if second.is_repeatable { second } else { first.clone() }),
     }
 }
 
-/// Returns the difference between two repeatable runs of a plan, for which it makes further runs. `None` if they are equal.
+/// Compares two reproducible runs of a plan and reruns it to locate any difference. Returns `None` if they are
+/// identical.
 fn compare(
     run: &dyn Fn(&RunContext) -> RunResult,
     first: &RunResult,
@@ -173,7 +177,7 @@ fn compare(
     let event = (0..ATTEMPTS).find_map(|_| {
         let ((one, calls), (other, other_calls)) = (recorded(), recorded());
         let event = divergence(&one, &other);
-        // In runs that are equal, a call that differs has done no harm.
+        // A diverging syscall is harmless if the runs are otherwise identical.
         let is_harmful = event.is_some() || one.digest != other.digest;
         first_difference(&calls, &other_calls, |call| call_event(call, &one.nodes))
             .filter(|_| is_harmful)
@@ -194,7 +198,7 @@ fn without_trace(outcome: &RunResult) -> RunResult {
     RunResult { trace: Vec::new(), ..outcome.clone() }
 }
 
-/// An event of a trace or of a history, as the description of a difference needs it.
+/// A trace or history event, formatted for a divergence report.
 struct DescribedEvent {
     time_us: u64,
     node: String,
@@ -211,7 +215,7 @@ fn traced_event(entry: &TraceEvent) -> DescribedEvent {
         Some(peer) => format!("from {peer}: "),
         None => String::new(),
     };
-    // Without bytes, only its kind tells a message from another.
+    // A message without a payload can only be identified by its kind.
     let detail = if detail.is_empty() { &*entry.kind } else { detail };
     let what = what.name();
     let text = format!("{} {node} {what} {link}{detail}", seconds(*time));
@@ -251,7 +255,7 @@ fn first_difference<T: PartialEq>(
 ) -> Option<Divergence> {
     let at = one.iter().zip(other).take_while(|(one, other)| one == other).count();
     let (here, there) = (one.get(at).map(describe), other.get(at).map(describe));
-    // The other run lacks the earlier of the two events.
+    // The earlier of the two events is the one missing from the other run.
     let first = [&here, &there].into_iter().flatten().min_by_key(|event| event.time_us)?;
     let (time_us, node) = (first.time_us, first.node.clone());
     let before = one[at.saturating_sub(EVENTS_BEFORE)..at].iter().map(|event| describe(event).text).collect();

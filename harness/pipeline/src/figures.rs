@@ -1,7 +1,7 @@
-//! The figures by which Maelstrom's exercises are graded, from the outcome of a run.
+//! Computes the metrics used to grade Maelstrom's exercises from a run result.
 //!
-//! The stable latency of an element is that of Jepsen's check `set-full`: the time from the first moment at which a client knows
-//! of the element to the beginning of the last read that misses it.
+//! Stable latency is defined as in Jepsen's `set-full` checker: the time from when a client first learns of an element
+//! to the start of the last read that misses it.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,22 @@ use serde::Serialize;
 use squall_engine::trial::RunSettings;
 use squall_engine::trial::{Actor, HistoryLine, RunResult};
 
-/// The kinds of the messages between clients and nodes.
+/// The message kinds exchanged between clients and nodes.
 const KINDS_OF_CLIENTS: [&str; 2] = ["request", "reply"];
 
-/// The figures of a run of programs that speak Maelstrom's protocol.
+/// Performance metrics for a run of Maelstrom nodes.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Figures {
-    /// The number of operations that clients began.
+    /// The number of operations that clients invoked.
     pub operations: u64,
     /// The number of messages that nodes and services sent to each other, lost ones included.
     pub server_messages: u64,
-    /// The quotient of these two.
+    /// `server_messages` divided by `operations`.
     pub messages_per_operation: f64,
-    /// The share of operations that succeeded, from 0 to 1.
+    /// The fraction of operations that succeeded, from 0 to 1.
     pub availability: f64,
-    /// The stable latencies of the elements of a set; absent if there are none.
+    /// Quantiles of the stable latency of set elements, or `None` if no element is stable.
     pub stable_latency_ms: Option<Quantiles>,
     /// For each stable element, the time at which it became known in microseconds, and its stable latency in milliseconds.
     #[serde(skip)]
@@ -37,7 +37,7 @@ pub struct Figures {
 pub struct Quantiles {
     /// The smallest value.
     pub min: u64,
-    /// The value in the middle.
+    /// The median.
     pub median: u64,
     /// The 95th percentile.
     pub p95: u64,
@@ -48,18 +48,18 @@ pub struct Quantiles {
 }
 
 impl Figures {
-    /// Returns the kinds of the messages between nodes and services, each with its number.
+    /// Returns the number of messages sent between nodes and services, by message kind.
     pub fn messages_of_servers(outcome: &RunResult) -> impl Iterator<Item = (&str, u64)> {
         let all = outcome.messages.iter().map(|(kind, counts)| (kind.as_str(), counts.sent));
         all.filter(|(kind, _)| !KINDS_OF_CLIENTS.contains(kind))
     }
 
-    /// Formats the availability in percent. It is rounded down, so that only total availability is 100 %.
+    /// Formats availability as a percentage, rounded down so that only full availability prints as 100 %.
     pub fn availability_in_words(&self) -> String {
         format!("{} %", (self.availability * 1_000.0).floor() / 10.0)
     }
 
-    /// Computes the figures of a run; `None` if it has no operations.
+    /// Computes a run's metrics, or returns `None` if it has no operations.
     pub fn from_result(outcome: &RunResult) -> Option<Self> {
         let counts = outcome.operations;
         let operations = Some(counts.ok + counts.fail + counts.info).filter(|operations| *operations > 0)?;
@@ -80,7 +80,7 @@ impl Figures {
     }
 }
 
-/// What the reads have shown of one element. Reads are the lines of their invocations.
+/// The observations of one set element. Each read is represented by its invocation in the history.
 #[derive(Default)]
 struct Element<'a> {
     known_ns: Option<u64>,
@@ -125,7 +125,7 @@ fn stable_latencies(lines: &[HistoryLine]) -> Vec<(u64, u64)> {
     elements.into_values().filter_map(latency).collect()
 }
 
-/// Returns the figures by which Maelstrom's exercises are graded; `None` for a run of another kind, or without operations.
+/// Returns the Maelstrom grading metrics, or `None` if this is not a Maelstrom run or it has no operations.
 pub fn figures(config: &RunSettings, outcome: &RunResult) -> Option<Figures> {
     config.mode.traits().is_graded.then(|| Figures::from_result(outcome))?
 }

@@ -1,8 +1,8 @@
-//! The way from a plan to a result: chooses runs, shrinks and stores failures, finds their explanations, and writes reports.
+//! The pipeline from a plan to a result: selects runs, shrinks, stores and explains failures, and writes reports.
 //!
-//! Trials and all commands go this way. Nothing here prints.
+//! Trials and all commands use this pipeline. The crate never prints.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
+//! This is an internal Squall crate. Depend on `squall`, which re-exports what users need.
 
 #[doc(hidden)]
 pub mod clocks;

@@ -1,6 +1,7 @@
-//! The one way from a plan to a result: run it, run a failure again in full, store it, shrink it, explain it.
+//! Takes a plan to its result: runs it, reruns a failure with full tracing, then stores, shrinks and explains it.
 //!
-//! Trials and all commands go this way, for every system. Nothing here prints; the caller gets texts and errors.
+//! Trials and all commands use this path, for every system. Nothing here prints; strings and errors are returned to the
+//! caller.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,41 +22,42 @@ use squall_engine::trial::record::{RunLine, RunRecord};
 use squall_engine::trial::run_summary::{ResultSummary, pluralize};
 use squall_engine::trial::{RunResult, RunSpec};
 
-/// The time and the runs for finding what a failure needs, even if shrinking has used up its limit.
+/// The minimum time and number of runs for explaining a failure, even if shrinking has exhausted its budget.
 const EXPLAINING_MIN: Duration = Duration::from_secs(1);
 const EXPLAINING_RUNS_MIN: u64 = 4;
-/// The per cent of the limit after which programs are shrunk no further. The rest is for the runs that confirm and explain the result.
+/// The percentage of the budget that shrinking may use for programs. The rest is reserved for confirming and explaining
+/// the result.
 const PROGRAMS_SHRINKING_PERCENT: u64 = 60;
-/// The per cent after which no further future of a failure is tried.
+/// The percentage of the budget after which no more alternative continuations of a failing run are tried.
 const FUTURES_PERCENT: u64 = 92;
 
 /// The directory and the record of a stored run, or the reason why it could not be stored.
 type Stored = Result<(PathBuf, RunRecord), StoreError>;
 
-/// A plan that has been run. A failure has every message and event, unless its second run did not fail alike.
+/// A plan and its result. A failure includes a full trace, unless the rerun did not fail in the same way.
 #[derive(Debug)]
 pub struct FinishedRun {
     pub system: TestedSystem,
     pub plan: RunSpec,
     pub outcome: RunResult,
-    /// The difference between two runs of the plan.
+    /// How the rerun differed from the first run, if it did.
     pub difference: Option<Box<NotDeterministic>>,
     began: Timestamp,
     pub elapsed_ms: u64,
 }
 
-/// The limits of shrinking, and the caller's view of its progress.
+/// The limits on shrinking, and callbacks for interruption and progress.
 #[derive(Clone, Copy)]
 pub struct ShrinkBudget<'a> {
     pub jobs: usize,
-    /// The effort that shrinking may take; `None` for the usual one. Zero switches it off.
+    /// The shrinking budget, or `None` for the default. Zero disables shrinking.
     pub limit: Option<ShrinkLimit>,
     pub is_interrupted: &'a (dyn Fn() -> bool + Sync),
-    /// Called with the new size, the number of runs and the per cent of the limit whenever the plan has become smaller.
+    /// Called whenever the plan shrinks, with the new size, the run count and the percentage of the budget used.
     pub on_progress: &'a dyn Fn(PlanSize, u64, u64),
 }
 
-/// A run in the results, with its shrunk run.
+/// A run saved in the results directory, with its shrunk version.
 #[derive(Debug)]
 pub struct KeptRun {
     pub record: RunRecord,
@@ -63,17 +65,17 @@ pub struct KeptRun {
     pub shrunk: Result<Option<ShrunkRun>, StoreError>,
 }
 
-/// A shrunk failure that is stored, with its directory and record.
+/// A stored shrunk failure, with its directory and record.
 #[derive(Debug)]
 pub struct ShrunkRun {
     pub shrunk: ShrunkPlan,
     pub folder: PathBuf,
     pub record: RunRecord,
-    /// True if the directory has a test that replays the plan.
+    /// True if the directory contains a regression test that replays the plan.
     pub has_test: bool,
 }
 
-/// The files that a shrunk run has beside those of every run.
+/// The extra artifacts stored with a shrunk run.
 #[derive(Default)]
 struct Explanation {
     story: Option<Story>,
@@ -83,20 +85,20 @@ struct Explanation {
 }
 
 impl FinishedRun {
-    /// Runs a plan; a second time if it fails or `is_repeated`.
+    /// Runs a plan, and reruns it if it fails or `is_repeated` is set.
     pub fn execute(experiment: &Experiment, plan: RunSpec, is_repeated: bool) -> Self {
         let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
         let run = experiment.confirm(&plan, experiment.execute(&plan), is_repeated);
         Self { began, ..Self::new(experiment.system(), plan, run, stopwatch.wall_ms()) }
     }
 
-    /// Takes a run that the caller has made.
+    /// Wraps a run that the caller has already executed.
     pub fn new(system: &TestedSystem, plan: RunSpec, run: ConfirmedRun, elapsed_ms: u64) -> Self {
         let (outcome, difference) = run;
         Self { system: system.clone(), plan, outcome, difference, began: Timestamp::now(), elapsed_ms }
     }
 
-    /// Stores the run in the results, and shrinks it if it fails, and does so again.
+    /// Stores the run in the results directory, and shrinks it if it fails reproducibly.
     pub fn keep(&self, store: &Store, budget: ShrinkBudget<'_>) -> Result<KeptRun, StoreError> {
         // The run is stored first, so that nothing is lost if shrinking is killed.
         let (folder, record) = self.store(RunPlace::Results(store))?;
@@ -131,12 +133,12 @@ impl FinishedRun {
         place.write(&began.stamp, &run, system.invocation())
     }
 
-    /// Returns the run as one line of JSON, with the command that repeats it.
+    /// Returns the run's one-line JSON record, including the replay command.
     pub fn line(&self, replay: String) -> RunLine {
         RunLine::from_result(&self.plan.config, self.plan.seed, &self.outcome, self.elapsed_ms, replay)
     }
 
-    /// Returns the verdict and the explanation in a few lines. The explanation of the shrunk run is the shorter one.
+    /// Summarizes the verdict and explanation in a few lines, preferring the shrunk run's shorter explanation.
     pub fn summary(&self, shrunk: Option<&ShrunkRun>) -> String {
         let (config, outcome) = (&self.plan.config, &self.outcome);
         let size = shrunk.map(ShrunkRun::size);
@@ -152,7 +154,7 @@ impl KeptRun {
         self.shrunk.as_ref().ok()?.as_ref()
     }
 
-    /// Returns the directory to look at first. The report of a shrunk run links to that of the original one.
+    /// Returns the directory to show the user: the shrunk run's, if there is one. Its report links to the original.
     pub fn shown_folder(&self) -> &str {
         let record = self.shrunk().map_or(&self.record, |shrunk| &shrunk.record);
         record.run.results.as_deref().expect("a stored record names its directory")
@@ -160,8 +162,8 @@ impl KeptRun {
 }
 
 impl ShrunkRun {
-    /// Shrinks a failing plan, explains it, and stores the result in the directory of the original run. Returns `None` if the plan
-    /// does not fail, or there is no time, or the caller has interrupted the work.
+    /// Shrinks and explains a failing plan, and stores the result in the original run's directory. Returns `None` if
+    /// the plan does not fail, the budget is zero, or the caller interrupts.
     pub fn new(
         system: &TestedSystem,
         plan: &RunSpec,
@@ -195,7 +197,7 @@ impl ShrunkRun {
             let Effort { wall, runs, .. } = effort();
             let has_had_enough =
                 wall >= shrinking.wall + EXPLAINING_MIN && runs >= shrinking.runs + EXPLAINING_RUNS_MIN;
-            // The runs of programs are too long to be made beyond a limit of time.
+            // Runs of programs are too slow to be allowed to exceed a time limit.
             let is_strict = system.has_programs() && !matches!(limit, ShrinkLimit::Runs(_));
             should_stop() && (has_had_enough || is_strict) || is_interrupted()
         };
@@ -222,7 +224,8 @@ impl ShrunkRun {
         Ok(Some(Self { shrunk, folder: shrunk_folder, record, has_test }).filter(|_| !is_interrupted()))
     }
 
-    /// Returns the size in words. It counts as the report does, and says how many operations are those of the plan.
+    /// Describes the size of the shrunk run, counted as in the report, including how many operations come from the
+    /// plan.
     pub fn size(&self) -> String {
         let size = PlanSize::from_run(&self.shrunk.plan.config, &self.record.run);
         let planned = PlanSize::from(&self.shrunk.plan).operations;

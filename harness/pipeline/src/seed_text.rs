@@ -1,4 +1,4 @@
-//! Reads seeds as people write them in flags and variables.
+//! Parses seeds from command-line flags and environment variables.
 
 use std::ops::Range;
 

@@ -1,11 +1,12 @@
-//! Judges the seeds of a soak or a trial as a whole: a few vacuous ones say nothing against a system.
+//! Decides whether a soak or trial has too many vacuous seeds. A few are tolerated.
 
-/// The share of vacuous seeds that is tolerated by default, in percent.
+/// The percentage of vacuous seeds tolerated by default.
 pub const PERCENT_MAX: f64 = 10.0;
 
-/// Returns true if so many vacuous seeds make all seeds vacuous.
+/// Returns true if `vacuous` out of `all` seeds is enough to make the overall verdict vacuous.
 ///
-/// If most seeds are not vacuous, the tolerated share is rounded up to whole seeds. Otherwise a short soak would tolerate none.
+/// If most seeds are not vacuous, the allowance is rounded up to a whole number of seeds. Without rounding, a short
+/// soak would tolerate none.
 pub fn are_too_many(vacuous: u64, all: u64, percent_max: f64) -> bool {
     if all == 0 {
         return percent_max < 100.0;

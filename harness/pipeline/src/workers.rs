@@ -1,7 +1,7 @@
 //! Worker threads that take tasks in order and hand every result to the calling thread as soon as it is ready.
 //!
-//! The number of threads changes the order of the results, never their content. A panic in one task does not end the
-//! program: its message takes the place of the result.
+//! The thread count affects only the order of results. A panic in a task is caught, and its message is returned in
+//! place of the result.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-/// The time after which a waiting thread looks again whether it is interrupted.
+/// How often a waiting thread checks for interruption.
 const PATIENCE: Duration = Duration::from_millis(50);
 
-/// Runs `work` on every task that `next` returns, on this many threads, and passes each task with its result to `take`.
-/// `Err` holds the message of a panic in `work`.
+/// Runs `work` on every task from `next` using `threads` threads, and passes each task and its result to `take`. If
+/// `work` panics, the result is an `Err` with the panic message.
 ///
 /// # Errors
 ///
-/// Returns the first error of `take`. Tasks that are running then are finished and their results dropped.
+/// Returns the first error from `take`. Tasks that are already running finish, but their results are discarded.
 pub fn in_parallel<T: Send, R: Send, E>(
     threads: usize,
     next: &(dyn Fn() -> Option<T> + Sync),
@@ -25,7 +25,7 @@ pub fn in_parallel<T: Send, R: Send, E>(
     take: &mut dyn FnMut(T, Result<R, String>) -> Result<(), E>,
 ) -> Result<(), E> {
     assert!(threads > 0, "tasks need at least one thread");
-    // A recorded failure is large, so only a few results may wait to be taken.
+    // Bound the result queue, because a recorded failure is large.
     let (send, receive) = mpsc::sync_channel(threads);
     std::thread::scope(|scope| {
         for _ in 0..threads {
@@ -46,8 +46,8 @@ pub fn in_parallel<T: Send, R: Send, E>(
     })
 }
 
-/// Does the same as [`in_parallel`], until `is_interrupted` returns true. Tasks that are running then are not waited for: their
-/// results are dropped.
+/// Like [`in_parallel`], but returns as soon as `is_interrupted` is true. Running tasks are not awaited, and their
+/// results are discarded.
 pub fn in_parallel_until<T: Send + 'static, R: Send + 'static, E>(
     is_interrupted: &dyn Fn() -> bool,
     threads: usize,
@@ -56,7 +56,7 @@ pub fn in_parallel_until<T: Send + 'static, R: Send + 'static, E>(
     take: &mut dyn FnMut(T, Result<R, String>) -> Result<(), E>,
 ) -> Result<(), E> {
     let (send, receive) = mpsc::sync_channel(0);
-    // An error means that no further results are wanted, so that the threads end after their tasks.
+    // A send error means that the caller wants no more results, so the workers exit after their current tasks.
     std::thread::spawn(move || in_parallel(threads, &next, &work, &mut |task, done| send.send((task, done))));
     while !is_interrupted() {
         match receive.recv_timeout(PATIENCE) {
@@ -68,8 +68,8 @@ pub fn in_parallel_until<T: Send + 'static, R: Send + 'static, E>(
     Ok(())
 }
 
-/// Runs `work` on every number below `count`, on this many threads, and returns the results in the order of the numbers. A
-/// panic in `work` continues on the calling thread.
+/// Maps `work` over `0..count` using `threads` threads, and returns the results in order. A panic in `work` is
+/// propagated to the caller.
 pub fn map_in_parallel<R: Send>(threads: usize, count: usize, work: &(dyn Fn(usize) -> R + Sync)) -> Vec<R> {
     let next = AtomicUsize::new(0);
     let next = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|at| *at < count);
@@ -83,13 +83,13 @@ pub fn map_in_parallel<R: Send>(threads: usize, count: usize, work: &(dyn Fn(usi
     results.into_iter().map(|(_, result)| result).collect()
 }
 
-/// Returns the message of a caught panic, or "no message" if it is not a text.
+/// Returns the message of a caught panic, or "no message" if the payload is not a string.
 pub fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(ToString::to_string);
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".into())
 }
 
-/// The largest number of worker threads that a command accepts.
+/// The maximum number of worker threads that a command accepts.
 pub const JOBS_MAX: usize = 256;
 
 /// Returns the number of threads that this machine can run at the same time.

@@ -1,4 +1,5 @@
-//! The modules of the engine under the paths that releases gave them, each with its earlier names. Nothing in Squall uses them.
+//! Re-exports the engine's modules under their released paths, with aliases for renamed items. Squall itself does not
+//! use them.
 
 #![expect(missing_docs, reason = "each item is documented under today's name")]
 

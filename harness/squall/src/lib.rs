@@ -1,17 +1,16 @@
-//! Squall tests distributed systems under faults, in a deterministic simulation.
+//! Squall tests distributed systems by injecting faults in a deterministic simulation.
 //!
-//! Several nodes of a system run in one simulated network. Clients issue concurrent operations while a *nemesis*
-//! causes faults: partitions, crashes, delays, full disks, wrong clocks. At the end a checker decides whether the
-//! *history* of all operations is linearizable. If it is not, Squall explains why with the few operations that
-//! prove it.
+//! The nodes of a system run in a simulated network. Clients issue concurrent operations while a *nemesis* injects
+//! faults: partitions, crashes, delays, full disks and clock skew. A checker then decides whether the *history* of all
+//! operations is linearizable. If it is not, Squall explains the violation using the few operations that prove it.
 //!
-//! A run depends only on its *seed*. The same seed gives the same run, event for event, so that every failure can
-//! be repeated and debugged.
+//! A run depends only on its *seed*. The same seed produces the same run, event for event, so every failure can be
+//! reproduced and debugged.
 //!
 //! # A first test
 //!
-//! Squall contains a replicated key-value store to try things out. This test runs three replicas of it under
-//! partitions and crashes, once for each seed, and panics at the first history that is not linearizable:
+//! Squall includes a replicated key-value store to experiment with. This test runs three replicas under partitions and
+//! crashes, once per seed, and panics on the first history that is not linearizable:
 //!
 //! ```
 //! squall::trial(squall::paxos(3), squall::workloads::append(3))
@@ -23,18 +22,19 @@
 //!
 //! # Testing your own system
 //!
-//! Any software that is written for [tokio](https://docs.rs/tokio) can run in the simulation. On Linux, its files, sockets and
-//! threads are simulated as they are, also those of an embedded store. On other platforms it takes sockets and files from
-//! [`squall::host`](host), or the command `squall test` replaces those of tokio. Each node is a host with a runtime, a
-//! clock and a disk of its own, on which all kinds of faults act. Software for [turmoil](https://docs.rs/turmoil) runs with
-//! `.simulator(Simulator::Turmoil)`. Two traits connect software with Squall:
+//! Any software written for [tokio](https://docs.rs/tokio) can run in the simulation. On Linux, its files, sockets and
+//! threads are simulated without code changes, including those of an embedded database. On other platforms, use the
+//! sockets and files from [`squall::host`](host), or run `squall test`, which replaces tokio's. Each node is a host
+//! with its own runtime, clock and disk, and is subject to every kind of fault. Software written for
+//! [turmoil](https://docs.rs/turmoil) runs with `.simulator(Simulator::Turmoil)`. Two traits connect your code to
+//! Squall:
 //!
 //! - [`System`] lists the nodes, runs the software of one node, and connects a client to a node.
 //! - [`Client`](workloads::Client) executes one operation and returns its result.
 //!
-//! [`workloads::custom`] makes a workload of your own operations. With [`workloads::none`], a system needs no clients.
+//! [`workloads::custom`] builds a workload from custom operations. With [`workloads::none`], a system needs no clients.
 //!
-//! The smallest example has a single node, and its clients access the data directly. `examples/systems` has a guide,
+//! This minimal example has a single node, and its clients access the data directly. See `examples/systems` for a guide
 //! and examples with real servers.
 //!
 //! ```
@@ -93,10 +93,10 @@
 //!
 //! # Sans-IO nodes
 //!
-//! Most consensus libraries have no tasks and sockets: they are *driven* by ticks, messages and requests. Such a node
-//! implements one trait, [`DrivenNode`]. It then runs in the simulated world of the built-in cluster, several times faster than a
-//! server with sockets, and under every fault: lost and repeated messages, pauses, wrong clocks, disks that lose what was not
-//! synced.
+//! Most consensus libraries are *sans-IO*: they have no tasks or sockets, and react to ticks, messages and requests.
+//! Such a node implements a single trait, [`DrivenNode`]. It then runs in the same simulator as the built-in cluster,
+//! several times faster than a server with sockets, and supports every fault: dropped and duplicated messages, pauses,
+//! clock skew and loss of unsynced writes.
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -152,35 +152,38 @@
 //!     .assert_valid();
 //! ```
 //!
-//! `examples/systems/raft-rs` tests the Raft library of TiKV in this way.
+//! `examples/systems/raft-rs` tests TiKV's Raft library this way.
 //!
 //! # When a test fails
 //!
-//! The message of the panic names the violation, an HTML report with all events of the run, and the command that
-//! repeats the run: `SQUALL_REPLAY=results/… cargo test name_of_the_test -- --exact`. Squall also shrinks the failure to a few
-//! operations and faults, and names them.
+//! The panic message contains the violation, the path of an HTML report with all events of the run, and the command
+//! that reproduces it: `SQUALL_REPLAY=results/… cargo test name_of_the_test -- --exact`. Squall also shrinks the
+//! failure to a few operations and faults, and lists them.
 //!
-//! `SQUALL_SEED=0x2a cargo test` runs a single seed. `SQUALL_COMMAND` gives your test the commands of squall, except `explore`.
-//! This one runs seeds on all cores for half an hour, groups the failures, and can be interrupted and resumed:
+//! `SQUALL_SEED=0x2a cargo test` runs a single seed. `SQUALL_COMMAND` runs any `squall` subcommand except `explore`
+//! against your test's system. The following command runs seeds on all cores for half an hour and groups the failures.
+//! It can be interrupted and resumed:
 //!
 //! ```text
 //! SQUALL_COMMAND='soak --budget 30m' cargo test name_of_the_test -- --exact
 //! ```
 //!
-//! On Linux, software gets the time and random numbers of the run, so `HashMap`, `rand`, `Instant` and `SystemTime` are
-//! the same in every run of a seed. If the message says *not deterministic*, your software decides something else outside
-//! the simulation: by an unbiased `select!` or tokio's `watch` channel (`squall test` makes them repeatable, and so does
-//! `RUSTFLAGS="--cfg tokio_unstable"`), or with a static variable. The failure is stored nevertheless.
+//! On Linux, time and random numbers come from the simulation, so `HashMap`, `rand`, `Instant` and `SystemTime` behave
+//! the same in every run of a seed. If the message says *not deterministic*, your code has another source of
+//! nondeterminism: a static variable, an unbiased `select!` or tokio's `watch` channel. Either `squall test` or
+//! `RUSTFLAGS="--cfg tokio_unstable"` makes the last two deterministic. The failure is stored either way.
 //!
 //! # What is documented
 //!
-//! These pages show what a test needs, and [`prelude`] imports most of it. Other public items are the internals of the
-//! command. They are hidden, and keep working from release to release like all others.
+//! These pages cover what a test needs, and [`prelude`] imports most of it. Hidden items are internals of the `squall`
+//! command. An item that was part of a released API and was hidden later keeps working, but gets no documentation or
+//! new features. An item that has always been hidden is not part of the API and may change in any release. See
+//! `docs/compatibility.md`.
 //!
 //! # Limits
 //!
-//! A run shows one order of events, not all possible ones. Many seeds under many faults find most bugs, but they do
-//! not prove that there are none.
+//! A run explores one ordering of events, not all of them. Running many seeds with many faults finds most bugs, but
+//! does not prove their absence.
 
 mod compat;
 pub mod prelude;
@@ -212,7 +215,7 @@ pub use squall_engine::trial::{Outcome, Plan, Simulator, SystemUnderTest, has_bu
 pub use squall_explore::explore;
 pub use testing::{Trial, trial};
 
-// These are the engine's modules `nemesis`, `sim` and `trial`, and `built_in` under its released name `node`.
+// Re-exports the engine's `nemesis`, `sim` and `trial` modules, and `built_in` under its released name `node`.
 #[doc(hidden)]
 pub use compat::*;
 #[cfg(feature = "built-in")]

@@ -1,4 +1,4 @@
-//! The names that an adapter and its test need: `use squall::prelude::*;`.
+//! Common imports for adapters and tests: `use squall::prelude::*;`.
 
 #[doc(no_inline)]
 pub use squall_checker::kv::{KvOp, KvRet, KvSpec};

@@ -1,7 +1,7 @@
-//! Writes and reads the assertions of a soak in the notes of its files, where schema 1 has them.
+//! Encodes and decodes a soak's assertion results as notes, which is how schema 1 files store them.
 //!
-//! The line of a seed has a note for each assertion that it has not met, and one with short digests of those that it has. So a
-//! resumed or merged soak finds the same ones.
+//! Each seed record contains one note per unmet assertion, plus one note with short digests of the assertions that were
+//! met. A resumed or merged soak can therefore reconstruct the same results.
 
 use std::hash::Hasher;
 
@@ -10,22 +10,22 @@ use squall_engine::compat::sentences::ASSERTION_CHECK;
 use squall_engine::facts::Assertion;
 use squall_engine::trial::run_summary::pluralize;
 
-/// The beginning of the note that lists the met assertions.
+/// The prefix of the note that lists the met assertions.
 const MET: &str = "assertions that were met:";
-/// The beginning of the note of a soak that fails for its assertions.
+/// The prefix of the note that marks a soak as failed because of unmet assertions.
 const REQUIRED: &str = "--require-assertions fails this soak: ";
-/// The largest number of unmet assertions in a line, and of characters of each.
+/// Limits on the number of unmet assertions per seed record and on the characters in each assertion name.
 const UNMET_MAX: usize = 1_000;
 const NAME_MAX: usize = 300;
 
-/// The fact that a note of a seed or a soak holds.
+/// A parsed note from a seed record or a soak summary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Remark<'a> {
-    /// An assertion was not met. `missing` says in which way, for people.
+    /// An assertion was not met. `missing` is the human-readable reason.
     Unmet { digest: String, name: &'a str, missing: &'a str },
     /// The assertions with these digests were met.
     Met { digests: Vec<&'a str> },
-    /// The soak fails for assertions that no seed has met.
+    /// The soak failed because some assertions were not met by any seed.
     Required,
     /// The note is not about assertions.
     Other,
@@ -54,7 +54,7 @@ fn digest(name: &str) -> String {
     format!("{:012x}", hasher.finish() >> 16)
 }
 
-/// Returns the notes about the assertions of a run, for the line of its seed.
+/// Encodes a run's assertion results as notes for its seed record.
 pub(crate) fn of_seed<'a>(assertions: impl Iterator<Item = &'a Assertion>) -> Vec<String> {
     let (mut unmet, mut met) = (Vec::new(), String::new());
     for assertion in assertions {
@@ -71,7 +71,7 @@ pub(crate) fn of_seed<'a>(assertions: impl Iterator<Item = &'a Assertion>) -> Ve
     unmet.into_iter().take(UNMET_MAX).chain((!met.is_empty()).then(|| format!("{MET}{met}"))).collect()
 }
 
-/// Returns the note of a soak that fails for so many assertions.
+/// Returns the note for a soak that fails because of `count` unmet assertions.
 pub(crate) fn required(count: u64) -> String {
     format!("{REQUIRED}no seed met {}", pluralize(count, "assertion"))
 }

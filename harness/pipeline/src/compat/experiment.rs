@@ -1,4 +1,4 @@
-//! The released methods of experiments, which take a [`ClusterPlan`] and return an [`Outcome`].
+//! Backward-compatible experiment methods, which take a [`ClusterPlan`] and return an [`Outcome`].
 
 use std::sync::OnceLock;
 
@@ -9,7 +9,7 @@ use squall_engine::trial::{Outcome, RunConfig, RunOptions, RunSettings, RunSpec}
 use crate::determinism::{NotDeterministic, rerun_with};
 use crate::experiment::{Experiment, ExperimentError};
 
-/// The items that the module `experiment` exports.
+/// Items re-exported by the `experiment` module.
 pub(crate) mod offered {
     use squall_engine::trial::{Outcome, PlanSettings, RunOptions};
 
@@ -22,19 +22,19 @@ pub(crate) mod offered {
         squall_engine::built_in::{ClusterWorkload, WorkloadConstructor, cluster_workloads},
     };
 
-    /// A system under a workload. The steps of its plans are JSON values, so that all plans have one type.
+    /// A system paired with a workload. Plan steps are JSON values, so all workloads share one plan type.
     pub trait OwnSystem: std::fmt::Debug + Send + Sync {
-        /// Generates the plan that a seed stands for under these settings.
+        /// Generates the plan for `seed` with the given settings.
         fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan;
 
         /// Checks that the system can run a plan.
         ///
         /// # Errors
         ///
-        /// The first reason for which it cannot.
+        /// Returns the first problem that prevents the plan from running.
         fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError>;
 
-        /// Returns the names of the bugs that plans can switch on.
+        /// Returns the names of the planted bugs that a plan can enable.
         fn bugs(&self) -> &[String];
 
         /// Runs a plan that has passed [`check`](Self::check).
@@ -42,7 +42,8 @@ pub(crate) mod offered {
     }
 }
 
-/// The configuration to which a released method returns a reference. A clone is empty, because its settings may be changed.
+/// Caches the legacy configuration that `config()` returns by reference. A clone starts empty, because the cloned
+/// settings may be modified.
 #[derive(Debug, Default)]
 pub(crate) struct ReleasedConfig(OnceLock<Box<RunConfig>>);
 
@@ -58,7 +59,7 @@ impl ReleasedConfig {
     }
 }
 
-/// Converts a plan that passes the checks of its own type.
+/// Validates a legacy plan and converts it to a `RunSpec`.
 pub(super) fn checked(plan: &ClusterPlan) -> Result<RunSpec, ExperimentError> {
     plan.check()?;
     Ok(plan.clone().into())
@@ -69,12 +70,12 @@ impl Experiment {
     ///
     /// # Errors
     ///
-    /// The first reason for which the plan cannot run.
+    /// Returns the first problem that prevents the plan from running.
     pub fn for_plan(&self, plan: &ClusterPlan) -> Result<Self, ExperimentError> {
         self.for_spec(&checked(plan)?)
     }
 
-    /// Returns the configuration of the runs. A seed may vary some of its times.
+    /// Returns the run configuration. Some of its durations may vary by seed.
     pub fn config(&self) -> &RunConfig {
         self.released_config.of(self.settings())
     }
@@ -98,8 +99,8 @@ impl Experiment {
         self.execute_in(&plan.clone().into(), &context(options)).into()
     }
 
-    /// Runs a plan again, with every message and event recorded if `is_traced`. Returns the second outcome if both runs are
-    /// equal.
+    /// Reruns a plan and returns the second outcome if both runs are identical. If `is_traced` is set, every message
+    /// and event is recorded.
     ///
     /// # Errors
     ///
@@ -115,7 +116,7 @@ impl Experiment {
         rerun_with(&|context| self.execute_in(&plan, context), &first.clone().into(), options).map(Into::into)
     }
 
-    /// Returns true if the experiment tests a user's own system.
+    /// Returns true if the experiment tests a user's system rather than the built-in cluster.
     pub fn is_own(&self) -> bool {
         !self.system().traits().is_in_squall
     }
@@ -156,11 +157,11 @@ mod of_built_in {
     }
 
     impl RecordedRun {
-        /// Does the same as [`Self::from_spec`].
+        /// Legacy equivalent of [`Self::from_spec`].
         ///
         /// # Errors
         ///
-        /// The reason why no search can begin in this run.
+        /// Returns an error if an exploration cannot start from this run.
         pub fn new(plan: ClusterPlan, operations: Option<&str>) -> Result<Self, OriginError> {
             Self::from_spec(plan.into(), operations)
         }

@@ -1,7 +1,7 @@
-//! The released functions that take no system under test. They test the built-in cluster.
+//! Backward-compatible functions that take no system under test and default to the built-in cluster.
 //!
-//! The deprecated `programs::test_programs` promises to change that for the whole process, so its programs are kept here.
-//! Squall itself never calls it.
+//! The deprecated `programs::test_programs` overrides that default for the whole process, so this module stores the
+//! override. Squall itself never calls it.
 
 use std::sync::OnceLock;
 
@@ -13,12 +13,12 @@ use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig, ExperimentErr
 static OF_TEST_PROGRAMS: OnceLock<TestedSystem> = OnceLock::new();
 
 impl TestedSystem {
-    /// Returns the system of the released functions that take none.
+    /// Returns the default system for legacy functions that take no system argument.
     pub fn implied() -> Self {
         OF_TEST_PROGRAMS.get().cloned().unwrap_or_else(Self::built_in)
     }
 
-    /// Makes this system the [implied](Self::implied) one. Returns false if another one already is.
+    /// Installs this system as the [implied](Self::implied) default. Returns false if a default is already installed.
     #[cfg(feature = "programs")]
     pub(crate) fn imply(self) -> bool {
         OF_TEST_PROGRAMS.set(self).is_ok()
@@ -30,7 +30,7 @@ impl ExperimentConfig {
     ///
     /// # Errors
     ///
-    /// The first unknown name or impossible value.
+    /// Returns an error for the first unknown name or invalid value.
     pub fn experiment(&self) -> Result<Experiment, ExperimentError> {
         let implied = TestedSystem::implied();
         let has_mode = self.mode.as_ref().is_none_or(|mode| implied.has_mode(&SystemMode::from_name(mode)));
@@ -43,7 +43,7 @@ impl Experiment {
     ///
     /// # Errors
     ///
-    /// The first reason for which the plan cannot run.
+    /// Returns the first problem that prevents the plan from running.
     pub fn from_plan(plan: &ClusterPlan) -> Result<Self, ExperimentError> {
         TestedSystem::implied().experiment_of(&checked(plan)?)
     }

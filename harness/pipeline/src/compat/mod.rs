@@ -1,6 +1,7 @@
-//! Everything that only keeps the promises to earlier releases: their names, their functions, and their files.
+//! Backward compatibility with the names, functions and file formats of earlier releases.
 //!
-//! Released functions convert their arguments, and call those of today. No other code of this crate reads a fact from a sentence.
+//! The legacy functions convert their arguments and delegate to the current API. No other code in this crate parses
+//! structured data out of messages.
 
 #[cfg(feature = "soaks")]
 pub(crate) mod assertion_remarks;

@@ -1,7 +1,7 @@
-//! The names of released items that have another name or place today. Nothing in Squall uses them.
+//! Aliases for released items that have been renamed or moved. Squall itself does not use them.
 //!
-//! A module `in_NAME` holds those of the module `NAME`, which exports them, hidden. The compiler warns of a deprecated type
-//! alias, but cannot warn of a re-export.
+//! Each module `in_NAME` holds the aliases that the module `NAME` re-exports as hidden items. The compiler can warn
+//! about a deprecated type alias, but not about a re-export.
 
 #![expect(missing_docs, reason = "each item is documented under today's name")]
 

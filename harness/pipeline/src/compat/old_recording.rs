@@ -1,4 +1,4 @@
-//! Rebuilds the result of a run that has stored only its record, its history, its trace and its log, as the first releases did.
+//! Reconstructs a run result from the record, history, trace and log, the only files that early releases stored.
 
 use squall_checker::{Edge, Violation};
 use squall_engine::compat::sentences;
@@ -7,10 +7,10 @@ use squall_engine::nemesis::{Disturbance, Family};
 use squall_engine::trial::record::{RunRecord, ViolationLine};
 use squall_engine::trial::{Actor, FaultEpisode, HistoryLine, RunResult, RunSpec};
 
-/// The parts of a result that these files do not have.
-pub(crate) const LACKING: &str = "the phases, the crashes and losses of servers, and the counts of messages";
+/// Describes the parts of a run result that these legacy files do not contain.
+pub(crate) const LACKING: &str = "the phases, server crashes, lost data and message counts";
 
-/// Returns the result that the files of a run show.
+/// Reconstructs a run result from the run's legacy files.
 pub(crate) fn result(
     plan: &RunSpec,
     record: &RunRecord,
@@ -47,7 +47,8 @@ pub(crate) fn result(
     }
 }
 
-/// Returns the names of the servers. Only a Rust system chooses its own, and the history has those that clients have used.
+/// Returns the server names. Only a Rust system has custom names, which are recovered from the client operations in the
+/// history.
 fn servers(plan: &RunSpec, lines: &[HistoryLine]) -> Vec<String> {
     let of_clients = lines.iter().filter(|line| matches!(line.process, Actor::Process(_)));
     let mut used: Vec<String> = of_clients.filter_map(|line| line.node.clone()).collect();
@@ -74,8 +75,8 @@ fn violation(line: &ViolationLine, steps: Vec<String>) -> Violation {
     Violation { check, kind, key, message, operations, edges: edges.collect(), steps, longest_order }
 }
 
-/// Returns the faults that have begun. The history does not have their ids, so each gets that of the first planned
-/// fault of its name that is left.
+/// Returns the injected faults. The history omits fault ids, so each fault takes the id of the first unmatched planned
+/// fault with the same name.
 fn faults(plan: &RunSpec, lines: &[HistoryLine], servers: usize) -> Vec<FaultEpisode> {
     let mut faults: Vec<FaultEpisode> = Vec::new();
     let mut left: Vec<_> = plan.faults.iter().collect();

@@ -1,4 +1,4 @@
-//! The released functions for programs, which take modes and workloads as texts.
+//! Backward-compatible functions for testing programs, which take the mode and workload as strings.
 
 use squall_engine::trial::SystemMode;
 use squall_workloads::choice::WorkloadChoice;
@@ -6,12 +6,12 @@ use squall_workloads::choice::WorkloadChoice;
 use crate::experiment::Experiment;
 use crate::programs::{ProgramError, experiment_of_build};
 
-/// Lets the commands of this process test a cluster of programs, in simulated time or in that of the world.
+/// Makes all commands in this process test a cluster of programs, in simulated or real time.
 ///
 /// # Errors
 ///
-/// If a program or its file cannot be used, if the workload does not fit them, or if this machine cannot run programs in simulated
-/// time.
+/// Returns an error if a program or its cluster file is unusable, if the workload is incompatible with the programs, or
+/// if this machine cannot run programs in simulated time.
 #[cfg(feature = "built-in")]
 #[doc(hidden)]
 #[deprecated(note = "name the programs in the arguments of `cli::main`, or test them with `trial`")]
@@ -36,11 +36,12 @@ pub fn test_programs(
     if system.imply() { Ok(()) } else { Err(ProgramError::Occupied) }
 }
 
-/// Does the same as [`experiment_of_build`].
+/// Legacy equivalent of [`experiment_of_build`].
 ///
 /// # Errors
 ///
-/// If the run is not one of programs, if a program or its file cannot be used, or if this machine cannot run it.
+/// Returns an error if the run did not test programs, if a program or its cluster file is unusable, or if this machine
+/// cannot run it.
 #[doc(hidden)]
 pub fn experiment_with(build: &str, mode: &str, workload: &str) -> Result<Experiment, ProgramError> {
     experiment_of_build(build, &SystemMode::from_name(mode), &WorkloadChoice::parse(workload))

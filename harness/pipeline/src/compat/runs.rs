@@ -1,4 +1,4 @@
-//! The released functions that repeat, describe and report an [`Outcome`].
+//! Backward-compatible functions that reproduce, describe and report an [`Outcome`].
 
 use squall_engine::trial::{
     Outcome, Plan, RunConfig, RunContext, RunOptions, RunSpec, Story, SystemUnderTest,
@@ -35,12 +35,12 @@ pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
     find_story(&config.settings(), &outcome.clone().into())
 }
 
-/// Returns all events of a run in the order of time. A run without a trace has no messages.
+/// Returns all events of a run in chronological order. Messages are included only if the run was traced.
 pub fn events(config: &RunConfig, outcome: &Outcome) -> Vec<RunEvent> {
     run_events(&config.settings(), &outcome.clone().into())
 }
 
-/// Returns the log of a run: one line with the simulated time for each event that is not a message.
+/// Formats a run's log: one line per event other than a message, prefixed with the simulated time.
 pub fn log_text(config: &RunConfig, outcome: &Outcome) -> String {
     run_log(&config.settings(), &outcome.clone().into())
 }
@@ -56,12 +56,12 @@ pub fn report_page<T>(
     run_page(&without_steps(plan), &outcome.clone().into(), story, shrinking, replay)
 }
 
-/// Converts a run to the data of its report. `replay` is the command that runs the plan again.
+/// Builds the report data for a run. `replay` is the command that replays the plan.
 pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> ReportData {
     page_data(&without_steps(plan), &outcome.clone().into(), replay)
 }
 
-/// Converts a plan whose steps no report shows.
+/// Converts a legacy plan and drops its client steps, which reports do not show.
 fn without_steps<T>(plan: &Plan<T>) -> RunSpec {
     RunSpec::from(plan.borrowed()).without_script().with_json_steps()
 }

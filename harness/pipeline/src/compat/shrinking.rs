@@ -1,4 +1,4 @@
-//! The released types and functions of shrinking, which hold a [`ClusterPlan`].
+//! Backward-compatible shrinking types and functions, based on [`ClusterPlan`].
 
 use squall_engine::compat::plan::ClusterPlan;
 use squall_engine::trial::{Outcome, RunSpec, Simulator, Story};
@@ -7,15 +7,15 @@ use crate::experiment::Experiment;
 use crate::shrink::regression::replay_test;
 use crate::shrink::{Cause, PlanSize, ShrinkOptions, ShrunkPlan, shrink_plan};
 
-/// The name of a file, and the plan with one thing changed that it holds.
+/// A variant of a plan with a single change, and the name of its file.
 pub type ChangedPlan = (String, ClusterPlan);
 
 /// A shrunk plan, its run, and the effort that shrinking took.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The shrunk plan. It sets no minimum of operations or faults for its run.
+    /// The shrunk plan. It does not require a minimum number of operations or faults.
     pub plan: ClusterPlan,
-    /// The outcome of the shrunk plan, fully recorded; for the built-in cluster, under turmoil.
+    /// The fully traced outcome of the shrunk plan. For the built-in cluster, it comes from turmoil.
     pub outcome: Outcome,
     /// The check and the anomaly with which both the original and the shrunk plan fail.
     pub cause: Cause,
@@ -25,12 +25,12 @@ pub struct Shrunk {
     pub is_minimal: bool,
     /// The simulator in which candidate plans ran.
     pub simulator: Simulator,
-    /// True if the plan is for a user's own system.
+    /// True if the plan is for a user's system rather than the built-in cluster.
     pub is_own: bool,
 }
 
 impl Shrunk {
-    /// Does the same as [`ShrunkPlan::explain`].
+    /// Legacy equivalent of [`ShrunkPlan::explain`].
     pub fn explain(
         &self,
         experiment: &Experiment,
@@ -51,14 +51,14 @@ impl Shrunk {
     }
 }
 
-/// Does the same as [`shrink_plan`].
+/// Legacy equivalent of [`shrink_plan`].
 pub fn shrink(experiment: &Experiment, plan: &ClusterPlan, options: &ShrinkOptions<'_>) -> Option<Shrunk> {
     let ShrunkPlan { plan, outcome, cause, runs, is_minimal, simulator, is_own } =
         shrink_plan(experiment, &plan.clone().into(), options)?;
     Some(Shrunk { plan: plan.into(), outcome: outcome.into(), cause, runs, is_minimal, simulator, is_own })
 }
 
-/// Does the same as [`replay_test`].
+/// Legacy equivalent of [`replay_test`].
 pub fn rust_test(plan: &ClusterPlan, cause: &Cause) -> String {
     replay_test(&plan.clone().into(), cause)
 }

@@ -1,4 +1,4 @@
-//! The released types and functions of soaks and guided searches that hold a [`ClusterPlan`].
+//! Backward-compatible types and functions for soaks and guided searches, based on [`ClusterPlan`].
 
 use std::collections::BTreeMap;
 
@@ -12,17 +12,17 @@ use crate::soak::{Panicked, SeedLine, SeedResult, SoakSettings, soak_seeds};
 /// The result of running one seed.
 #[derive(Clone, Debug)]
 pub struct SeedReport {
-    /// The line that `seeds.jsonl` gets for the seed.
+    /// The seed's record in `seeds.jsonl`.
     pub line: SeedLine,
-    /// The plan and the full recording, if the run failed and the quota admits it.
+    /// The plan and the full recording, if the run failed and the quota of stored failures is not used up.
     pub failure: Option<Box<(ClusterPlan, Outcome)>>,
 }
 
-/// Does the same as [`soak_seeds`].
+/// Legacy equivalent of [`soak_seeds`].
 ///
 /// # Errors
 ///
-/// Returns the first error of `take`, or a panic of Squall itself.
+/// Returns the first error from `take`, or an error if Squall itself panics.
 pub fn run_seeds<E: From<Panicked>>(
     settings: SoakSettings,
     should_stop: impl Fn() -> bool + Send + Sync + 'static,
@@ -35,18 +35,18 @@ pub fn run_seeds<E: From<Panicked>>(
 }
 
 impl SeedLine {
-    /// Creates the line of a run. Long lists and texts are cut off.
+    /// Creates the seed record for a run, truncating long lists and strings.
     pub fn new(run: RunLine, outcome: &Outcome, cpu_us: u64) -> Self {
         Self::from_result(run, &outcome.clone().into(), cpu_us)
     }
 }
 
-/// A plan that the search made and that is to be run.
+/// A plan that the guided search has generated but not yet run.
 #[derive(Clone, Debug)]
 pub struct Candidate {
     /// The plan to run.
     pub plan: ClusterPlan,
-    /// True if the plan was mutated, false if it was drawn from a seed.
+    /// True if the plan was mutated, false if it was generated from a seed.
     pub is_changed: bool,
 }
 
@@ -57,16 +57,16 @@ impl From<GuidedPlan> for Candidate {
 }
 
 impl GuidedSearch {
-    /// Does the same as [`Self::next_plans`].
+    /// Legacy equivalent of [`Self::next_plans`].
     pub fn batch(&mut self) -> Vec<Candidate> {
         self.next_plans().into_iter().map(Into::into).collect()
     }
 
-    /// Does the same as [`Self::run_batch`].
+    /// Legacy equivalent of [`Self::run_batch`].
     ///
     /// # Errors
     ///
-    /// Returns the first error of `take`, or a panic of Squall itself.
+    /// Returns the first error from `take`, or an error if Squall itself panics.
     pub fn step<E: From<Panicked>>(
         &mut self,
         jobs: usize,

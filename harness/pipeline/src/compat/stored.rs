@@ -1,4 +1,4 @@
-//! The released types and functions that write and read stored runs.
+//! Backward-compatible types and functions for reading and writing stored runs.
 
 use std::path::{Path, PathBuf};
 
@@ -14,19 +14,19 @@ use crate::store::{RunFiles, RunPlace, Store, StoreError, text_of_schema};
 /// A plan that was read from a file, with the record of its run.
 #[derive(Clone, Debug)]
 pub struct StoredPlan {
-    /// The file that holds the plan.
+    /// The path of the plan file.
     pub path: PathBuf,
-    /// The plan that the file holds.
+    /// The parsed plan.
     pub plan: ClusterPlan,
     /// The experiment that runs the plan.
     pub experiment: Experiment,
     /// The contents of `run.json` in the same directory, if the file exists.
     pub record: Option<RunRecord>,
-    /// The directory of the plan and its record; `None` for a plan alone.
+    /// The run directory that contains the plan and its record, or `None` for a standalone plan file.
     pub folder: Option<PathBuf>,
 }
 
-/// Reads a stored plan, and the record of its run from the same directory. `path` is that directory or the file of the plan.
+/// Reads a stored plan and the run record next to it. `path` is either the run directory or the plan file.
 ///
 /// # Errors
 ///
@@ -52,8 +52,8 @@ pub fn plan_text<T: Serialize>(plan: &Plan<T>) -> String {
 /// The contents of the files that are written for one run.
 #[derive(Clone, Copy)]
 pub struct StoredRun<'a> {
-    /// The contents of `run.json`, without its directory. Instead of the command that repeats the run, it has the command of the
-    /// test that does so, or nothing for the built-in cluster.
+    /// The contents of `run.json`, with the directory not yet filled in. The replay command field holds only the test
+    /// command, and is empty for the built-in cluster.
     pub record: &'a RunRecord,
     /// The text of `plan.json`.
     pub plan: &'a str,
@@ -63,7 +63,7 @@ pub struct StoredRun<'a> {
     pub report: &'a dyn Fn(&str) -> String,
     /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
     pub rust_test: Option<&'a str>,
-    /// The names and texts of further plans, which show what the failure needs.
+    /// File names and contents of plan variants that show which conditions the failure requires.
     pub changed_plans: &'a [(String, String)],
 }
 
@@ -110,8 +110,8 @@ impl Store {
 
 #[cfg(feature = "soaks")]
 impl crate::store::SoakFolder {
-    /// Stores a failing run in full, in a directory with this name. If the directory exists, it is kept: it belongs to the same
-    /// run, and the soak was killed before it could write the line of the seed.
+    /// Stores a complete failing run in the subdirectory `name`. An existing directory is kept: it holds the same run,
+    /// from a soak that was killed before it could write the seed record.
     ///
     /// # Errors
     ///

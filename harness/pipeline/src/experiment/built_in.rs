@@ -1,4 +1,4 @@
-//! The built-in cluster as a system under test. The configuration of a run names its mode, its size and its workload.
+//! The built-in cluster as a system under test. The run configuration specifies its mode, size and workload.
 
 use std::sync::{Arc, LazyLock};
 
@@ -19,7 +19,7 @@ use super::scenarios::find_scenario;
 use super::tested_system::{Runner, Subject, TestedSystem, Traits};
 use super::{Experiment, MODES, check_steps};
 
-/// The longest time that a client needs for one operation without faults, with the pause before it, in milliseconds.
+/// The maximum duration of a fault-free client operation, including the preceding pause, in milliseconds.
 const STEP_MS_MAX: u64 = 400;
 
 #[derive(Debug)]
@@ -128,7 +128,7 @@ impl Subject for BuiltIn {
     }
 }
 
-/// Returns the cluster and the workload that a checked configuration names.
+/// Creates the cluster and workload for a validated configuration.
 pub(crate) fn cluster_and_workload(config: &RunSettings) -> (BuiltInCluster, Arc<dyn BuiltInWorkload>) {
     let mode = config.mode.protocol().expect("plans are checked before they are run");
     let workload =
@@ -136,7 +136,7 @@ pub(crate) fn cluster_and_workload(config: &RunSettings) -> (BuiltInCluster, Arc
     (BuiltInCluster::new(mode, config.nodes), workload)
 }
 
-/// Checks that the mode, the workload and the bugs of a configuration fit each other. Returns the workload.
+/// Checks that the configured mode, workload and bugs are compatible, and returns the workload.
 fn check_config(config: &RunSettings, mode: Mode) -> Result<Arc<dyn BuiltInWorkload>, ExperimentError> {
     config.check()?;
     for switched in &config.bugs {

@@ -1,4 +1,4 @@
-//! The configuration of an experiment, as flags or a soak's settings give it.
+//! Experiment configuration, as specified by command-line flags or a soak's settings.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use squall_engine::trial::limits;
 
 use super::error::ExperimentError;
 
-/// The configuration of an experiment. A field that is `None` has its default.
+/// The configuration of an experiment. Fields set to `None` use their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ExperimentConfig {
@@ -21,41 +21,41 @@ pub struct ExperimentConfig {
     pub nemesis: Option<String>,
     /// The number of servers in the cluster.
     pub nodes: Option<u32>,
-    /// The number of clients that work at the same time.
+    /// The number of concurrent clients.
     pub clients: Option<u32>,
     /// The number of keys that clients use at a time.
     pub keys: Option<u32>,
-    /// The number of operations of all clients together.
+    /// The total number of operations across all clients.
     pub operations: Option<u64>,
-    /// The time in which clients work and faults occur, in simulated milliseconds.
+    /// How long clients issue operations and faults are injected, in simulated milliseconds.
     pub duration_ms: Option<u64>,
-    /// The name of the protocol for reads, such as `read-index`.
+    /// The name of the read protocol, such as `read-index`.
     pub reads: Option<String>,
-    /// The time in which operations must succeed again after faults, in simulated milliseconds.
+    /// How soon operations must succeed again after the faults end, in simulated milliseconds.
     pub recovery_ms: Option<u64>,
-    /// The names of the planted bugs that are switched on.
+    /// The names of the planted bugs to enable.
     pub bugs: Vec<String>,
     /// The name of a scenario, which replaces the selection of random faults.
     pub scenario: Option<String>,
-    /// A file with a list of faults in words, which replaces random faults.
+    /// A text plan whose faults replace the random faults.
     pub plan: Option<PlanText>,
     /// The name of the simulator, such as `event-loop`.
     pub simulator: Option<String>,
-    /// True if runs end as soon as an invariant of the cluster is broken.
+    /// Whether a run stops as soon as a cluster invariant is violated.
     pub until_breach: bool,
 }
 
-/// A file with faults in words, or with the JSON plan of a whole run.
+/// A plan file: either a text list of faults or the complete JSON plan of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanText {
     /// The path of the file, as given by the user.
     pub path: String,
-    /// The text of the file.
+    /// The file contents.
     pub text: String,
 }
 
 impl PlanText {
-    /// Returns true for the JSON plan of a whole run, and false for a list of faults in words.
+    /// Returns true for a complete JSON plan, and false for a text list of faults.
     pub fn is_whole(&self) -> bool {
         self.text.trim_start().starts_with('{') || self.path.ends_with(".json")
     }
@@ -77,7 +77,7 @@ impl PlanText {
 }
 
 impl ExperimentConfig {
-    /// Returns the command-line flags that give this configuration; empty for the default.
+    /// Returns the command-line flags equivalent to this configuration, or an empty string for the default.
     pub fn flags(&self) -> String {
         let text = |flag: &str, value: &Option<String>| Some(format!(" --{flag} {}", value.as_ref()?));
         let number = |flag: &str, value: Option<u64>| Some(format!(" --{flag} {}", value?));

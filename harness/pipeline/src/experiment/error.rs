@@ -1,4 +1,4 @@
-//! The reasons for which an experiment cannot run.
+//! Errors that prevent an experiment from running.
 
 use squall_engine::nemesis::{ReadError, SelectionError};
 use squall_engine::trial::InvalidPlan;
@@ -7,21 +7,21 @@ use squall_engine::trial::limits;
 
 use super::names::UnknownName;
 
-/// The error for an experiment or plan that cannot run.
+/// The error returned when an experiment or plan cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExperimentError {
-    /// A mode, workload, bug or other named thing does not exist.
+    /// The name of a mode, workload, bug or similar option is unknown.
     #[error(transparent)]
     Name(#[from] UnknownName),
-    /// The selection of random faults has an unknown name.
+    /// The `--nemesis` selection contains an unknown name.
     #[error("--nemesis: {0}")]
     Nemesis(#[from] SelectionError),
-    /// The list of faults cannot be parsed, or a fault does not fit the cluster.
+    /// The fault list cannot be parsed, or a fault does not apply to the cluster.
     #[error("{path}:{source}")]
     Plan {
-        /// The path of the file with the faults.
+        /// The path of the plan file.
         path: String,
-        /// The line of the file, and the reason.
+        /// The parse error and its line number.
         source: ReadError,
     },
     /// The file holds the JSON plan of a whole run instead of a list of faults.
@@ -29,10 +29,10 @@ pub enum ExperimentError {
         "{path} is the plan.json of one whole run, which only `squall run --plan` takes; for other commands, give a file with lines such as `at 1s: crash n1 for 300ms`"
     )]
     WholePlan {
-        /// The path of the file with the JSON plan.
+        /// The path of the JSON plan file.
         path: String,
     },
-    /// A size or time is out of its bounds, or contradicts another one.
+    /// A size or duration is out of range or conflicts with another setting.
     #[error(transparent)]
     InvalidPlan(#[from] InvalidPlan),
     /// A user's system has no planted bug with this name.
@@ -44,7 +44,7 @@ pub enum ExperimentError {
         bug: String,
     },
     /// A planted bug does not exist in the selected mode.
-    #[error("bug {bug} cannot act in mode {mode}: use --mode {possible}")]
+    #[error("bug {bug} has no effect in mode {mode}: use --mode {possible}")]
     BugElsewhere {
         /// The name of the planted bug.
         bug: &'static str,
@@ -53,7 +53,7 @@ pub enum ExperimentError {
         /// The modes that have the bug, joined by "or".
         possible: String,
     },
-    /// The workload needs operations that the selected mode does not have.
+    /// The workload needs operations that the selected mode does not support.
     #[error("workload {workload} cannot run in mode {mode}: use --mode {possible}")]
     WorkloadElsewhere {
         /// The name of the workload.
@@ -63,13 +63,13 @@ pub enum ExperimentError {
         /// The modes that can run the workload, joined by "or".
         possible: String,
     },
-    /// The requested number of operations is out of its bounds.
+    /// The requested number of operations is out of range.
     #[error("--ops is {operations}; it must be between 1 and {max}", max = limits::OPERATIONS_MAX)]
     Operations {
-        /// The requested number of operations of all clients together.
+        /// The requested total number of operations across all clients.
         operations: u64,
     },
-    /// A step in the script of a plan is invalid, or its id is.
+    /// A client script contains an invalid step or step id.
     #[error(transparent)]
     Script(#[from] InvalidStep),
 }

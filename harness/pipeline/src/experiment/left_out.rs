@@ -1,4 +1,5 @@
-//! The faults that a user has selected and that cannot happen. Every run names them, so that no verdict seems to cover them.
+//! Detects selected faults that cannot be injected. Every run reports them, so that a verdict does not appear to cover
+//! them.
 
 use squall_engine::nemesis::catalogue::SelectedName;
 
@@ -6,22 +7,22 @@ use squall_engine::nemesis::Disturbance;
 use squall_engine::nemesis::{Family, Selection};
 use squall_engine::trial::RunSettings;
 
-/// Returns true if the fault can happen to programs in real time.
+/// Returns true if the fault can be injected into programs that run in real time.
 pub(super) fn happens_in_real_time(fault: &Disturbance) -> bool {
     !matches!(fault.family(), Family::Disk | Family::Clock)
 }
 
-/// The names of a selection under which no fault is drawn.
+/// The entries of a `--nemesis` selection that never produce a fault.
 #[derive(Debug)]
 pub(super) struct LeftOut {
-    /// A sentence that gives the names and the reason.
+    /// A warning that lists the inapplicable faults and the reason.
     pub(super) remark: String,
-    /// True if no other name is selected.
+    /// True if none of the selected faults applies.
     pub(super) is_everything: bool,
 }
 
 impl LeftOut {
-    /// Finds the names that are left out of a run. `None` if there is none.
+    /// Finds the selected faults that do not apply to a run. Returns `None` if they all apply.
     pub(super) fn find(config: &RunSettings, is_in_real_time: bool) -> Option<Self> {
         let Ok(Selection::Named(names)) = config.nemesis.parse() else { return None };
         let topology = config.topology();

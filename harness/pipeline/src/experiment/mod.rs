@@ -1,7 +1,7 @@
-//! An experiment: a system under test in one mode and size, under one workload and a selection of faults.
+//! An experiment combines a system under test, its mode and size, a workload and a fault selection.
 //!
-//! An experiment comes from command-line flags, from the settings of a soak, or from a plan. It is checked when it
-//! is created, so that it can always run. A seed or a plan decides everything else.
+//! An experiment is built from command-line flags, soak settings or a plan. It is validated on creation, so it can
+//! always run. A seed or a plan determines everything else.
 
 #[cfg(feature = "built-in")]
 mod built_in;
@@ -59,25 +59,25 @@ pub const MODES: &[(Mode, &str, &str)] = &[
     ),
 ];
 
-/// The most stops of programs in a seed whose cause a soak proves. Such a run takes about half a minute, and a proof up to sixteen runs.
-/// A bound of time would let the cause of a seed depend on the machine.
+/// A soak skips counterfactual runs for a seed with more ptrace stops than this. Such a run takes about half a minute,
+/// and confirming a cause takes up to sixteen runs. A time limit would make the reported cause depend on the machine.
 const PROVED_SEED_STOPS_MAX: u64 = 1_000_000;
 
-/// The system, the workload and the settings of a run: everything that decides it, except its seed.
+/// The system, workload and settings: everything that determines a run except the seed.
 #[derive(Clone, Debug)]
 pub struct Experiment {
     system: TestedSystem,
     settings: SeedSettings,
     options: RunOptions,
-    /// The list of faults that every run has instead of random ones.
+    /// A fixed fault list that replaces the random faults in every run.
     faults: Option<Vec<PlannedDisturbance>>,
-    /// True if the faults of this list begin even when they leave the fault model.
+    /// Whether the fixed faults are injected even if they violate the fault model.
     may_leave_model: bool,
     pub(crate) released_config: ReleasedConfig,
 }
 
 impl Experiment {
-    /// Returns the experiment with random faults and the system's usual options.
+    /// Creates an experiment with random faults and the system's default options.
     fn new(system: TestedSystem, settings: SeedSettings) -> Self {
         Self {
             options: system.subject.options(),
@@ -93,7 +93,7 @@ impl Experiment {
     ///
     /// # Errors
     ///
-    /// The first reason for which the plan cannot run.
+    /// Returns the first problem that prevents the plan from running.
     pub fn for_spec(&self, plan: &RunSpec) -> Result<Self, ExperimentError> {
         self.system.subject.runner().check(plan)?;
         let settings = SeedSettings { config: plan.config.clone(), ..self.settings.clone() };
@@ -105,7 +105,7 @@ impl Experiment {
         &self.system
     }
 
-    /// Returns the configuration of the runs. A seed may vary some of its times.
+    /// Returns the run configuration. Some of its durations may vary by seed.
     pub fn settings(&self) -> &RunSettings {
         &self.settings.config
     }
@@ -137,20 +137,20 @@ impl Experiment {
         self.options
     }
 
-    /// Returns this experiment with other options for its runs.
+    /// Replaces the run options.
     #[must_use]
     pub fn with_options(self, options: RunOptions) -> Self {
         Self { options, ..self }
     }
 
-    /// Returns this experiment with another simulator for its runs.
+    /// Replaces the simulator.
     #[must_use]
     pub fn with_simulator(mut self, simulator: Simulator) -> Self {
         self.options.simulator = simulator;
         self
     }
 
-    /// Returns this experiment in the system's reference simulator, if it has one: the built-in cluster then runs inside turmoil.
+    /// Switches to the system's reference simulator, if it has one. For the built-in cluster, that is turmoil.
     #[must_use]
     pub fn in_reference_simulator(self) -> Self {
         let simulator = self.system.traits().reference_simulator.unwrap_or(self.options.simulator);
@@ -162,25 +162,26 @@ impl Experiment {
         self.execute_in(plan, &self.options.into())
     }
 
-    /// Runs one of many seeds. Servers may resume a snapshot of their boot, so the outcome must be [confirmed](Self::confirm).
+    /// Runs one seed of a batch. Servers may start from a boot snapshot, so the result must be
+    /// [confirmed](Self::confirm).
     #[doc(hidden)]
     pub fn execute_seed(&self, plan: &RunSpec) -> RunResult {
         self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Boot, ..self.options.into() })
     }
 
-    /// Runs a variation of a failing plan. Servers resume the last snapshot before the first difference.
+    /// Runs a variant of a failing plan. Servers resume from the last snapshot taken before the plans diverge.
     pub(crate) fn execute_variation(&self, plan: &RunSpec) -> RunResult {
         self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Moments, ..self.options.into() })
     }
 
-    /// Runs a plan with other options, or with observers.
+    /// Runs a plan in the given context, which can override options or attach observers.
     pub fn execute_in(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
         let began = thread_cpu_time();
         let mut outcome = self.system.subject.runner().run(plan, context);
         let mut usage = self.system.usage.lock().expect("no panic while it is held");
         *usage = (usage.0 + 1, usage.1 + thread_cpu_time().saturating_sub(began));
         drop(usage);
-        // A plan without minima was shrunk or written by hand, so its faults no longer follow from the selection.
+        // A plan without minimum counts was shrunk or hand-written, so its faults are independent of the selection.
         let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
         outcome.findings.add_remarks(left_out.map(|left_out| left_out.remark));
         outcome
@@ -191,19 +192,21 @@ impl Experiment {
         self.execute_in(plan, &self.options.traced().into())
     }
 
-    /// Runs a plan again if it has failed or `is_repeated`: see [`confirm`]. The second run is in the system's reference simulator.
-    /// A failure of programs then gets the proof of its cause.
+    /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`]. For
+    /// programs, counterfactual runs then confirm the cause of the failure.
     pub fn confirm(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
         self.with_proof(plan, self.run_again(plan, first, is_repeated))
     }
 
-    /// Does the same as [`confirm`](Self::confirm) for one of many seeds, which must not wait long for a proof.
+    /// Like [`confirm`](Self::confirm), but for one seed of a batch: skips counterfactual runs that would take too
+    /// long.
     #[doc(hidden)]
     pub fn confirm_seed(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
         let (mut outcome, difference) = self.run_again(plan, first, is_repeated);
         if outcome.verdict() == Verdict::Invalid && outcome.stops > PROVED_SEED_STOPS_MAX {
             outcome.findings.add_remarks([format!(
-                "a soak proves no cause in a run of more than {PROVED_SEED_STOPS_MAX} system calls; `squall shrink` and `squall run` do"
+                "a soak skips counterfactual runs for a run of more than {PROVED_SEED_STOPS_MAX} \
+                 system calls; use `squall shrink` or `squall run` to find the cause"
             )]);
             return (outcome, difference);
         }
@@ -227,7 +230,8 @@ impl Experiment {
         confirm(&|context| self.execute_in(plan, context), options, first, is_repeated)
     }
 
-    /// Confirms a run that has used snapshots. If the run from the boot differs, only that one counts.
+    /// Confirms a run that used snapshots by rerunning it from boot. If the two differ, the run from boot is
+    /// authoritative.
     fn confirm_from_boot(&self, plan: &RunSpec, mut resumed: RunResult) -> ConfirmedRun {
         let has_failed = resumed.verdict() == Verdict::Invalid;
         let booted = if has_failed { self.execute_traced(plan) } else { self.execute(plan) };
@@ -235,41 +239,41 @@ impl Experiment {
             return (booted, None);
         }
         if !booted.is_repeatable || !resumed.is_repeatable {
-            // A failure that may not repeat is still a failure.
+            // A failure still counts even if it may not be reproducible.
             if has_failed && booted.verdict() != Verdict::Invalid {
                 resumed.findings.add_remarks([
-                    "this run has used a snapshot, and no run from the boot could repeat it".into(),
+                    "this run used a snapshot and could not be reproduced from boot".into(),
                 ]);
                 return (resumed, None);
             }
             return self.run_again(plan, booted, false);
         }
         self.give_up_snapshots(plan);
-        // The servers may differ from run to run without any snapshot.
+        // The servers may be nondeterministic even without snapshots.
         let (mut outcome, difference) = self.run_again(plan, booted, true);
         outcome.findings.add_remarks([
-            "the run from a snapshot differed from this one, which has booted the servers".into(),
+            "the run from a snapshot differed from this one, which booted the servers".into(),
         ]);
         (outcome, difference)
     }
 
-    /// Lets all further runs boot the servers, because a plan has given another run from a snapshot.
+    /// Disables snapshots for all later runs, because `plan` behaved differently when resumed from a snapshot.
     pub(crate) fn give_up_snapshots(&self, plan: &RunSpec) {
-        let reason = format!("seed {} gave another run from a snapshot than from the boot", plan.seed);
+        let reason = format!("seed {} ran differently from a snapshot than from boot", plan.seed);
         self.system.subject.runner().give_up_snapshots(&reason);
     }
 
-    /// Looks for the proof of the cause of a recorded failure in further runs, and adds it to the outcome.
+    /// Performs counterfactual runs to confirm the cause of a traced failure, and stores the result in `outcome`.
     #[doc(hidden)]
     pub fn prove(&self, plan: &RunSpec, outcome: &mut RunResult) {
         outcome.proof = prove(plan, outcome, &|plan| self.execute_variation(plan));
     }
 }
 
-/// Checks that every step of a script has an id of its own, and no endless pause. With a repeated id two operations would
-/// write the same element, and the verdict on a correct cluster would be invalid.
+/// Checks that every script step has a unique id and a bounded pause. With a duplicate id, two operations would write
+/// the same element and cause a false positive.
 fn check_steps(plan: &RunSpec) -> Result<(), ExperimentError> {
-    /// The first id that a script must not use: ids from here on belong to operations outside the script.
+    /// Ids from this value upward are reserved for operations outside the script.
     const ID_MAX: u32 = 1 << 30;
     let mut seen = BTreeSet::new();
     for (client, script) in plan.script.iter().enumerate() {
@@ -277,7 +281,7 @@ fn check_steps(plan: &RunSpec) -> Result<(), ExperimentError> {
             let problem = if scripted.id >= ID_MAX {
                 format!("id {} is too large; use one below {ID_MAX}", scripted.id)
             } else if !seen.insert(scripted.id) {
-                format!("id {} is used by an earlier step; give each step an id of its own", scripted.id)
+                format!("id {} is used by an earlier step; give each step a unique id", scripted.id)
             } else if u64::from(scripted.pause_ms) > limits::DURATION_MS_MAX {
                 format!("pause_ms is {}; it must be at most {}", scripted.pause_ms, limits::DURATION_MS_MAX)
             } else {

@@ -1,14 +1,14 @@
-//! Looks up what people select by name, and suggests the nearest name for an unknown one.
+//! Looks up user-supplied names, and suggests the closest match for an unknown name.
 
 use squall_engine::trial::Simulator;
 use squall_model::protocols::Mode;
 
 use super::MODES;
 
-/// The lowest similarity of two names at which one is suggested for the other.
+/// The minimum Jaro-Winkler similarity for a name to be suggested.
 const SIMILARITY_MIN: f64 = 0.7;
 
-/// The error for a name that does not exist, with advice for the user.
+/// The error returned for an unknown name, with a suggestion for the user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown {what} {name:?}; {}", advice(self))]
 pub struct UnknownName {
@@ -22,10 +22,10 @@ pub struct UnknownName {
     pub known: Vec<String>,
 }
 
-/// The kinds of things whose names `squall list` prints.
+/// The categories of names that `squall list` can print.
 const LISTED: [&str; 7] = ["mode", "workload", "bug", "scenario", "model", "format", "level"];
 
-/// Returns the suggestion, and the command that lists all names. A short list of names is returned directly.
+/// Formats the suggestion and the command that lists all valid names. A short list is printed inline instead.
 fn advice(UnknownName { what, suggestion, known, .. }: &UnknownName) -> String {
     let suggestion = suggestion.as_ref().map_or(String::new(), |name| format!("did you mean {name}? "));
     let others = if LISTED.contains(what) && known.len() > 3 {

@@ -1,7 +1,7 @@
 //! Named scenarios: short lists of faults that reveal one kind of bug quickly.
 //!
-//! Random faults of every kind rarely repeat the few faults that some bugs need. All scenarios stay inside the
-//! fault model, so that every run of a correct cluster is valid.
+//! Randomly mixed faults rarely produce the specific sequence that some bugs need. All scenarios stay within the fault
+//! model, so every run of a correct cluster is valid.
 
 use squall_model::protocols::ReadPath;
 
@@ -16,11 +16,11 @@ pub struct Scenario {
     pub name: &'static str,
     /// The description of the scenario that `squall list scenarios` prints.
     pub about: &'static str,
-    /// The mode of the cluster, if the command line selects none.
+    /// The cluster mode to use unless the command line specifies one.
     pub mode: Mode,
     /// The selection of random faults, for a scenario without a fixed list.
     pub nemesis: &'static str,
-    /// The fixed list of faults in words; empty if faults are random.
+    /// The fixed fault list in text plan syntax, or empty if faults are random.
     pub faults: &'static str,
     /// The protocol with which the cluster serves reads.
     pub reads: ReadPath,
@@ -97,7 +97,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "late-answers",
-        about: "the leader receives old answers while its own messages are lost: another leader takes over unnoticed",
+        about: "the leader receives stale replies while its own messages are lost: another leader takes over unnoticed",
         faults: LATE_ANSWERS,
         reads: ReadPath::ReadIndex,
         ..DEFAULT
@@ -111,9 +111,8 @@ pub const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-/// Messages to the leader are delayed more and more, but never so suddenly that the leader steps down. When the
-/// leader is cut off from its followers, the delayed answers still confirm its leadership while another leader is
-/// elected.
+/// Delays messages to the leader gradually, so that the leader does not step down. Once it is partitioned from its
+/// followers, the delayed replies keep confirming its leadership while another leader is elected.
 const LATE_ANSWERS: &str = "
     at 400ms: delay 150ms..160ms to leader only heartbeat-ack, heartbeat, accept, prepare, nack for 2.3s
     at 600ms: delay 150ms..160ms to leader only heartbeat-ack, heartbeat, accept, prepare, nack for 2.1s
@@ -154,7 +153,7 @@ mod tests {
         }
     }
 
-    /// Three times, the clock of the leader is set back while the leader is cut off from the other servers.
+    /// Sets the leader's clock back three times, each time while the leader is isolated from the other servers.
     const CLOCKS_SET_BACK: &str = "
         at 2s: clock-jump leader by -2000ms for 1s
         at 2s: isolate leader, clients reach all for 1s
@@ -164,7 +163,7 @@ mod tests {
         at 6s: isolate leader, clients reach all for 1s
     ";
 
-    /// Runs seeds until one is invalid. Returns whether that run left the fault model.
+    /// Runs seeds until one is invalid. Returns whether that run violated the fault model.
     fn stale_read(reads: &str, seeds: std::ops::Range<u64>) -> Option<bool> {
         let experiment = experiment(&format!("--workload register --reads {reads} --simulator event-loop"));
         seeds.into_iter().find_map(|seed| {
@@ -177,7 +176,7 @@ mod tests {
         })
     }
 
-    /// Only reads by lease depend on clocks.
+    /// Only lease reads depend on clocks.
     #[test]
     fn reads_by_lease_are_stale_when_clocks_jump_outside_the_fault_model() {
         assert_eq!(stale_read("lease", 0..80), Some(true));

@@ -1,7 +1,8 @@
-//! The system under test, which commands get as an argument: the built-in cluster, a user's Rust system, or programs.
+//! The system under test that is passed to each command: the built-in cluster, a user's Rust system, or external
+//! programs.
 //!
-//! Runs, soaks, shrinking and searches know a system only through [`TestedSystem`]. Where they treat systems differently,
-//! they ask for one of its [`Traits`].
+//! Runs, soaks, shrinking and searches access a system only through [`TestedSystem`]. System-specific behavior is
+//! controlled by its [`Traits`].
 
 use std::fmt;
 use std::path::PathBuf;
@@ -19,28 +20,28 @@ use squall_engine::trial::{
 use super::left_out::LeftOut;
 use super::{Experiment, ExperimentConfig, ExperimentError};
 
-/// A system under a workload. The steps of its plans are JSON values, so that all plans have one type.
+/// A system paired with a workload. Plan steps are JSON values, so all workloads share one plan type.
 pub trait Runner: fmt::Debug + Send + Sync {
-    /// Generates the plan that a seed stands for under these settings.
+    /// Generates the plan for `seed` with the given settings.
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec;
 
     /// Checks that the system can run a plan.
     ///
     /// # Errors
     ///
-    /// The first reason for which it cannot.
+    /// Returns the first problem that prevents the plan from running.
     fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError>;
 
-    /// Returns the names of the bugs that plans can switch on.
+    /// Returns the names of the planted bugs that a plan can enable.
     fn bugs(&self) -> &[String];
 
     /// Runs a plan that has passed [`check`](Self::check).
     fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult;
 
-    /// Lets all further runs begin without a snapshot, for this reason.
+    /// Disables snapshots for all later runs and records the reason.
     fn give_up_snapshots(&self, _reason: &str) {}
 
-    /// Checks that the system has what the selected faults need.
+    /// Checks that the system supports the selected faults.
     fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
         let Some(fault) = selection.named_server_faults().into_iter().next() else { return Ok(()) };
         Err(InvalidPlan::Contradiction(format!(
@@ -50,25 +51,25 @@ pub trait Runner: fmt::Debug + Send + Sync {
     }
 }
 
-/// A kind of system: how it runs plans, and which experiment the flags of a command select.
+/// A kind of system under test. Defines how plans run and how command-line flags map to an experiment.
 pub(super) trait Subject: fmt::Debug + Send + Sync {
-    /// Returns the part that generates, checks and runs plans.
+    /// Returns the runner that generates, validates and runs plans.
     fn runner(&self) -> &dyn Runner;
 
-    /// Returns true if the plans of this mode are for this system.
+    /// Returns true if this system can run plans of the given mode.
     fn has_mode(&self, mode: &SystemMode) -> bool;
 
-    /// Returns the options of runs for which none are requested.
+    /// Returns the default run options.
     fn options(&self) -> RunOptions;
 
     fn traits(&self) -> Traits;
 
-    /// Returns the rules that apply where a plan states none.
+    /// Returns the default rules for plans that do not specify any.
     fn rules(&self) -> SystemRules {
         SystemRules::default()
     }
 
-    /// Checks a configuration and creates its experiment on `system`, whose subject this is.
+    /// Validates a configuration and creates its experiment. `system` must be the wrapper around `self`.
     fn experiment(
         &self,
         system: &TestedSystem,
@@ -76,28 +77,28 @@ pub(super) trait Subject: fmt::Debug + Send + Sync {
     ) -> Result<Experiment, ExperimentError>;
 }
 
-/// The properties in which systems differ for the code that tests them.
+/// Properties of a system that affect how the pipeline tests it.
 #[derive(Clone, Copy, Debug)]
 pub struct Traits {
-    /// A slower simulator that gives the same runs. Single runs use it, and every stored failure is confirmed in it.
+    /// A slower simulator that produces identical runs. It is used for single runs and to confirm every stored failure.
     pub reference_simulator: Option<Simulator>,
-    /// True if a run takes long enough that searches must save runs.
+    /// True if runs are slow enough that searches must minimize their number.
     pub(crate) is_slow: bool,
-    /// True if the crate `squall` has the system's code: a plan alone is then a test, and the catalogues of planted bugs and
-    /// of protocol events apply.
+    /// True if the system's code is part of the `squall` crate. A plan is then a self-contained test, and the catalogs
+    /// of planted bugs and protocol events apply.
     pub is_in_squall: bool,
 }
 
-/// A system under test, with the names by which results refer to it.
+/// A system under test, with the command line and build id that identify it in results.
 #[derive(Clone, Debug)]
 pub struct TestedSystem {
     pub(super) subject: Arc<dyn Subject>,
     invocation: Invocation,
-    /// The part of the build's identity that stands for the files of the system.
+    /// The part of the build id that is derived from the system's files.
     files_id: String,
     /// True for programs that run in real time.
     pub(super) is_in_real_time: bool,
-    /// The number of runs of this value and its clones, and their CPU time.
+    /// The run count and total CPU time, shared between all clones.
     pub(super) usage: Arc<Mutex<(u64, Duration)>>,
 }
 
@@ -118,17 +119,17 @@ impl TestedSystem {
         Self::new(super::built_in::BuiltIn)
     }
 
-    /// Returns true if the plans of this mode are for this system.
+    /// Returns true if this system can run plans of the given mode.
     pub(crate) fn has_mode(&self, mode: &SystemMode) -> bool {
         self.subject.has_mode(mode)
     }
 
-    /// Returns this system with the way in which commands name it, and the files that make a build of it.
+    /// Sets how commands refer to this system, and which files contribute to its build id.
     pub fn named(self, invocation: Invocation, files: &[PathBuf]) -> Self {
         Self { invocation, files_id: files_id(files), ..self }
     }
 
-    /// Returns this system as one whose programs run in real time, or not.
+    /// Sets whether the system's programs run in real time.
     #[cfg(feature = "programs")]
     pub(crate) fn in_real_time(self, is_in_real_time: bool) -> Self {
         Self { is_in_real_time, ..self }
@@ -139,7 +140,7 @@ impl TestedSystem {
         *self.usage.lock().expect("no panic while it is held")
     }
 
-    /// Returns true if the nodes are programs.
+    /// Returns true if the nodes are external programs.
     pub fn has_programs(&self) -> bool {
         [SystemMode::Servers, SystemMode::Maelstrom].iter().any(|mode| self.subject.has_mode(mode))
     }
@@ -148,7 +149,7 @@ impl TestedSystem {
         &self.invocation
     }
 
-    /// Returns the identity of the build of Squall and of the system.
+    /// Returns the combined build id of Squall and the system under test.
     pub fn build(&self) -> String {
         format!("{}{}", build_id(), self.files_id)
     }
@@ -157,17 +158,17 @@ impl TestedSystem {
         self.subject.traits()
     }
 
-    /// Gives a plan that was read from a file the rules of this system, where it states none. Plans of schema 1 never do.
+    /// Fills in this system's default rules where a loaded plan specifies none. Schema 1 plans never specify rules.
     pub(crate) fn add_rules_to(&self, plan: &mut RunSpec) {
         plan.config.rules = plan.config.rules.or(self.subject.rules());
     }
 
-    /// Returns the simulator of runs for which none is requested.
+    /// Returns the default simulator.
     pub fn simulator(&self) -> Simulator {
         self.subject.options().simulator
     }
 
-    /// Returns the names of the bugs that plans can switch on.
+    /// Returns the names of the planted bugs that a plan can enable.
     pub fn bugs(&self) -> &[String] {
         self.subject.runner().bugs()
     }
@@ -193,11 +194,11 @@ impl TestedSystem {
     #[cfg(not(feature = "built-in"))]
     fn for_other_mode(&self, mode: &SystemMode) -> Result<Self, InvalidPlan> {
         Err(InvalidPlan::Contradiction(format!(
-            "the plan is of mode {mode}, which is not that of your system"
+            "the plan is for mode {mode}, which does not match your system"
         )))
     }
 
-    /// Returns the experiment that can run a plan. A plan names its mode, so one of the built-in cluster always runs there.
+    /// Creates an experiment that can run `plan`. A plan with a built-in mode always runs on the built-in cluster.
     #[doc(hidden)]
     pub fn experiment_of(&self, plan: &RunSpec) -> Result<Experiment, ExperimentError> {
         let system = if self.has_mode(&plan.config.mode) {

@@ -1,10 +1,10 @@
-//! Experiments for the tests of this crate, from the flags of `squall run`.
+//! Test helpers that build experiments from `squall run` flags.
 
 use serde_json::{Value, json};
 
 use super::{Experiment, ExperimentConfig};
 
-/// Returns the configuration that these flags of `squall run` select.
+/// Parses `squall run` flags into a configuration.
 pub(crate) fn requested(flags: &str) -> ExperimentConfig {
     let mut fields = json!({ "bugs": [] });
     for flag in flags.split("--").skip(1) {
@@ -22,7 +22,7 @@ pub(crate) fn requested(flags: &str) -> ExperimentConfig {
     serde_json::from_value(fields).expect("known flags")
 }
 
-/// Returns the experiment that these flags of `squall run` select.
+/// Builds an experiment from `squall run` flags.
 pub(crate) fn experiment(flags: &str) -> Experiment {
     requested(flags).experiment().expect("possible")
 }

@@ -1,5 +1,5 @@
-//! A user's Rust system or programs as a system under test. They have one mode, such as `own-hosts` or `driven`, and one
-//! workload.
+//! A user's Rust system or programs as a system under test. Each has a single mode, such as `own-hosts` or `driven`,
+//! and a single workload.
 
 use std::fmt;
 use std::sync::Arc;
@@ -71,13 +71,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Send> Runner for TrialSubject<S, W> {
 }
 
 impl Experiment {
-    /// Returns the usual experiment of a user's system.
+    /// Creates the default experiment for a user's system.
     pub fn of_runner(runner: Arc<dyn Runner>, settings: SeedSettings, options: RunOptions) -> Self {
         Self::new(TestedSystem::new(UserSystem { runner, usual: settings.clone(), options }), settings)
     }
 }
 
-/// A user's system with the settings that flags change.
+/// A user's system with its default settings, which flags can override.
 #[derive(Debug)]
 struct UserSystem {
     runner: Arc<dyn Runner>,
@@ -86,9 +86,9 @@ struct UserSystem {
 }
 
 impl UserSystem {
-    /// Checks that no flag is given which would have no effect on this system.
+    /// Rejects flags that would have no effect on this system.
     fn reject_other_flags(&self, requested: &ExperimentConfig) -> Result<(), ExperimentError> {
-        // Every field is named, so that a new flag cannot be ignored unnoticed.
+        // Destructure every field, so that a new flag cannot be silently ignored.
         let ExperimentConfig {
             mode,
             workload,
@@ -110,7 +110,7 @@ impl UserSystem {
         if let Some(mode) = mode.as_ref().filter(|mode| *mode != usual.mode.name()) {
             return Err(UnknownName::new("mode of your system", mode, &[usual.mode.name()]).into());
         }
-        // Programs get their workload when they are created. A test has only its own.
+        // The workload for programs is chosen when they are set up. A Rust test supports only the workload it defines.
         if let Some(name) = workload.as_ref().filter(|name| {
             usual.mode.traits().is_of_a_test && WorkloadChoice::parse(name).name != usual.workload
         }) {
@@ -165,7 +165,7 @@ impl Subject for UserSystem {
         let mut experiment = Experiment::new(system.clone(), self.usual.clone());
         let SeedSettings { config, nemesis, steps_per_client: steps, open, .. } = &mut experiment.settings;
         open.clients &= requested.clients.is_none();
-        // A number of operations and a list of faults are made for the usual duration.
+        // An explicit operation count or fault list assumes the default duration.
         open.duration &=
             requested.duration_ms.is_none() && requested.operations.is_none() && requested.plan.is_none();
         config.nodes = requested.nodes.unwrap_or(config.nodes);
@@ -199,7 +199,7 @@ impl Subject for UserSystem {
         }
         experiment.options.until_breach = requested.until_breach;
         if requested.nodes.is_some() {
-            // Only the system knows which sizes it can have.
+            // Only the system itself can validate its cluster size.
             experiment.for_spec(&experiment.spec(0))?;
         }
         Ok(experiment)

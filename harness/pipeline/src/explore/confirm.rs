@@ -1,4 +1,4 @@
-//! Turns a schedule that breaks a rule into a plan, and runs the plan in the simulators to confirm it.
+//! Converts a counterexample schedule into a plan, and confirms the violation by running the plan in the simulators.
 
 use std::collections::BTreeMap;
 
@@ -19,24 +19,24 @@ use squall_engine::trial::{RunResult, RunSpec};
 use super::origin::{Origin, client_events, set_schedule};
 use super::timing::{impossible_timers, time_steps};
 
-/// The number of plans that are tried for an explanation. A schedule leaves two things to chance, and each plan draws them anew: the
-/// record that is damaged, and the timers after the last step, on which a hang can depend.
+/// The number of plans tried per counterexample. Each plan resamples the two things that a schedule does not fix: which
+/// record is corrupted, and the timers after the last step, on which a hang can depend.
 const ATTEMPTS: u32 = 60;
-/// The time by which each of these plans ends its schedule later than the one before, in milliseconds.
+/// How much later each attempt ends its schedule than the previous attempt, in milliseconds.
 const ATTEMPT_MS: u64 = 7;
 
-/// A schedule that breaks the same rule in a simulated run.
+/// A counterexample whose violation was reproduced in a simulated run.
 #[derive(Clone, Debug)]
 pub struct Confirmed {
     /// The plan of the run.
     pub plan: ClusterPlan,
     /// The outcome of the run, with every message recorded.
     pub outcome: Outcome,
-    /// The timers that fire too early or too late for ordinary clocks; empty if the schedule can happen by itself.
+    /// Timers that fire earlier or later than normal clocks allow. Empty if the schedule needs no clock faults.
     pub impossible_timers: Vec<String>,
 }
 
-/// Returns true if a run breaks the rule.
+/// Returns true if the run violates `rule`.
 fn shows(outcome: &RunResult, rule: &str) -> bool {
     outcome.findings.violations().any(|violation| match rule {
         "not linearizable" => outcome.checks.iter().any(|check| check.verdict == Verdict::Invalid),
@@ -45,7 +45,7 @@ fn shows(outcome: &RunResult, rule: &str) -> bool {
     })
 }
 
-/// Runs the schedule of an explanation in both simulators. Returns `None` unless both runs break the same rule.
+/// Runs a counterexample schedule in both simulators. Returns `None` unless both runs violate the same rule.
 pub fn confirm(origin: &Origin, story: &Story) -> Option<Confirmed> {
     let (experiment, plan, first) = repeat(origin, story)?;
     let outcome = experiment.with_simulator(Simulator::Turmoil).execute_traced(&plan);
@@ -56,7 +56,7 @@ pub fn confirm(origin: &Origin, story: &Story) -> Option<Confirmed> {
     })
 }
 
-/// Returns a plan that follows an explanation and breaks its rule in the event loop, with its experiment and its outcome.
+/// Finds a plan that reproduces a counterexample in the event loop. Returns it with its experiment and result.
 pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, RunSpec, RunResult)> {
     let has_damage = story.steps.iter().any(|step| step.cause == Cause::Crash(DiskAfterCrash::Damaged));
     (0..if story.is_hang() || has_damage { ATTEMPTS } else { 1 }).find_map(|attempt| {
@@ -67,16 +67,16 @@ pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, RunS
     })
 }
 
-/// Returns the plan of the run up to the origin, which goes on with the steps of an explanation.
+/// Builds a plan that runs up to the starting state and then follows the counterexample's steps.
 fn plan(origin: &Origin, story: &Story, attempt: u32) -> RunSpec {
     let mut plan = origin.plan.clone();
-    // A restart, a sync of the disk and a message fit between two steps.
+    // Leave enough time between steps for a restart, an fsync and a message.
     let (settled, step_ms) = (plan.scheduled_ms(), plan.config.sync_max_ms + 4);
     let times: Vec<u64> = time_steps(story, step_ms).into_iter().map(|ms| settled.end + ms).collect();
     let until_ms = times.last().unwrap_or(&settled.end) + step_ms + u64::from(attempt) * ATTEMPT_MS;
     let mut events = Vec::new();
     let mut further: Vec<_> = origin.script.iter().map(|client| client.steps.iter()).collect();
-    // The time of the last answer to each client, from which the pause before its next operation counts.
+    // The time of each client's last response, where the pause before its next operation starts.
     let mut answered: BTreeMap<usize, u64> = client_events(&origin.plan, &origin.outcome, false).collect();
     for (at_ms, step) in times.into_iter().zip(&story.steps) {
         let client = step.node.0.checked_sub(NodeId::FIRST_CLIENT).map(|client| client as usize);

@@ -1,7 +1,7 @@
-//! Measures how soon random schedules find each planted bug.
+//! Measures how quickly random schedules find each planted bug.
 //!
-//! Several small clusters take turns: some bugs need lost disks, other operations, reads without the log, or five replicas.
-//! No cluster is chosen for a bug, so the time is that of a search which knows nothing about it.
+//! The search rotates through several small clusters, because some bugs need disk loss, different operations, reads
+//! that bypass the log, or five replicas. No cluster is tailored to a bug, so the result reflects a blind search.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
 use super::search::Exploring;
 use super::{ExploreSettings, Origin, OriginError, SmallCluster};
 
-/// A cluster that takes part in every hunt.
+/// One of the cluster configurations that every search tries.
 struct Setup {
     operations: &'static str,
     reads: Option<&'static str>,
-    /// The number of replicas in mode paxos.
+    /// The number of replicas in `paxos` mode.
     replicas: u32,
     loses_disks: bool,
     connections: u32,
@@ -32,7 +32,7 @@ const USUAL: Setup = Setup {
     connections: 1,
     compaction_slots: 1_000,
 };
-/// The clusters that take turns.
+/// The cluster configurations that a search rotates through.
 const SETUPS: [Setup; 5] = [
     USUAL,
     Setup { loses_disks: true, connections: 3, compaction_slots: 2, ..USUAL },
@@ -41,14 +41,14 @@ const SETUPS: [Setup; 5] = [
     Setup { operations: "append, append; append, append; append, read; append, read", ..USUAL },
 ];
 
-/// The result of a search by random schedules.
+/// The result of a random schedule search.
 #[derive(Clone, Debug)]
 pub struct RandomSearch {
     /// The CPU time of the search, in microseconds.
     pub cpu_us: u64,
-    /// The number of steps in all schedules.
+    /// The total number of steps across all schedules.
     pub steps: u64,
-    /// The shrunk schedule that breaks a rule, and the moment at which it begins.
+    /// The shrunk counterexample and its starting state.
     pub found: Option<(Origin, Story)>,
 }
 
@@ -68,12 +68,12 @@ impl Setup {
     }
 }
 
-/// Searches for a planted bug, or for a mistake in a cluster without bugs, until `budget` of CPU time or `steps_max`
-/// is used up.
+/// Searches for a planted bug, or for any violation if `bug` is `None`, until the CPU time `budget` or `steps_max` is
+/// exhausted.
 ///
 /// # Errors
 ///
-/// Returns an error if the mode cannot show the bug.
+/// Returns an error if the bug does not exist in this mode.
 pub fn hunt(
     bug: Option<Bug>,
     mode: Mode,

@@ -1,4 +1,5 @@
-//! Explores every schedule of a small system, instead of one per seed: of your own nodes, or of the built-in cluster.
+//! Model checking: explores every schedule of a small system instead of one per seed. Supports your own nodes and the
+//! built-in cluster.
 
 #[cfg(feature = "built-in")]
 mod confirm;

@@ -1,4 +1,4 @@
-//! The moments of a stored run at which a search can begin: one that the user names, or those around its faults.
+//! Chooses where in a stored run an exploration starts: at a user-specified point, or around the run's faults.
 
 use std::time::Duration;
 
@@ -15,40 +15,41 @@ use squall_engine::trial::{RunResult, RunSpec};
 use super::operations::parse_operations;
 use super::origin::{Origin, OriginError, chaos_ms, client_events, explorable, require};
 
-/// The number of a run's next operations that the search goes on with after a moment that the user names.
+/// How many of the run's remaining operations are explored after a user-specified starting point.
 const NEXT_OPERATIONS: usize = 2;
-/// The same number around faults. Random schedules do the work there, and they can afford more.
+/// How many remaining operations are explored when starting near a fault. These searches use random schedules, which
+/// can afford more operations.
 const NEXT_OPERATIONS_AROUND_FAULTS: usize = 6;
-/// The time before a fault at which a search begins, in milliseconds.
+/// How long before a fault an exploration starts, in milliseconds.
 const BEFORE_FAULT_MS: u64 = 10;
-/// The largest number of moments around faults.
+/// The maximum number of starting points around faults.
 const MOMENTS_MAX: usize = 6;
 
-/// A moment of a run.
+/// A point in a run at which an exploration can start.
 #[derive(Clone, Debug)]
 pub enum RunMoment {
-    /// A time since the start of the run, as its report shows it.
+    /// A time since the start of the run, as shown in its report.
     Time(Duration),
-    /// The moment after the first such event since the clients began.
+    /// Just after the first matching event that occurs once the clients have started.
     Event(Goal),
 }
 
-/// A run of the built-in cluster in which searches can begin.
+/// A recorded run of the built-in cluster from which explorations can start.
 #[derive(Clone, Debug)]
 pub struct RecordedRun {
     plan: RunSpec,
     outcome: RunResult,
-    /// The steps that the clients go on with, in place of those of the plan.
+    /// Client steps that replace the plan's remaining steps.
     script: Option<Vec<ClientScript<Value>>>,
 }
 
 impl RecordedRun {
-    /// Runs a plan. In a search, its clients finish their operations and go on with `operations`, or else with the next ones of
-    /// the plan.
+    /// Runs and records a plan. During an exploration, clients finish their in-flight operations and continue with
+    /// `operations`, or by default with the plan's next operations.
     ///
     /// # Errors
     ///
-    /// The reason why no search can begin in this run.
+    /// Returns an error if an exploration cannot start from this run.
     pub fn from_spec(plan: RunSpec, operations: Option<&str>) -> Result<Self, OriginError> {
         require(
             plan.schedule.is_none(),
@@ -67,14 +68,15 @@ impl RecordedRun {
             require(
                 known.iter().any(|known| name == known),
                 format!(
-                    "--ops cannot add {name} to a run of the workload {workload}; leave it out to go on with the run's own operations"
+                    "--ops cannot add {name} to a run of the workload {workload}; omit --ops to \
+                     continue with the run's own operations"
                 ),
             )?;
         }
         Ok(Self { plan, outcome, script })
     }
 
-    /// Adds the kinds of faults that the run has: disks that lose records, and clients that give up.
+    /// Enables the fault kinds that occur in this run: disks that lose records, and clients that give up.
     pub fn add_faults_to(&self, kinds: &mut FaultKinds) {
         let loses_records = |fault: &Disturbance| {
             matches!(
@@ -88,11 +90,11 @@ impl RecordedRun {
         }
     }
 
-    /// Returns the origin at a moment.
+    /// Returns the starting state at the given point in the run.
     ///
     /// # Errors
     ///
-    /// The reason why no search can begin there.
+    /// Returns an error if an exploration cannot start at that point.
     pub fn at(&self, moment: &RunMoment) -> Result<Origin, OriginError> {
         let began = chaos_ms(&self.outcome);
         let chaos = began..began + self.plan.config.duration_ms;
@@ -118,17 +120,17 @@ impl RecordedRun {
         let origin = self.origin((ms - began).max(1), false)?;
         require(
             origin.start.is_some(),
-            "the run has already broken an invariant at that moment; choose an earlier one",
+            "the run has already violated an invariant at that point; choose an earlier one",
         )?;
         Ok(origin)
     }
 
-    /// Returns the origins from which the failure of the run may be found again, the earliest first. These are the new
-    /// cluster, and the last moments before and after the beginning of a fault at which no rule was broken yet.
+    /// Returns starting states from which the run's failure might be rediscovered, earliest first: the fresh cluster,
+    /// and the latest points just before and after a fault starts at which no rule was violated yet.
     ///
     /// # Errors
     ///
-    /// The reason why no search can begin with the new cluster.
+    /// Returns an error if an exploration cannot start from the fresh cluster.
     pub fn around_faults(&self) -> Result<Vec<Origin>, OriginError> {
         let faults = self.outcome.faults.iter().filter(|fault| fault.withheld.is_none());
         let begins = faults.map(|fault| fault.start_us / 1_000 - chaos_ms(&self.outcome));
@@ -167,7 +169,7 @@ impl RecordedRun {
         Origin::new(past, from_ms, script)
     }
 
-    /// Lets two clients write and read at the end, as they do after the faults of a run. A shrunk plan often relies on that.
+    /// Appends writes and reads by two clients, mirroring a run's recovery phase. A shrunk plan often depends on them.
     fn add_closing_steps(&self, script: &mut [ClientScript<Value>]) {
         let write = match &*self.plan.config.workload {
             "append" | "kv" => "append",

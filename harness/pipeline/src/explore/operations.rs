@@ -1,6 +1,6 @@
-//! The operations of the clients, as a user writes them: `append, read; append`.
+//! Parses client operations written as `append, read; append`.
 //!
-//! They become steps of a workload, so that the same script can run in a simulation.
+//! The operations are converted to workload steps, so the same script can also run in a simulation.
 
 use serde_json::{Value, json};
 use squall_workloads::key_value::{Function, KeyValueStep};
@@ -14,20 +14,20 @@ const FUNCTIONS: [(&str, Function); 5] = [
     ("cas", Function::Cas),
     ("delete", Function::Delete),
 ];
-/// The largest number of operations of all clients together. Each one multiplies the number of schedules.
+/// The maximum total number of operations. Each operation multiplies the number of schedules.
 const OPERATIONS_MAX: usize = 12;
-/// The largest number of keys.
+/// The maximum number of keys.
 const KEYS_MAX: u32 = 5;
 
-/// The reason why a text names no operations.
+/// The error returned when a list of operations cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidOperations {
-    /// A word is not the name of an operation.
+    /// An operation name is unknown.
     #[error(
         "{0:?} is not an operation; use read, write, append, cas or delete, with the number of a key if there are several, such as read 1"
     )]
     Unknown(String),
-    /// The number of a key is too large.
+    /// A key number is too large.
     #[error("{0:?} names a key that does not exist; keys have the numbers 0 to {last}", last = KEYS_MAX - 1)]
     Key(String),
     /// There are too few or too many operations.
@@ -41,7 +41,7 @@ pub enum InvalidOperations {
 ///
 /// # Errors
 ///
-/// The first part of the text that is no operation.
+/// Returns an error for the first invalid operation.
 pub(super) fn parse_operations(text: &str) -> Result<Vec<ClientScript<Value>>, InvalidOperations> {
     let clients: Vec<Vec<&str>> = text
         .split(';')

@@ -1,7 +1,8 @@
-//! The moment at which all schedules begin. It is always a moment of a simulated run.
+//! The starting state of an exploration, which is always taken from a simulated run.
 //!
-//! The run gets a schedule without events, which holds back all messages and timers, and the cluster is copied at its end. A
-//! schedule that the search finds goes into the same plan. So the simulators repeat it from exactly the same state.
+//! The run is given an empty schedule that holds back all messages and timers, and the cluster is cloned when that
+//! schedule ends. A counterexample is inserted into the same plan, so the simulators replay it from exactly the same
+//! state.
 
 use std::time::Duration;
 
@@ -21,40 +22,40 @@ use squall_engine::trial::{RunResult, RunSettings, RunSpec};
 
 use super::operations::{InvalidOperations, parse_operations};
 
-/// The time in which servers usually finish their work, in milliseconds. It doubles while a slow disk needs more.
+/// How long to wait for the servers to become idle, in milliseconds. Doubled repeatedly if a slow disk needs longer.
 const SETTLE_MS: u64 = 20;
-/// The number of random keys that are tried for a start with the first server as leader.
+/// How many RNG keys to try in order to get a start in which the first server is the leader.
 const KEYS: u64 = 100;
 
-/// A cluster without a past, and the operations of its clients.
+/// A freshly started cluster and the operations of its clients.
 #[derive(Clone, Debug)]
 pub struct SmallCluster {
     /// The protocol of the cluster.
     pub mode: Mode,
-    /// The number of servers; `None` for the fewest that the mode usually has.
+    /// The number of servers, or `None` for the smallest typical cluster in this mode.
     pub nodes: Option<u32>,
     /// The operations of each client, such as `append, read; append`.
     pub operations: String,
-    /// The names of the planted bugs that are switched on.
+    /// The names of the planted bugs to enable.
     pub bugs: Vec<String>,
-    /// The name of the protocol for reads; `None` for reads through the log.
+    /// The name of the read protocol, or `None` to read through the log.
     pub reads: Option<String>,
-    /// The number of slots after which a replica takes a snapshot; `None` for the usual number.
+    /// The number of log slots after which a replica takes a snapshot, or `None` for the default.
     pub compaction_slots: Option<u64>,
-    /// True if each group of mode sharded has one replica instead of three.
+    /// Whether each group in `sharded` mode has one replica instead of three.
     pub unreplicated: bool,
 }
 
-/// The reason why a search cannot begin.
+/// The error returned when an exploration cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum OriginError {
     /// The cluster or the plan cannot run.
     #[error(transparent)]
     Experiment(#[from] ExperimentError),
-    /// The operations cannot be read.
+    /// The operations cannot be parsed.
     #[error(transparent)]
     Operations(#[from] InvalidOperations),
-    /// The run or the moment does not suit a search. The text has a remedy.
+    /// The run or the starting point cannot be explored. The message suggests a fix.
     #[error("{0}")]
     Unsuitable(String),
 }
@@ -63,22 +64,22 @@ pub(super) fn require(holds: bool, problem: impl Into<String>) -> Result<(), Ori
     if holds { Ok(()) } else { Err(OriginError::Unsuitable(problem.into())) }
 }
 
-/// The moment at which all schedules begin, and the operations that the clients go on with.
+/// The state from which all schedules start, and the operations that clients issue next.
 #[derive(Clone, Debug)]
 pub struct Origin {
-    /// The plan of the run up to this moment.
+    /// The plan that leads to this state.
     pub(super) plan: RunSpec,
-    /// The outcome of that run.
+    /// The result of running `plan`.
     pub(super) outcome: RunResult,
-    /// The further steps of each client.
+    /// The remaining steps of each client.
     pub(super) script: Vec<ClientScript<Value>>,
-    /// The cluster at this moment; `None` if the run has already broken an invariant.
+    /// The cluster state, or `None` if the run has already violated an invariant.
     pub(super) start: Option<ClusterStart>,
     pub(crate) released_config: ReleasedConfig,
 }
 
 impl SmallCluster {
-    /// Returns the usual cluster of a mode, without bugs.
+    /// Creates the default cluster for a mode, with no planted bugs.
     pub fn new(mode: Mode, operations: &str) -> Self {
         Self {
             mode,
@@ -91,11 +92,11 @@ impl SmallCluster {
         }
     }
 
-    /// Starts the cluster. Schedules begin when it has answered a first request and all servers agree.
+    /// Starts the cluster. Schedules begin once it has served a first request and all servers agree.
     ///
     /// # Errors
     ///
-    /// The first setting that is not possible.
+    /// Returns an error for the first invalid setting.
     pub fn start(&self) -> Result<Origin, OriginError> {
         let script = parse_operations(&self.operations)?;
         let steps = || script.iter().flat_map(|client| &client.steps);
@@ -125,7 +126,7 @@ impl SmallCluster {
             ..usual
         };
         plan.script.iter_mut().for_each(|client| client.steps.clear());
-        // Clients ask the first server first. If another one led, every operation would begin with a detour.
+        // Clients contact the first server first. With any other leader, every operation would start with a redirect.
         for key in 0..KEYS {
             plan.key = key;
             match run_until(&mut plan, 0)?.1.map(|situation| situation.servers) {
@@ -137,7 +138,7 @@ impl SmallCluster {
     }
 }
 
-/// Returns the experiment of a plan, if a search can begin in its run.
+/// Returns the experiment for a plan, or an error if its run cannot be explored.
 pub(super) fn explorable(plan: &RunSpec) -> Result<Experiment, OriginError> {
     require(
         plan.config.mode.protocol().is_some(),
@@ -146,21 +147,22 @@ pub(super) fn explorable(plan: &RunSpec) -> Result<Experiment, OriginError> {
     let (experiment, workload) = (TestedSystem::built_in().experiment_of(plan)?, &*plan.config.workload);
     require(
         plan.config.reads != ReadPath::Lease,
-        "leases depend on time, which this search leaves out; use `squall run --reads lease`",
+        "leases depend on time, which this search does not model; use `squall run --reads lease`",
     )?;
     require(
         !["mutex", "config"].contains(&workload),
-        format!("this search cannot judge the workload {workload}; use a run of another one"),
+        format!("this search cannot check the workload {workload}; use a run with another workload"),
     )?;
     Ok(experiment)
 }
 
-/// Lets a plan stand still at a time of its chaos phase. Returns the run so far, and the cluster unless a rule is broken.
+/// Runs a plan and freezes it `from_ms` into the chaos phase. Returns the run so far, plus the cluster state unless a
+/// rule was violated.
 fn run_until(plan: &mut RunSpec, from_ms: u64) -> Result<(RunResult, Option<Situation>), OriginError> {
     plan.minima = None;
     plan.faults.retain(|fault| fault.at_ms < from_ms);
     let mut settle_ms = SETTLE_MS;
-    // The bound on the length of a plan ends this loop.
+    // The limit on plan duration guarantees that this loop terminates.
     loop {
         set_schedule(plan, PlannedSchedule { from_ms, until_ms: from_ms + settle_ms, events: Vec::new() });
         let (cluster, workload) = cluster_and_workload(explorable(plan)?.settings());
@@ -172,7 +174,7 @@ fn run_until(plan: &mut RunSpec, from_ms: u64) -> Result<(RunResult, Option<Situ
     }
 }
 
-/// Gives a plan a schedule, and lets its chaos phase end half a second later, or with its last fault.
+/// Sets a plan's schedule. The chaos phase ends 500 ms after the schedule or with the last fault, whichever is later.
 pub(super) fn set_schedule(plan: &mut RunSpec, schedule: PlannedSchedule) {
     plan.config.duration_ms =
         plan.faults.iter().map(|fault| fault.end_ms()).fold(schedule.until_ms + 500, u64::max);
@@ -185,7 +187,7 @@ pub(super) fn chaos_ms(outcome: &RunResult) -> u64 {
     chaos.map_or(outcome.simulated_us, |(_, began)| *began) / 1_000
 }
 
-/// Iterates over the invocations of a run, or its completions: each with its client and its time in the chaos phase.
+/// Iterates over a run's invocations or completions, yielding the client and the time within the chaos phase.
 pub(super) fn client_events(
     plan: &RunSpec,
     outcome: &RunResult,
@@ -199,7 +201,7 @@ pub(super) fn client_events(
 }
 
 impl Origin {
-    /// Lets schedules begin at a time of a plan's chaos phase. The plan must have no operations from then on.
+    /// Creates a starting state `from_ms` into the chaos phase. The plan must have no operations after that time.
     pub(super) fn new(
         mut plan: RunSpec,
         from_ms: u64,
@@ -208,18 +210,19 @@ impl Origin {
         let clients = plan.script.len();
         require(
             script.len() <= clients,
-            format!("--ops names more clients than the run has; use at most {clients}"),
+            format!("--ops specifies more clients than the run has; use at most {clients}"),
         )?;
         script.resize_with(clients, || ClientScript { steps: Vec::new() });
         let (outcome, situation) = run_until(&mut plan, from_ms)?;
         let further = RunSpec { script, ..plan.clone() };
         let requests = cluster_and_workload(explorable(&further)?.settings()).1.requests(&further);
-        // Between the servers of a new cluster, only heartbeats are under way. They would multiply all worlds.
+        // In a fresh cluster, only heartbeats are in flight between servers. Keeping them would multiply the state
+        // space.
         let start =
             situation.map(|situation| ClusterStart::new(situation, requests, from_ms == 0)).transpose();
         let start = start.map_err(|why| {
             OriginError::Unsuitable(format!(
-                "the search cannot begin here: {why}; choose an earlier moment with --at, or a shrunk plan"
+                "the search cannot begin here: {why}; choose an earlier time with --at, or a shrunk plan"
             ))
         })?;
         Ok(Self { plan, outcome, script: further.script, start, released_config: ReleasedConfig::default() })
@@ -230,12 +233,12 @@ impl Origin {
         &self.plan.config
     }
 
-    /// Returns the further steps of each client.
+    /// Returns the remaining steps of each client.
     pub fn script(&self) -> &[ClientScript<Value>] {
         &self.script
     }
 
-    /// Returns the time of this moment in its run; `None` for a cluster without a past.
+    /// Returns the time of this state within its run, or `None` for a fresh cluster.
     pub fn time(&self) -> Option<Duration> {
         let ms = chaos_ms(&self.outcome) + self.plan.scheduled_ms().start;
         (!self.plan.begins_with_schedule()).then(|| Duration::from_millis(ms))

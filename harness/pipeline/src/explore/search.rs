@@ -1,7 +1,7 @@
 //! Explores every schedule of a small built-in cluster, instead of one per seed.
 //!
-//! First come random schedules, which reach deep and find most bugs within milliseconds. Then come all schedules, those
-//! with the fewest faults first. The code of the servers and clients is the same as in a simulated run.
+//! Random schedules run first: they reach deep states and find most bugs within milliseconds. An exhaustive search
+//! follows, in order of increasing fault count. Servers and clients run the same code as in a simulation.
 
 use std::collections::BTreeSet;
 
@@ -15,25 +15,25 @@ use super::confirm::repeat;
 use super::origin::Origin;
 use super::timing;
 
-/// The number of steps that are remembered during random schedules.
+/// The maximum number of steps cached while running random schedules.
 const WALK_STEPS_MAX: usize = 20_000;
-/// The shape of random schedules.
+/// The length and fault limits of a random schedule.
 const WALK: WalkLimits = WalkLimits { length: 300, faults: 120, duplicates: true };
 
-/// The number of random schedules that are tried for a clearer one after the first that breaks a rule.
+/// How many more random schedules to try after the first violation, in search of a clearer counterexample.
 const FURTHER_WALKS: u64 = 300;
-/// The number of schedules among them that are shrunk.
+/// The maximum number of additional counterexamples to shrink.
 const FURTHER_FINDS: usize = 20;
-/// The number of further steps that an explanation may have in exchange for one timer less outside its range.
+/// The penalty, in steps, for each out-of-range timer when counterexamples are ranked.
 const STEPS_PER_WRONG_CLOCK: usize = 3;
 
-/// The faults and the bounds of an exploration.
+/// The fault settings and limits of an exploration.
 #[derive(Clone, Debug, Default)]
 #[doc(hidden)]
 pub struct ExploreSettings {
-    /// The kinds of faults, and the goal.
+    /// The enabled fault kinds and the search goal.
     pub cluster: ClusterSettings,
-    /// The bounds of the search through all schedules.
+    /// The limits of the exhaustive search.
     pub limits: Limits,
     /// The number of random schedules.
     pub walks: u64,
@@ -45,19 +45,19 @@ pub struct ExploreSettings {
 #[derive(Clone, Copy, Debug)]
 #[doc(hidden)]
 pub enum ExploreProgress {
-    /// So many random schedules have ended.
+    /// The number of random schedules completed so far.
     Walks(u64),
-    /// All schedules are being tried.
+    /// The exhaustive search is running.
     Search(Progress),
 }
 
-/// The random schedules of an exploration.
+/// Statistics about the random schedules of an exploration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Walks {
     /// The number of schedules.
     pub schedules: u64,
-    /// The number of steps in them.
+    /// The total number of steps across all schedules.
     pub steps: u64,
 }
 
@@ -65,23 +65,23 @@ pub struct Walks {
 #[derive(Clone, Debug, Default)]
 #[doc(hidden)]
 pub struct Exploration {
-    /// The random schedules.
+    /// Statistics about the random schedules.
     pub walks: Walks,
-    /// The search through all schedules, if it has begun.
+    /// The result of the exhaustive search, if it was started.
     pub search: Option<Search>,
-    /// The schedule that breaks a rule, with as few steps as possible.
+    /// The counterexample, shrunk to as few steps as possible.
     pub found: Option<Story>,
-    /// True if some client got an answer. Otherwise the result says nothing.
+    /// True if at least one client received a response. Otherwise the result is vacuous.
     pub has_answered: bool,
-    /// The kinds of events that some schedule has reached.
+    /// The event kinds reached by at least one schedule.
     pub reached: BTreeSet<&'static str>,
     /// The number of steps that ran the code of a server or client.
     pub steps_computed: usize,
-    /// The fields of nodes with the most different values, if the search reached a bound.
+    /// The node fields with the most distinct values, reported if the search hit a limit.
     pub most_different_fields: Option<String>,
 }
 
-/// Explores a cluster. `goes_on` is asked again and again, and ends the exploration by returning false.
+/// Explores a cluster. `goes_on` is polled periodically and stops the exploration by returning false.
 #[doc(hidden)]
 pub fn explore(
     origin: &Origin,
@@ -118,12 +118,12 @@ pub fn explore(
     exploring.result
 }
 
-/// Returns the first of some moments from which a few random schedules break a rule, or else the last one. The earlier the
-/// moment, the less of the run is needed to understand the failure.
+/// Returns the first starting state from which a few random schedules find a violation, or else the last state. The
+/// earlier the state, the less of the run is needed to understand the failure.
 ///
 /// # Panics
 ///
-/// If there is no moment.
+/// Panics if `origins` is empty.
 #[doc(hidden)]
 pub fn earliest_failing(
     mut origins: Vec<Origin>,
@@ -138,7 +138,7 @@ pub fn earliest_failing(
     origins.into_iter().find(fails).unwrap_or(last)
 }
 
-/// An exploration under way.
+/// An exploration in progress.
 pub(super) struct Exploring {
     explorer: Box<dyn ClusterExplorer>,
     walk: WalkLimits,
@@ -146,7 +146,7 @@ pub(super) struct Exploring {
 }
 
 impl Exploring {
-    /// Begins an exploration. The error is an explanation without steps, if the cluster breaks a rule while it starts.
+    /// Starts an exploration. If the cluster violates a rule during startup, the error is an explanation with no steps.
     pub(super) fn new(origin: &Origin, settings: &ExploreSettings) -> Result<Self, Story> {
         let Some(start) = &origin.start else {
             let violation =
@@ -158,12 +158,12 @@ impl Exploring {
         Ok(Self { explorer: start.explorer(&settings.cluster), walk, result: Exploration::default() })
     }
 
-    /// Runs the next random schedule, and returns it if it breaks a rule.
+    /// Runs the next random schedule and returns it if it violates a rule.
     pub(super) fn walk(&mut self) -> Option<Counterexample> {
         if self.explorer.steps_computed() > WALK_STEPS_MAX {
             self.forget();
         }
-        // Software with a bug may panic, which is a result and no message for the terminal.
+        // Buggy code may panic. Record the panic as a result instead of printing it.
         let _recorder = PanicRecorder::start();
         let walk = self.explorer.walk(self.result.walks.schedules, self.walk);
         self.result.walks.schedules += 1;
@@ -171,8 +171,8 @@ impl Exploring {
         walk.breach
     }
 
-    /// Shrinks a schedule, and looks for a clearer one among further random ones: with fewer steps, and possible with ordinary
-    /// clocks.
+    /// Shrinks a counterexample, then tries more random schedules for a clearer one that has fewer steps and is
+    /// possible with normal clocks.
     pub(super) fn clearest(
         &mut self,
         origin: &Origin,
@@ -190,7 +190,7 @@ impl Exploring {
             story.steps.len() + STEPS_PER_WRONG_CLOCK * timing::impossible_timers(story).len()
         };
         stories.sort_by_cached_key(cost);
-        // Some hangs also need rare luck after their last step. Those that need none are better examples.
+        // Some hangs also depend on unlikely timing after their last step. Prefer those that do not.
         let clear = stories.iter().position(|story| !story.is_hang() || repeat(origin, story).is_some());
         stories.swap_remove(clear.unwrap_or(0))
     }
@@ -201,7 +201,7 @@ impl Exploring {
         self.explorer.story(&shrunk)
     }
 
-    /// Adds what the known steps have reached to the result, and frees their memory.
+    /// Merges the coverage of the cached steps into the result, then clears the cache.
     fn forget(&mut self) {
         self.result.steps_computed += self.explorer.steps_computed();
         for fact in self.explorer.facts() {

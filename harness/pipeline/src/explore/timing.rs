@@ -1,8 +1,8 @@
-//! Gives each step of a schedule a time, so that timers fire within their ranges.
+//! Assigns a time to each step of a schedule so that timers fire within their timeout ranges.
 //!
-//! The order of the steps is given; each takes a few milliseconds. A timer that fires must do so within its range after it
-//! was armed. One that does not fire must be able to wait until it is armed again or cancelled. These are differences of
-//! two times with a bound, so the earliest solution is found by raising times until nothing is too early.
+//! The step order is fixed, and each step takes a few milliseconds. A timer that fires must do so within its range
+//! after being armed. A timer that does not fire must not expire before it is rearmed or cancelled. This is a system of
+//! difference constraints, and its earliest solution is found by raising times until every constraint holds.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -10,8 +10,8 @@ use std::ops::RangeInclusive;
 use squall_explore::{Cause, Story};
 use squall_model::node::{Micros, NodeId};
 
-/// The condition that one moment comes at least so many milliseconds after another. Moment 0 is the start of the schedule,
-/// and moment `n` its `n`-th step.
+/// A constraint that one time point comes at least `ms` milliseconds after another. Point 0 is the start of the
+/// schedule, and point `n` is its `n`-th step.
 #[derive(Clone, Copy, Debug)]
 struct NotBefore {
     moment: usize,
@@ -19,7 +19,7 @@ struct NotBefore {
     ms: i64,
 }
 
-/// Returns the earliest times that satisfy all conditions; `None` if they contradict each other.
+/// Returns the earliest times that satisfy all constraints, or `None` if they are unsatisfiable.
 fn earliest(moments: usize, conditions: &[NotBefore]) -> Option<Vec<i64>> {
     let mut times = vec![0; moments];
     for _ in 0..=moments {
@@ -38,14 +38,14 @@ fn earliest(moments: usize, conditions: &[NotBefore]) -> Option<Vec<i64>> {
     None
 }
 
-/// An armed timer: the moment of its arming and its range.
+/// An armed timer: the step at which it was armed, and its timeout range.
 type Armed = (usize, RangeInclusive<Micros>);
 
 fn ms(time: Micros) -> i64 {
     i64::try_from(time.0 / 1_000).expect("timeouts are short")
 }
 
-/// Returns the conditions of all timers, each with the name of its timer.
+/// Returns the timing constraints of each timer, paired with the timer's name.
 fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
     let mut armed: BTreeMap<(NodeId, String), Armed> = BTreeMap::new();
     for (node, timer, range) in &story.armed_before {
@@ -53,7 +53,7 @@ fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
     }
     let mut conditions = Vec::new();
     let name = |(node, timer): &(NodeId, String)| format!("{timer} of {node}");
-    // A timer that has not fired by a moment has lasted at least until then.
+    // If a timer has not fired by some step, its timeout must reach at least that far.
     let lasts =
         |(begun, range): &Armed, moment| NotBefore { moment: *begun, after: moment, ms: -ms(*range.end()) };
     for (moment, step) in (1..).zip(&story.steps) {
@@ -78,13 +78,12 @@ fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
                 armed.insert(timer, (moment, range.clone()));
             }
         }
-        // Firing would change nothing, so it does not matter when it happens.
-        // The same holds for a client, which repeats its request.
+        // Ignore timers whose firing changes nothing, and client timers, which only retry a request.
         armed.retain(|(node, timer), _| {
             !node.is_client() && (*node != step.node || !step.idle_timers.contains(timer))
         });
     }
-    // After the last step of its server a timer may fire, because the messages that it causes can be lost.
+    // A timer may fire after its server's last step, because the resulting messages can be lost.
     for (timer, own) in &armed {
         let last = story.steps.iter().rposition(|step| step.node == timer.0);
         conditions.extend(last.map(|index| (name(timer), vec![lasts(own, index + 1)])));
@@ -92,8 +91,8 @@ fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
     conditions
 }
 
-/// Returns the earliest times of an explanation's moments if each step takes `step_ms`. Timers for which there are none are named,
-/// and their ranges are ignored.
+/// Returns the earliest time of each step, assuming that a step takes `step_ms`. Timers with unsatisfiable constraints
+/// are ignored, and their names are returned too.
 fn solve(story: &Story, step_ms: i64) -> (Vec<i64>, Vec<String>) {
     let moments = story.steps.len() + 1;
     let mut conditions: Vec<NotBefore> =

@@ -1,9 +1,9 @@
-//! Faults that fall on steps of the protocol, starting with the steps on which the fewest faults have fallen.
+//! Targets faults at protocol steps, starting with the steps that have been targeted least often.
 //!
-//! Most bugs of recovery need a crash between two steps that are one message or one sync apart. Drawn plans rarely hit them.
-//! A search that goes through all events and moments in turn has a fault at each of them after a few dozen plans (Gunawi et
-//! al., "FATE and DESTINI: A framework for cloud recovery testing", NSDI 2011). Some crashes fall while messages are sent,
-//! and some strike another server that takes part in the step.
+//! Most recovery bugs need a crash between two steps that are one message or one fsync apart, which random plans rarely
+//! hit. Cycling through all events and trigger phases covers each of them within a few dozen plans (Gunawi et al.,
+//! "FATE and DESTINI: A framework for cloud recovery testing", NSDI 2011). Some crashes occur while messages are being
+//! sent, and some target another participant in the step.
 
 use std::collections::BTreeSet;
 
@@ -15,40 +15,40 @@ use squall_engine::nemesis::{
 };
 use squall_engine::nemesis::{Cue, PlannedDisturbance};
 
-/// The greatest duration of an aimed fault, in milliseconds.
+/// The maximum duration of a targeted fault, in milliseconds.
 const FAULT_MS_MAX: u64 = 600;
-/// An aimed fault lasts at most the chaos phase divided by this number.
+/// A targeted fault lasts at most the chaos phase's duration divided by this number.
 const FAULT_FRACTION: u64 = 16;
-/// The probability that an aimed fault is a single crash, in parts per million.
+/// The probability that a targeted fault is a single crash, in parts per million.
 const CRASH_PPM: u32 = 600_000;
-/// The probability that a crash follows lost messages of the same server, in parts per million. The remaining faults are
-/// cuts and pauses.
+/// The probability that a server loses outgoing messages and then crashes, in parts per million. The remaining faults
+/// are partitions and pauses.
 const HALF_SENT_PPM: u32 = 200_000;
-/// The probability that a fault strikes another server that takes part in the step, in parts per million.
+/// The probability that a fault targets another participant in the step, in parts per million.
 const OTHER_PPM: u32 = 400_000;
-/// A fault at a rare event strikes at most at its third occurrence.
+/// A fault triggered by a rare event fires no later than the event's third occurrence.
 const NTH_RARE_MAX: u64 = 3;
-/// A fault at a frequent event strikes at most at its sixtieth occurrence.
+/// A fault triggered by a frequent event fires no later than the event's 60th occurrence.
 const NTH_FREQUENT_MAX: u64 = 60;
 
-/// The events that every server shows, each with true if it is rare.
+/// The events that every server emits, each paired with whether it is rare.
 const SERVER_EVENTS: [(&str, bool); 3] =
     [("sync-begun", false), ("reply-during-sync", true), ("renamed", true)];
 
-/// A step of the protocol: the name of an event, true if the event is rare, and a moment of it.
+/// A protocol step: the event name, whether the event is rare, and the trigger phase.
 type ProtocolStep = (&'static str, bool, Moment);
 
-/// The steps of a protocol at which faults are aimed, each once before any is repeated.
+/// The protocol steps to target with faults. Every step is targeted once before any is repeated.
 #[derive(Clone, Debug)]
 pub(super) struct Aims {
     steps: BTreeSet<ProtocolStep>,
-    /// The steps that have no fault in this round yet, sorted.
+    /// The steps not yet targeted in this round, sorted.
     left: Vec<ProtocolStep>,
 }
 
 impl Aims {
-    /// Lists the steps of the protocol of a cluster. They include the start of a server, where recovery begins. Software
-    /// that reports no events has no steps, but a server has those of its disk.
+    /// Lists a cluster's protocol steps, including server startup, where recovery begins. Software that reports no
+    /// events has no steps, except that servers always have disk events.
     pub(super) fn new(topology: &Topology) -> Self {
         let moments = [Moment::After, Moment::BeforeSync, Moment::BeforeSend];
         let start = (!topology.events().is_empty()).then_some(("booted", true));
@@ -59,7 +59,7 @@ impl Aims {
         Self { steps: events.flat_map(steps_of).chain(of_disks).collect(), left: Vec::new() }
     }
 
-    /// Draws one or two faults at one of the steps with the fewest faults so far.
+    /// Generates one or two faults at one of the least-targeted steps.
     pub(super) fn faults(&mut self, topology: &Topology, draw: &mut Draw) -> Vec<PlannedDisturbance> {
         if self.steps.is_empty() {
             return Vec::new();
@@ -69,7 +69,7 @@ impl Aims {
         }
         let (event, is_rare, moment) = self.left.remove(draw.index(self.left.len()));
         let nth_max = if is_rare { NTH_RARE_MAX } else { NTH_FREQUENT_MAX };
-        // The smaller of two draws: an early fault leaves time for its consequences.
+        // Take the smaller of two samples, because an early fault leaves time for its effects to show.
         let nth = u32::try_from(draw.range(1..=nth_max).min(draw.range(1..=nth_max))).expect("below 61");
         let for_ms = draw.range(1..=FAULT_MS_MAX.min(topology.horizon_ms / FAULT_FRACTION).max(1));
         let at_ms = draw.range(0..=topology.horizon_ms.saturating_sub(for_ms) / 2);
@@ -92,7 +92,8 @@ impl Aims {
     }
 }
 
-/// Draws the server that a fault strikes: the one whose event it is or, in a sharded cluster, another one that takes part.
+/// Chooses the fault's target: the server that emitted the event or, in a sharded cluster, possibly another
+/// participant.
 fn draw_target(mode: Mode, draw: &mut Draw) -> Target {
     let is_other = mode == Mode::Sharded && draw.chance(OTHER_PPM);
     if is_other { Target::Role { role: *draw.pick(&PARTIES), group: None } } else { Target::Actor }

@@ -1,10 +1,10 @@
-//! Guided search for failures: plans that reached new coverage are kept and mutated.
+//! Coverage-guided search: plans that reach new coverage are added to a corpus and mutated.
 //!
-//! This is greybox fuzzing (Zalewski, "american fuzzy lop", 2013; Böhme et al., "Coverage-based greybox fuzzing as Markov
-//! chain", 2016) on plans of faults. New coverage is an event that never happened during a fault of the same family, or an
-//! abstract state in which the cluster never was. Mutated plans also get faults at the steps of the protocol in turn. A
-//! quarter of the plans are drawn from seeds without changes, so that the search cannot get stuck. The search depends only
-//! on the experiment and its first seed, not on the number of threads.
+//! This is greybox fuzzing (Zalewski, "american fuzzy lop", 2013; Böhme et al., "Coverage-based greybox fuzzing as
+//! Markov chain", 2016) applied to fault plans. New coverage is a new combination of event and active fault family, or
+//! a new abstract cluster state. Mutated plans also receive faults that cycle through the protocol steps. A quarter of
+//! the plans are generated directly from seeds, so that the search cannot get stuck. The search depends only on the
+//! experiment and the first seed, not on the thread count.
 
 mod aim;
 mod mutate;
@@ -30,16 +30,16 @@ use squall_engine::trial::{RunResult, RunSpec};
 #[doc(hidden)]
 pub use crate::compat::{names::in_guided::*, soaks::Candidate};
 
-/// The number of plans that are made before the coverage of their runs is taken into account.
+/// The number of plans generated between coverage updates.
 pub const BATCH: usize = 8;
-/// The largest number of kept plans. If there are more, the one that was mutated most often is dropped.
+/// The maximum corpus size. When it is exceeded, the most frequently mutated plan is evicted.
 const CORPUS_MAX: usize = 512;
-/// The share of plans that are mutated instead of drawn from a seed, in parts per million.
+/// The fraction of plans that are mutated rather than generated from a seed, in parts per million.
 const MUTATED_PPM: u32 = 750_000;
-/// The number of steps of the protocol at which faults are added to a mutated plan.
+/// How many protocol steps are targeted with extra faults in a mutated plan.
 const AIMED: RangeInclusive<u64> = 4..=16;
 
-/// A kept plan, which reached new coverage.
+/// A plan that is kept in the corpus because it reached new coverage.
 #[derive(Clone, Debug)]
 struct CorpusEntry {
     plan: RunSpec,
@@ -49,19 +49,19 @@ struct CorpusEntry {
     children: u64,
 }
 
-/// A plan that the search made and that is to be run.
+/// A plan that the guided search has generated but not yet run.
 #[derive(Clone, Debug)]
 pub struct GuidedPlan {
     /// The plan to run.
     pub plan: RunSpec,
-    /// True if the plan was mutated, false if it was drawn from a seed.
+    /// True if the plan was mutated, false if it was generated from a seed.
     pub is_changed: bool,
 }
 
 /// The coverage of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunCoverage {
-    /// The events of the run, by family of the faults during which they happened.
+    /// The run's events, grouped by the fault family that was active at the time.
     pub reached: ReachedEvents,
     /// Hashes of abstract states that no run of an earlier batch had reached.
     pub states: Vec<u64>,
@@ -70,13 +70,13 @@ pub struct RunCoverage {
 /// The result of one run. An interrupted search is restored from these results without running its plans again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuidedRun {
-    /// The number of runs before this one.
+    /// The zero-based index of the run within the search.
     pub number: u64,
     /// The verdict of the run.
     pub verdict: Verdict,
     /// The digest of all events in the run.
     pub digest: String,
-    /// True if the plan was mutated, false if it was drawn from a seed.
+    /// True if the plan was mutated, false if it was generated from a seed.
     pub is_changed: bool,
     /// The wall time of the run, in milliseconds.
     pub elapsed_ms: u64,
@@ -85,13 +85,13 @@ pub struct GuidedRun {
     pub coverage: RunCoverage,
 }
 
-/// A guided search: the kept plans, the coverage of all runs, and the random decisions.
+/// The state of a guided search: the corpus, the accumulated coverage and the source of randomness.
 #[derive(Clone, Debug)]
 pub struct GuidedSearch {
     experiment: Experiment,
     decide: Decide,
     seed_first: u64,
-    /// The number of plans that the search has made so far.
+    /// The number of plans generated so far.
     made: u64,
     corpus: Vec<CorpusEntry>,
     covered: CoverageTable,
@@ -101,7 +101,7 @@ pub struct GuidedSearch {
 }
 
 impl GuidedSearch {
-    /// Creates a search without any runs. Plans that are not mutated are drawn from the seeds from `seed_first` on.
+    /// Creates an empty search. Unmutated plans are generated from consecutive seeds starting at `seed_first`.
     pub fn new(experiment: Experiment, seed_first: u64) -> Self {
         Self {
             covered: CoverageTable::new(experiment.mode()),
@@ -115,7 +115,7 @@ impl GuidedSearch {
         }
     }
 
-    /// Makes the next [`BATCH`] plans.
+    /// Generates the next [`BATCH`] plans.
     pub fn next_plans(&mut self) -> Vec<GuidedPlan> {
         (0..BATCH).map(|_| self.candidate()).collect()
     }
@@ -139,12 +139,12 @@ impl GuidedSearch {
         }
     }
 
-    /// Picks a kept plan to mutate, and another from which it may take faults. `None` if no plan is kept yet.
+    /// Picks a corpus plan to mutate and a second one to borrow faults from. Returns `None` if the corpus is empty.
     fn parents(&mut self, draw: &mut Draw) -> Option<(usize, usize)> {
         if self.corpus.is_empty() {
             return None;
         }
-        // Of three random plans, the one that was mutated least; among equals, the one with the most new coverage.
+        // Pick the least-mutated of three random plans, breaking ties by the most new coverage.
         let order = |at: &usize| (self.corpus[*at].children, usize::MAX - self.corpus[*at].news, *at);
         let picks = (0..3).map(|_| draw.index(self.corpus.len()));
         let first = picks.min_by_key(order).expect("three were picked");
@@ -152,7 +152,7 @@ impl GuidedSearch {
         Some((first, draw.index(self.corpus.len())))
     }
 
-    /// Returns the coverage of a run without the states that are known already.
+    /// Returns a run's coverage, excluding states that were already reached.
     fn coverage(&self, coverage: &Coverage) -> RunCoverage {
         let states = coverage.states.iter().copied().filter(|state| !self.states.contains(state)).collect();
         RunCoverage { reached: ReachedEvents::from(coverage), states }
@@ -172,7 +172,7 @@ impl GuidedSearch {
         }
     }
 
-    /// Returns the table of the events that happened in all runs, by family of the faults during which they happened.
+    /// Returns the accumulated event coverage, grouped by active fault family.
     pub fn covered(&self) -> &CoverageTable {
         &self.covered
     }
@@ -182,19 +182,19 @@ impl GuidedSearch {
         self.states.len()
     }
 
-    /// Returns the number of plans that are kept to be mutated.
+    /// Returns the number of plans in the corpus.
     pub fn corpus(&self) -> usize {
         self.corpus.len()
     }
 
-    /// Runs the next [`BATCH`] plans on several threads and adds their coverage. Returns each plan with its run, in order, or
-    /// nothing if `is_interrupted` returned true before all of them had ended.
+    /// Runs the next [`BATCH`] plans in parallel and records their coverage. Returns each plan with its result, in
+    /// order, or an empty list if `is_interrupted` returned true before they all finished.
     ///
     /// Runs that an earlier process has finished are taken from `known`. All others are passed to `take` as soon as they end.
     ///
     /// # Errors
     ///
-    /// Returns the first error of `take`, or a panic of Squall itself.
+    /// Returns the first error from `take`, or an error if Squall itself panics.
     pub fn run_batch<E: From<Panicked>>(
         &mut self,
         jobs: usize,
@@ -236,7 +236,8 @@ impl GuidedSearch {
     }
 }
 
-/// Counts the runs until one is invalid, in a guided search or seed after seed. `None` if it takes more than `runs_max`.
+/// Returns how many runs it takes to find a failure, using guided search or consecutive seeds. Returns `None` if it
+/// takes more than `runs_max`.
 pub fn runs_to_find(experiment: &Experiment, seed_first: u64, runs_max: u64, is_guided: bool) -> Option<u64> {
     let is_found = |outcome: &RunResult| outcome.verdict() == Verdict::Invalid;
     if !is_guided {

@@ -1,6 +1,6 @@
 //! Mutates plans: moves faults, makes them longer or shorter, adds and removes them, and combines two plans.
 //!
-//! A mutated plan passes the checks of all plans and leaves the service undisturbed for as long as drawn plans do.
+//! A mutated plan passes normal plan validation and leaves the service available for as long as generated plans do.
 
 use squall_workloads::decide::Draw;
 
@@ -11,15 +11,15 @@ use squall_engine::nemesis::budget::time_without_service_ms;
 use squall_engine::nemesis::generate::STOPPED_PERCENT_MAX;
 use squall_engine::trial::RunSpec;
 
-/// The largest number of faults in a mutated plan.
+/// The maximum number of faults in a mutated plan.
 const FAULTS_MAX: usize = 30;
-/// The probability that a mutated plan has the faults of two plans, in parts per million.
+/// The probability that a mutation combines the faults of two plans, in parts per million.
 const COMBINED_PPM: u32 = 500_000;
-/// The number of times that a mutation is tried until it gives a plan that can run.
+/// The maximum number of attempts to produce a valid mutated plan.
 const ATTEMPTS: usize = 8;
 
-/// Mutates the first of two kept plans and adds the aimed faults. Without kept plans, adds them to the drawn plan. Returns
-/// `None` if no attempt gives a plan that can run.
+/// Mutates the first parent and adds the targeted faults. Without parents, adds them to the generated plan. Returns
+/// `None` if no attempt produces a valid plan.
 pub(super) fn mutated(
     parents: Option<(&RunSpec, &RunSpec)>,
     drawn: &RunSpec,
@@ -38,7 +38,7 @@ pub(super) fn mutated(
                 mutate(&mut next, other, experiment, draw);
             }
         }
-        // Each further attempt adds fewer of the aimed faults.
+        // Each retry adds fewer of the targeted faults.
         next.faults.extend(aimed[..aimed.len() * left / ATTEMPTS].iter().cloned());
         renumber(&mut next.faults);
         let topology = next.config.topology();
@@ -97,7 +97,7 @@ fn mutate(plan: &mut RunSpec, other: &RunSpec, experiment: &Experiment, draw: &m
             plan.faults.retain(|fault| fault.at_ms < middle_ms);
             plan.faults.extend(other.faults.iter().filter(|fault| fault.at_ms >= middle_ms).cloned());
         }
-        // Keeps the faults and draws everything else anew: operations, latencies and random decisions.
+        // Keeps the faults and regenerates everything else: operations, latencies and random decisions.
         6 => {
             let faults = std::mem::take(&mut plan.faults);
             *plan = RunSpec { faults, ..fresh(draw) };
@@ -106,7 +106,7 @@ fn mutate(plan: &mut RunSpec, other: &RunSpec, experiment: &Experiment, draw: &m
     }
 }
 
-/// Adds the faults of another plan after those of the first, both in half of their time.
+/// Appends the faults of `other` to `plan`, compressing each plan's faults into half of the duration.
 fn combine(plan: &mut RunSpec, other: &RunSpec) {
     let halved = |fault: &PlannedDisturbance, from_ms: u64| PlannedDisturbance {
         at_ms: from_ms + fault.at_ms / 2,
@@ -116,12 +116,13 @@ fn combine(plan: &mut RunSpec, other: &RunSpec) {
     let first = plan.faults.iter().map(|fault| halved(fault, 0));
     let half_ms = plan.config.duration_ms / 2;
     let second = other.faults.iter().filter(|fault| fault.on.is_none()).map(|fault| halved(fault, half_ms));
-    // Faults with triggers keep their time, from which they wait for their event.
+    // Triggered faults keep their start time, which is when they begin waiting for their event.
     let waiting = other.faults.iter().filter(|fault| fault.on.is_some()).cloned();
     plan.faults = first.chain(second).chain(waiting).collect();
 }
 
-/// Gives each fault an id of its own, from 1. The first fault with an id keeps it, because its random decisions depend on it.
+/// Makes fault ids unique and nonzero. The first fault with a given id keeps it, because the id keys its random
+/// decisions.
 fn renumber(faults: &mut [PlannedDisturbance]) {
     let mut used = std::collections::BTreeSet::from([0]);
     let mut free: FaultId = faults.iter().map(|fault| fault.id).max().unwrap_or(0) + 1;

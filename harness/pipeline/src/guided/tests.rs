@@ -1,4 +1,5 @@
-//! Guided search depends on no threads, keeps plans with new coverage, and makes plans that can run.
+//! Tests that guided search is independent of the thread count, keeps plans with new coverage and generates valid
+//! plans.
 
 use super::*;
 use crate::experiment::tests::experiment;
@@ -44,7 +45,7 @@ fn mutated_plans_can_run() {
     assert!(changed > 16, "only {changed} of 64 plans were mutated");
 }
 
-/// A search that waited for its first kept plans would find bugs eight runs later.
+/// Waiting for the first corpus entries before targeting faults would delay every find by eight runs.
 #[test]
 fn the_first_plans_have_faults_at_steps_of_the_protocol() {
     let batch = GuidedSearch::new(experiment(SMALL), 3).next_plans();

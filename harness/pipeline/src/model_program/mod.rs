@@ -1,6 +1,6 @@
-//! Model programs (`--model-command`): starts them for recorded histories and for runs of servers.
+//! Starts model programs (`--model-command`) to check recorded histories and server runs.
 //!
-//! Each history gets a process of its own. The checker asks the questions; see [`squall_checker::model_program`].
+//! Each history gets its own process. The checker sends the queries; see [`squall_checker::model_program`].
 
 #[cfg_attr(not(unix), path = "other_platforms.rs")]
 mod process;
@@ -18,7 +18,7 @@ use squall_workloads::key_value::CheckFactory;
 use process::ModelProcess;
 use squall_engine::trial::run_summary::shell_quote;
 
-/// The command that starts a model program. It is split into words as a shell does it, but no shell runs it.
+/// The command that starts a model program. It is split using shell quoting rules, but not run through a shell.
 #[derive(Clone, Debug)]
 pub struct ModelCommand {
     text: String,
@@ -38,7 +38,8 @@ impl FromStr for ModelCommand {
 }
 
 impl ModelCommand {
-    /// Starts the program, which ends when the result is dropped. No answer is awaited beyond the timeout.
+    /// Starts the program, which is terminated when the returned value is dropped. Queries fail once `timeout` has
+    /// elapsed.
     pub fn start(&self, timeout: Option<Duration>) -> anyhow::Result<Ask> {
         let mut process = ModelProcess::start(&self.words, timeout).with_context(|| {
             format!(
@@ -49,13 +50,13 @@ impl ModelCommand {
         Ok(Box::new(move |question| process.ask(question)))
     }
 
-    /// Starts the program and asks its first question, so that a broken one is an error before any run.
+    /// Starts the program and sends a first query, so that a broken model is reported before any run.
     pub fn try_out(&self) -> anyhow::Result<()> {
         check_key_value(&History::from_intervals(Vec::new())?, &Bounds::default(), self.start(None)?)?;
         Ok(())
     }
 
-    /// Returns the option that names the program, after a blank.
+    /// Returns the `--model-command` option for this program, with a leading space.
     pub(crate) fn option(&self) -> String {
         format!(" --model-command {}", shell_quote(&self.text))
     }
@@ -67,7 +68,7 @@ impl CheckFactory for ModelCommand {
     }
 }
 
-/// The check of a run by a model program. If the program fails, the verdict is unknown.
+/// Checks a run with a model program. If the program fails, the verdict is unknown.
 struct ProgramCheck(ModelCommand);
 
 impl Check<KvSpec> for ProgramCheck {

@@ -1,9 +1,9 @@
-//! Model programs need the sockets of Unix. On other platforms, none can be started.
+//! Stub for non-Unix platforms, where model programs cannot start because they need Unix sockets.
 
 use std::io;
 use std::time::Duration;
 
-/// A model program, of which there is none on this platform.
+/// An uninhabited stand-in for the model process, which this platform does not support.
 #[derive(Debug)]
 pub(super) enum ModelProcess {}
 

@@ -1,7 +1,7 @@
-//! The process of a model program: it gets questions on its standard input, and answers on its standard output.
+//! The child process of a model program, which reads queries from stdin and writes responses to stdout.
 //!
-//! Both are a socket, which has timeouts, so that no program can block the check. A thread behind a pipe would cost more time per
-//! question than most models do. The standard error of the program is that of the command.
+//! Both streams use a socket with timeouts, so a program cannot hang the check. A pipe with a reader thread would cost
+//! more per query than most models do. The program inherits Squall's stderr.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::net::Shutdown;
@@ -13,18 +13,18 @@ use std::time::Duration;
 
 use crate::clocks::Stopwatch;
 
-/// The time that the first answer may take. It includes the start of the program, and perhaps its compilation.
+/// The timeout for the first response, which includes program startup and possibly compilation.
 const FIRST_ANSWER_TIME: Duration = Duration::from_secs(60);
-/// The time that every other answer may take.
+/// The timeout for each later response.
 const ANSWER_TIME: Duration = Duration::from_secs(10);
-/// The time in which a program must end by itself after its input or its output was closed.
+/// How long a program gets to exit after its input or output is closed.
 const EXIT_TIME: Duration = Duration::from_secs(1);
-/// The longest wait between two readings of the clock.
+/// The maximum wait between deadline checks.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The largest size of an answer.
+/// The maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
-/// A running model program. It is ended when this is dropped.
+/// A running model program, which is terminated on drop.
 #[derive(Debug)]
 pub(super) struct ModelProcess {
     child: Child,
@@ -46,40 +46,41 @@ impl ModelProcess {
         Ok(Self { child, socket, answer_time: FIRST_ANSWER_TIME, timeout, stopwatch })
     }
 
-    /// Asks a question. The error continues the words "the model program".
+    /// Sends a query and returns the response. An error message completes a sentence that starts with "the model
+    /// program".
     pub(super) fn ask(&mut self, question: &str) -> Result<String, String> {
         let time = std::mem::replace(&mut self.answer_time, ANSWER_TIME);
         let deadline = (self.stopwatch.wall() + time).min(self.timeout.unwrap_or(Duration::MAX));
         match self.exchange([question, "\n"].concat().as_bytes(), deadline) {
             Ok(line) => String::from_utf8(line)
-                .map_err(|_| "answered with bytes that are not UTF-8; expected JSON".to_owned()),
+                .map_err(|_| "responded with bytes that are not UTF-8; expected JSON".to_owned()),
             Err(ErrorKind::OutOfMemory) => Err(format!(
-                "answered with more than {ANSWER_BYTES_MAX} bytes in one line; keep its states smaller"
+                "responded with more than {ANSWER_BYTES_MAX} bytes in one line; keep its states smaller"
             )),
             Err(ErrorKind::TimedOut) => {
                 self.end(Duration::ZERO);
                 let seconds = time.as_secs();
                 Err(format!(
-                    "did not answer within {seconds}s; it must write one line per question, and flush its output"
+                    "did not respond within {seconds}s; it must write one line per query, and flush its output"
                 ))
             }
             Err(_) => Err(match self.end(EXIT_TIME) {
                 Some(status) => {
-                    format!("ended without an answer ({status}); it must answer until its input ends")
+                    format!("exited without responding ({status}); it must keep responding until its input is closed")
                 }
-                None => "closed its input and its output without an answer".to_owned(),
+                None => "closed its input and output without responding".to_owned(),
             }),
         }
     }
 
-    /// Writes a question and reads the next line.
+    /// Writes a query and reads one response line.
     fn exchange(&mut self, mut question: &[u8], deadline: Duration) -> Result<Vec<u8>, ErrorKind> {
         let mut line = Vec::new();
         while line.last() != Some(&b'\n') {
             let moved = match question {
                 _ if self.stopwatch.wall() >= deadline => return Err(ErrorKind::TimedOut),
                 _ if line.len() > ANSWER_BYTES_MAX => return Err(ErrorKind::OutOfMemory),
-                // One read at a time, so that a program which writes without end still meets the deadline.
+                // Do one read at a time, so that the deadline also applies to a program that never stops writing.
                 [] => {
                     let read =
                         self.socket.fill_buf().and_then(|mut bytes| bytes.read_until(b'\n', &mut line));
@@ -96,9 +97,10 @@ impl ModelProcess {
         Ok(line)
     }
 
-    /// Closes the input of the program, and kills the program unless it ends in time. Returns the status of its own end.
+    /// Closes the program's input and kills it unless it exits within `time`. Returns the exit status if it exited on
+    /// its own.
     fn end(&mut self, time: Duration) -> Option<ExitStatus> {
-        // The only error here and below is that the program has ended already.
+        // These calls can only fail if the program has already exited.
         let _ = self.socket.get_ref().shutdown(Shutdown::Write);
         let stopwatch = Stopwatch::start();
         loop {

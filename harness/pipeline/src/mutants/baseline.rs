@@ -1,8 +1,8 @@
-//! A stored measurement of how soon planted bugs are found, to notice when that gets clearly worse.
+//! A stored baseline of how quickly planted bugs are found, used to detect regressions.
 //!
-//! The number of seeds per find is random, and every change of a protocol or a generator changes it. So a bug counts as
-//! worse only above three times its earlier seeds plus ten, and all bugs together above twice their seeds plus ten. A bug
-//! that is no longer found always counts.
+//! The number of seeds per detection is random and shifts with every change to a protocol or generator. A single bug
+//! therefore regresses only above three times its baseline plus ten seeds, and the total only above twice its baseline
+//! plus ten. A bug that is not found at all is always a regression.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,11 +10,11 @@ use squall_engine::trial::record::SCHEMA;
 
 use super::{HuntResult, MutantResults, cost_per_find};
 
-/// A bug counts as worse only above this multiple of its earlier seeds per find, plus [`ADDITIONAL_MAX`].
+/// A bug regresses if it needs more than this multiple of its baseline seed count, plus [`ADDITIONAL_MAX`].
 const FACTOR_MAX: u64 = 3;
 /// The number of additional seeds that is always tolerated.
 const ADDITIONAL_MAX: u64 = 10;
-/// All bugs together count as worse only above this multiple of their earlier seeds, plus [`ADDITIONAL_MAX`].
+/// The total over all bugs regresses if it exceeds this multiple of its baseline, plus [`ADDITIONAL_MAX`].
 const FACTOR_ALL_MAX: u64 = 2;
 
 /// A stored measurement: the number of seeds after which each planted bug was found.
@@ -23,7 +23,7 @@ const FACTOR_ALL_MAX: u64 = 2;
 pub struct Baseline {
     /// The version of the file format.
     pub schema: u32,
-    /// The results, sorted by the names of bug and mode.
+    /// The results, sorted by bug name and mode.
     pub hunts: Vec<BaselineLine>,
 }
 
@@ -35,30 +35,30 @@ pub struct BaselineLine {
     pub bug: String,
     /// The name of the mode in which the bug was searched for.
     pub mode: String,
-    /// The median number of seeds per find; absent if the bug was not found.
+    /// The median number of seeds per detection, or `None` if the bug was not found.
     pub seeds_median: Option<u64>,
 }
 
-/// The reason why the file of a baseline cannot be used.
+/// The error returned when a baseline file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BaselineError {
-    /// The text is not JSON of a baseline.
+    /// The file is not valid baseline JSON.
     #[error("line {line}, column {column}: {message}; create the file with `squall mutants --save-baseline`")]
     Malformed {
-        /// The line of the error, from 1.
+        /// The 1-based line of the error.
         line: usize,
-        /// The column of the error, from 1.
+        /// The 1-based column of the error.
         column: usize,
-        /// The message of the JSON parser.
+        /// The JSON parser's error message.
         message: String,
     },
-    /// The file has this other version of the format.
+    /// The file has an unsupported schema version.
     #[error("the file has schema {0}, not {SCHEMA}; create it again with `squall mutants --save-baseline`")]
     Schema(u32),
 }
 
 impl Baseline {
-    /// Creates the baseline of a measurement. If a hunt ran in several simulators, the first one counts.
+    /// Creates a baseline from measured results. If a search ran in several simulators, the first result is used.
     pub fn new(results: &MutantResults) -> Self {
         let mut hunts: Vec<BaselineLine> = results.bugs.iter().flat_map(|bug| &bug.hunts).map(line).collect();
         hunts.sort_by(|one, other| (&one.bug, &one.mode).cmp(&(&other.bug, &other.mode)));
@@ -81,7 +81,7 @@ impl Baseline {
         if baseline.schema == SCHEMA { Ok(baseline) } else { Err(BaselineError::Schema(baseline.schema)) }
     }
 
-    /// Returns the text of the baseline file, with one line per hunt to make differences readable.
+    /// Serializes the baseline with one line per search, to keep diffs readable.
     pub fn text(&self) -> String {
         let line = |line: &BaselineLine| serde_json::to_string(line).expect("plain data");
         let lines: Vec<String> = self.hunts.iter().map(line).collect();
@@ -96,7 +96,7 @@ impl Baseline {
     pub fn regressions(&self, now: &Self) -> Vec<String> {
         let mut regressions = Vec::new();
         let (mut sum_then, mut sum_now) = (0_u64, 0);
-        // The earlier numbers come from a file.
+        // Saturate, because the baseline numbers come from an untrusted file.
         let limit = |factor: u64, then: u64| then.saturating_mul(factor).saturating_add(ADDITIONAL_MAX);
         for then in &self.hunts {
             let hunted = |line: &&BaselineLine| line.bug == then.bug && line.mode == then.mode;
@@ -158,7 +158,7 @@ mod tests {
                 "all together take 25 seeds; they took 6",
             ]
         );
-        assert_eq!(then.regressions(&baseline(&[])), [""; 0], "bugs that were not hunted are not compared");
+        assert_eq!(then.regressions(&baseline(&[])), [""; 0], "bugs that were not searched for are not compared");
         assert_eq!(baseline(&[Some(u64::MAX); 2]).regressions(&then), [""; 0]);
         assert!(Baseline::parse("{}").is_err());
         assert!(Baseline::parse(&then.text().replace(": 1,", ": 9,")).is_err());

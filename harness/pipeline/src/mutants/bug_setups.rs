@@ -1,7 +1,7 @@
-//! The workload and scenario that show each planted bug best, and the checks that are expected to find it.
+//! The workload and scenario that best expose each planted bug, and the checks expected to detect it.
 //!
-//! Appends to lists show lost, repeated and reordered effects best, because every read returns all elements again. Registers
-//! show stale and wrong results best, because their operations are small and frequent.
+//! List appends are best at exposing lost, duplicated and reordered writes, because every read returns all elements.
+//! Registers are best at exposing stale and wrong results, because their operations are small and frequent.
 
 use squall_cluster::bugs::{Bug, Layer, Mode};
 
@@ -9,11 +9,11 @@ use crate::experiment::find_scenario;
 
 use super::Hunt;
 
-/// The checks that find bugs which show in the lists that clients read.
+/// The checks that detect bugs visible in the lists that clients read.
 const LISTS: &[&str] = &["exactly-once", "linearizable"];
-/// The checks that find bugs which show in the results of single operations.
+/// The checks that detect bugs visible in the result of a single operation.
 const RESULTS: &[&str] = &["linearizable"];
-/// The checks that find disagreeing replicas: monitors, checks of the history, and the comparison of the replicas at the end.
+/// The checks that detect replica divergence: monitors, history checks and the final replica comparison.
 const AGREEMENT: &[&str] = &["monitor", "exactly-once", "linearizable", "settled"];
 /// The checks that find bugs with various effects on groups, transactions and recovery.
 const ANYTHING: &[&str] =
@@ -36,7 +36,7 @@ pub const QUICK: &[Bug] = &[
 ];
 
 impl Hunt {
-    /// Returns the hunt for a bug in a mode, or `None` if the mode cannot show the bug.
+    /// Returns the search for a bug in a mode, or `None` if the bug cannot be observed in that mode.
     pub(super) fn new(bug: Bug, mode: Mode) -> Option<Self> {
         let all = |workload, expected| {
             Some(Self { bug: bug.name(), mode: mode.name(), workload, scenario: None, expected })
@@ -46,7 +46,7 @@ impl Hunt {
             Some(Self { bug: bug.name(), mode: mode.name(), workload, scenario, expected })
         };
         match bug {
-            // A single server rightly stops if its disk is damaged or empty, with or without the bug.
+            // A single server correctly stops if its disk is corrupt or wiped, with or without the bug.
             Bug::ChecksumUnchecked | Bug::WipedReplicaVotes if mode == Mode::Single => None,
             Bug::TimeoutIsFailure => by("lost-clients", "append", LISTS),
             Bug::LeaderNeverStepsDown => by("deaf-leader", "append", &["availability"]),
@@ -69,14 +69,15 @@ impl Hunt {
             | Bug::ViewChangedUnacknowledged
             | Bug::AcknowledgedBeforeTransfer
             | Bug::SparePromoted => all("append", &["monitor", "recovery"]),
-            // A backup that is ahead of its primary refuses all further forwards.
+            // A backup that is ahead of its primary rejects all later forwarded requests.
             Bug::ForwardExecutedAgain => all("append", &["monitor", "recovery"]),
             Bug::ReplyBeforeForwardAck => all("append", &["monitor", "exactly-once", "linearizable"]),
             Bug::DuelingLeaders
             | Bug::HoleNotFilled
             | Bug::ReproposalDropped
             | Bug::RepeatedPrepareRefused => all("append", HANGS),
-            // The server takes the request for a retry of an old one, whose result it no longer has, and never answers.
+            // The server mistakes the request for a retry of an old one whose result it has discarded, and never
+            // responds.
             Bug::SequenceReused => all("append", &["recovery", "exactly-once", "linearizable"]),
             Bug::NoDeduplication
             | Bug::SessionsEvicted

@@ -1,6 +1,6 @@
-//! A lesson for each planted bug: the mistake, a command that finds it, and the explanation of a small run that it breaks.
+//! A tutorial for each planted bug: the mistake, a command that finds it, and an explanation of a small failing run.
 //!
-//! `planted_failures.jsonl` has a shrunk plan for each hunt. This command writes it again:
+//! `planted_failures.jsonl` contains a shrunk plan for each bug and mode. Regenerate it with:
 //!
 //! ```text
 //! squall mutants --finds 1 --seeds 0..500 --save-plans harness/pipeline/src/mutants/planted_failures.jsonl
@@ -27,23 +27,23 @@ pub fn planted_failures() -> Vec<ClusterPlan> {
         .collect()
 }
 
-/// A planted bug, explained by a run.
+/// A tutorial that explains a planted bug through a failing run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Lesson {
     /// The name of the bug.
     pub name: &'static str,
-    /// The mistake in one line.
+    /// A one-line description of the bug.
     pub mistake: &'static str,
     /// A command whose run fails because of the bug.
     pub command: String,
-    /// The size to which that run shrinks.
+    /// The size of the failing run after shrinking.
     pub size: PlanSize,
     /// The explanation of the shrunk run.
     pub story: Story,
 }
 
 impl Lesson {
-    /// Runs the stored plan of a bug. Returns `None` if it has none that fails.
+    /// Builds the tutorial by running the bug's stored plan. Returns `None` if there is no failing plan.
     pub fn new(bug: Bug) -> Option<Self> {
         let plan = planted_failures()
             .into_iter()

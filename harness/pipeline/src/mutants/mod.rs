@@ -1,8 +1,8 @@
-//! Measures how soon the harness finds every planted bug, beside a control without bugs.
+//! Mutation testing: measures how quickly the harness finds each planted bug, alongside a bug-free control.
 //!
-//! A *hunt* searches for one bug in one mode, seed by seed, under the workload that shows the bug best and under all
-//! faults or a named scenario. The bug is found when a run is invalid. The control runs the same seeds without bugs and
-//! must stay valid.
+//! Each search looks for one bug in one mode, seed by seed. It uses the workload that best exposes the bug, with either
+//! all faults or a named scenario. The bug is found when a run is invalid. The control runs the same seeds without bugs
+//! and must stay valid.
 
 mod baseline;
 mod bug_setups;
@@ -25,80 +25,80 @@ pub use baseline::{Baseline, BaselineError, BaselineLine};
 pub use bug_setups::QUICK;
 pub use lessons::{Lesson, planted_failures};
 
-/// The number of seeds that one task of the control runs.
+/// The number of seeds in each control task.
 const CONTROL_TASK_SEEDS: usize = 10;
-/// The largest number of failing control seeds that are reported.
+/// The maximum number of failing control seeds to report.
 const CONTROL_FAILURES_MAX: usize = 10;
-/// The tolerated share of vacuous control seeds, in percent.
+/// The maximum tolerated percentage of vacuous control seeds.
 const CONTROL_VACUOUS_PERCENT_MAX: f64 = 5.0;
 
 /// The settings of a measurement: the bugs to search for, the seeds, and the limits.
 #[derive(Clone, Debug)]
 pub struct MutantSettings {
-    /// The configuration that all runs share. A hunt replaces the mode, the workload, the bugs and often the faults.
+    /// The base configuration for all runs. Each search overrides the mode, workload, bugs and often the faults.
     pub base: ExperimentConfig,
-    /// The searches for planted bugs. Those for the same bug stand together.
+    /// The planted bug searches. Searches for the same bug are adjacent.
     pub hunts: Vec<Hunt>,
-    /// The seeds of every hunt and of the control.
+    /// The seeds used by every search and by the control.
     pub seeds: Range<u64>,
-    /// True if the seeds also run without any bug.
+    /// Whether to also run the seeds without any bug, as a control.
     pub has_control: bool,
-    /// The number of runs that must show a bug before its hunt ends.
+    /// A search stops after this many runs have detected its bug.
     pub finds_max: usize,
-    /// The simulators to measure. Every hunt runs once in each.
+    /// The simulators to measure. Every search runs once in each simulator.
     pub simulators: Vec<Simulator>,
-    /// True if the plan of the first run that shows a bug is shrunk.
+    /// Whether to shrink the plan of the first run that detects a bug.
     pub shrink: bool,
     /// The number of worker threads that run tasks.
     pub jobs: usize,
 }
 
-/// The search for one planted bug in one mode, under the settings that show the bug best.
+/// A search for one planted bug in one mode, with the settings that best expose the bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hunt {
     /// The name of the planted bug to search for.
     pub bug: &'static str,
     /// The name of the mode in which the bug is searched for.
     pub mode: &'static str,
-    /// The name of the workload that shows the bug best.
+    /// The name of the workload that best exposes the bug.
     pub workload: &'static str,
-    /// The scenario that triggers the bug; `None` if random faults of every kind do.
+    /// The scenario that triggers the bug, or `None` to use random faults of every kind.
     pub scenario: Option<&'static Scenario>,
     /// The names of the checks that are expected to find the bug; empty if any check may find it.
     pub expected: &'static [&'static str],
 }
 
-/// The first run that showed a bug.
+/// The first run that detected a bug.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Find {
-    /// The seed whose run showed the bug.
+    /// The seed of the run that detected the bug.
     pub seed: u64,
     /// The check that found the violation, and the kind of anomaly.
     pub cause: Cause,
 }
 
-/// The result of a hunt in one simulator.
+/// The result of one bug search in one simulator.
 #[derive(Clone, Debug)]
 pub struct HuntResult {
     /// The bug and the mode that were searched.
     pub hunt: Hunt,
-    /// The first run that showed the bug, or `None` if no run did.
+    /// The first run that detected the bug, or `None` if no run did.
     pub find: Option<Find>,
     /// The simulator that executed the runs.
     pub simulator: Simulator,
-    /// For each run that showed the bug, the number of seeds since the previous such run.
+    /// For each detection, the number of seeds since the previous detection.
     pub seeds_per_find: Vec<u64>,
-    /// For each run that showed the bug, the CPU time since the previous such run, in microseconds.
+    /// For each detection, the CPU time since the previous detection, in microseconds.
     pub cpu_us_per_find: Vec<u64>,
-    /// The number of seeds that the hunt ran.
+    /// The number of seeds that the search ran.
     pub seeds: u64,
-    /// The result of shrinking the first run that showed the bug, if that was requested.
+    /// The result of shrinking the first failing run, if shrinking was requested.
     pub shrunk: Option<ShrunkFind>,
     /// The shrunk plan itself.
     pub shrunk_plan: Option<ClusterPlan>,
 }
 
-/// The size of the shrunk plan that shows a bug, and the cost of shrinking.
+/// The size of a bug's shrunk plan, and the cost of shrinking it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShrunkFind {
     /// The number of servers, clients, operations and faults in the shrunk plan.
@@ -113,12 +113,12 @@ pub struct ShrunkFind {
     pub holds_under_turmoil: bool,
 }
 
-/// The results of all hunts for one planted bug.
+/// The results of all searches for one planted bug.
 #[derive(Clone, Debug)]
 pub struct BugResult {
     /// The name of the planted bug that was searched for.
     pub bug: &'static str,
-    /// The results of its hunts, sorted by mode and simulator.
+    /// The search results, sorted by mode and simulator.
     pub hunts: Vec<HuntResult>,
 }
 
@@ -129,27 +129,27 @@ pub struct Control {
     pub verdicts: VerdictCounts,
     /// The number of seeds that every configuration ran.
     pub seeds: u64,
-    /// The first failing runs in words, each with its seed, its command and its violation.
+    /// Descriptions of the first failing runs, each with its seed, command and violation.
     pub failures: Vec<String>,
 }
 
-/// The result of a measurement: how soon each planted bug was found, and the control.
+/// Mutation testing results: how quickly each planted bug was found, plus the control runs.
 #[derive(Clone, Debug)]
 pub struct MutantResults {
     /// The results of the runs without bugs.
     pub control: Control,
-    /// The results by planted bug, in the order of the request.
+    /// The results for each planted bug, in the order requested.
     pub bugs: Vec<BugResult>,
 }
 
 impl BugResult {
-    /// Returns true if every hunt found the bug.
+    /// Returns true if every search found the bug.
     pub fn is_found(&self) -> bool {
         !self.hunts.is_empty() && self.hunts.iter().all(|hunt| hunt.find.is_some())
     }
 }
 
-/// Returns the percentiles of the seeds, and of the CPU time in microseconds, that these hunts took per find.
+/// Returns percentiles of the cost per detection across these searches: seeds first, then CPU microseconds.
 pub fn cost_per_find(hunts: &[HuntResult]) -> [Percentiles; 2] {
     let costs: [fn(&HuntResult) -> &Vec<u64>; 2] =
         [|hunt| &hunt.seeds_per_find, |hunt| &hunt.cpu_us_per_find];
@@ -157,7 +157,7 @@ pub fn cost_per_find(hunts: &[HuntResult]) -> [Percentiles; 2] {
 }
 
 impl Control {
-    /// Returns the worst verdict of the control runs. A small share of vacuous runs does not count.
+    /// Returns the worst verdict of the control runs, ignoring a small fraction of vacuous runs.
     pub fn verdict(&self) -> Verdict {
         self.verdicts.verdict(CONTROL_VACUOUS_PERCENT_MAX)
     }
@@ -176,13 +176,13 @@ impl Hunt {
         Bug::parse(self.bug).zip(parse_mode(self.mode).ok())
     }
 
-    /// Returns the configuration of the hunt's runs: `base` with the bug, and with the mode, workload and faults that show it.
+    /// Returns the configuration for this search: `base` plus the bug and the mode, workload and faults that expose it.
     pub fn requested(&self, base: &ExperimentConfig) -> ExperimentConfig {
         ExperimentConfig {
             mode: Some(self.mode.into()),
             workload: Some(self.workload.into()),
             bugs: vec![self.bug.into()],
-            // A number of Paxos replicas has no meaning in the other modes.
+            // The Paxos replica count does not apply to other modes.
             nodes: base.nodes.filter(|_| self.built_in().is_none_or(|(_, mode)| mode == Mode::Paxos)),
             nemesis: base.nemesis.clone().filter(|_| self.scenario.is_none()),
             scenario: self.scenario.filter(|_| base.plan.is_none()).map(|scenario| scenario.name.into()),
@@ -191,14 +191,14 @@ impl Hunt {
     }
 }
 
-/// Returns the hunts for a planted bug: one for each mode that can show it.
+/// Returns one search for each mode in which the planted bug can be observed.
 pub fn hunts_of(bug: Bug) -> Vec<Hunt> {
     bug.modes().iter().filter_map(|mode| Hunt::new(bug, *mode)).collect()
 }
 
-/// Returns the hunts for the bugs that are planted in a user's system.
+/// Returns the searches for the bugs planted in a user's system.
 pub fn own_hunts(experiment: &Experiment) -> Vec<Hunt> {
-    // A hunt has static names, and a process measures one system.
+    // The names must be `'static`. Leaking them is fine, because a process measures only one system.
     let lasting = |name: &str| &*name.to_owned().leak();
     let (mode, workload) =
         (lasting(experiment.settings().mode.name()), lasting(&experiment.settings().workload));
@@ -206,18 +206,18 @@ pub fn own_hunts(experiment: &Experiment) -> Vec<Hunt> {
     experiment.system().bugs().iter().map(hunt).collect()
 }
 
-/// A part of a measurement, which runs on one thread.
+/// A unit of mutation testing work that runs on one thread.
 #[derive(Debug)]
 pub enum MutantTask {
-    /// A hunt, in the simulator of the experiment.
+    /// A bug search, run in the experiment's simulator.
     Hunt(Hunt, Experiment),
-    /// A part of the control: the command-line flags of a configuration without bugs, its experiment, and some seeds.
+    /// A batch of control runs: the flags of a bug-free configuration, its experiment and a seed range.
     Control(String, Experiment, Range<u64>),
 }
 
 enum TaskResult {
     Hunt(Box<HuntResult>),
-    /// The verdict of each control run, and its violation in words if there is one.
+    /// The verdict of each control run, with a description of its violation, if any.
     Control(Vec<(Verdict, Option<String>)>),
 }
 
@@ -225,12 +225,12 @@ enum TaskResult {
 ///
 /// # Errors
 ///
-/// Returns an error if the configuration is impossible.
+/// Returns an error if the configuration is invalid.
 pub fn tasks(settings: &MutantSettings) -> Result<Vec<MutantTask>, ExperimentError> {
     tasks_on(&TestedSystem::implied(), settings)
 }
 
-/// Does the same as [`tasks`] for this system.
+/// Like [`tasks`], but for the given system.
 pub fn tasks_on(
     system: &TestedSystem,
     settings: &MutantSettings,
@@ -258,7 +258,7 @@ pub fn tasks_on(
     Ok(tasks)
 }
 
-/// Runs all tasks. `on_result` is called when a task ends, with the result if it was a hunt.
+/// Runs all tasks. `on_result` is called as each task finishes, with the result if the task was a bug search.
 ///
 /// # Errors
 ///

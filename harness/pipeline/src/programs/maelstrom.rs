@@ -1,4 +1,4 @@
-//! The experiment of programs that speak Maelstrom's protocol. Each plan names its test with all settings.
+//! Experiments for programs that speak the Maelstrom protocol. Each plan records its test and all test settings.
 
 use std::sync::Arc;
 
@@ -14,20 +14,20 @@ use squall_engine::trial::{
     OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
 };
 
-/// Maelstrom's defaults: the number of nodes, the duration, and the time for which clients wait, in milliseconds.
+/// Maelstrom's defaults: the node count, and the test duration and client timeout in milliseconds.
 #[doc(hidden)]
 pub const NODES: u32 = 5;
 #[doc(hidden)]
 pub const TIME_LIMIT_MS: u64 = 60_000;
 const TIMEOUT_MS: u64 = 5_000;
-/// The least time for which clients of `lin-kv` wait, in milliseconds, and the number of latencies for which they do.
+/// The `lin-kv` client timeout: a minimum in milliseconds, and a multiple of the network latency.
 const REGISTER_TIMEOUT_MS: u64 = 1_000;
 const REGISTER_TIMEOUT_LATENCIES: u64 = 10;
-/// The only fault that Maelstrom has.
+/// The only fault that Maelstrom supports.
 #[doc(hidden)]
 pub const PARTITION: &str = "partition";
 
-/// Returns the experiment of a test. `system` creates a cluster with this usual number of nodes.
+/// Creates the experiment for a Maelstrom test. `system` builds the cluster, given the default node count.
 pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> MaelstromSystem) -> Experiment {
     let is_alone = test.workload() == MaelstromWorkload::Echo && test.pace().is_none();
     let nodes = if is_alone { 1 } else { NODES };
@@ -51,9 +51,9 @@ pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> Maelst
                 } else {
                     TIMEOUT_MS
                 },
-                // Maelstrom sets no time for a recovery.
+                // Maelstrom has no recovery deadline.
                 recovery_ms: limits::WAIT_MS_MAX,
-                // This is the latency of clients. The test has that of nodes.
+                // This is the client latency. The test defines the latency between nodes.
                 latency_max_ms: 1,
                 ..usual
             };
@@ -79,7 +79,7 @@ struct MaelstromSubject {
 }
 
 impl MaelstromSubject {
-    /// Returns the cluster under the test that a plan names.
+    /// Pairs the cluster with the test that `plan` specifies.
     fn of_plan(
         &self,
         plan: &RunSpec,
@@ -129,8 +129,8 @@ impl Runner for MaelstromSubject {
     }
 }
 
-/// Draws partitions as Maelstrom does: each begins or ends up to twice the interval after the last change, and spares the clients.
-/// The first begins in the first half of the run, so that every run has one.
+/// Generates partitions as Maelstrom does: each starts or heals within twice the interval after the previous change,
+/// and does not affect clients. The first starts in the first half of the run, so every run has one.
 #[expect(clippy::cast_possible_truncation, reason = "the interval is at most an hour")]
 fn partitions(config: &RunSettings, interval_s: f64, decide: &Decide) -> Vec<PlannedDisturbance> {
     let wait_ms_max = ((2_000.0 * interval_s) as u64).max(1);
@@ -154,9 +154,9 @@ fn partitions(config: &RunSettings, interval_s: f64, decide: &Decide) -> Vec<Pla
     faults
 }
 
-/// Draws one of Jepsen's partitions: one node, less than a third or a half against the others, or a ring of majorities.
+/// Picks one of Jepsen's partition types at random: a single node, a minority third, a half, or a majorities ring.
 fn partition(nodes: u32, draw: &mut Draw) -> PartitionFault {
-    /// A ring of fewer nodes cuts nothing.
+    /// With fewer nodes, a majorities ring would not cut any link.
     const RING_NODES_MIN: u32 = 4;
     let clients = ClientSide::ReachAll;
     let size = match draw.below(if nodes >= RING_NODES_MIN { 4 } else { 3 }) {

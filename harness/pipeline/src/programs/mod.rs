@@ -1,6 +1,7 @@
-//! Programs under test: a cluster of them as an experiment, which is soaked, replayed and shrunk like every other.
+//! Wraps a cluster of external programs as an experiment, which can be soaked, replayed and shrunk like any other.
 //!
-//! A stored run does not say which program to start, so that a foreign file cannot start one: `replay` gets the program again.
+//! A stored run does not specify which program to start, so an untrusted file cannot execute anything. The program must
+//! be passed to `replay` again.
 
 #[doc(hidden)]
 pub mod maelstrom;
@@ -35,11 +36,11 @@ use squall_engine::trial::run_summary::shell_quote;
 use squall_engine::trial::{RunSettings, SystemMode};
 use squall_workloads::choice::WorkloadChoice;
 
-/// The time in which programs must serve again after all faults have ended. Elections in real time take a while.
+/// How soon programs must serve requests again after all faults end. Real-time elections can be slow.
 const RECOVERY_MS: u64 = 10_000;
 
-/// The variables of the environment that a program gets beside `PATH`, and those that it also gets under Maelstrom's command line. Others differ
-/// from shell to shell, and a run could depend on them.
+/// The environment variables passed to a program besides `PATH`, and the extra ones passed when using the Maelstrom
+/// command line. All others are dropped, because they vary between shells and could affect a run.
 const VARIABLES: [&str; 1] = ["HOME"];
 const VARIABLES_OF_RUNTIMES: [&str; 9] = [
     "CLASSPATH",
@@ -53,26 +54,26 @@ const VARIABLES_OF_RUNTIMES: [&str; 9] = [
     "RUST_LOG",
 ];
 
-/// The reason why programs cannot be tested.
+/// The error returned when programs cannot be tested.
 #[derive(Debug, thiserror::Error)]
 #[doc(hidden)]
 pub enum ProgramError {
-    /// No workload of Maelstrom has this name.
+    /// The Maelstrom workload name is unknown.
     #[error(transparent)]
     Workload(#[from] UnknownName),
-    /// The file of a cluster cannot be used.
+    /// The cluster file is unreadable or invalid.
     #[error(transparent)]
     Cluster(#[from] ClusterFileError),
-    /// Programs cannot run in simulated time here.
-    #[error("{0}\n--real-time works without special rights, but its failures may not be reproducible")]
+    /// This machine cannot run programs in simulated time.
+    #[error("{0}\n--real-time works without special privileges, but its failures may not be reproducible")]
     Machine(#[from] LaunchError),
-    /// There is no such program.
+    /// The program was not found.
     #[error("there is no program {0}, neither as a file nor in PATH")]
     Missing(String),
-    /// A command has no words, or no end of its quotes.
+    /// A command is empty or has an unclosed quote.
     #[error("{0:?} is not a command: quotes are missing, or it is empty")]
     Command(String),
-    /// The run is not one of programs.
+    /// The stored run did not test external programs.
     #[error(
         "--program replays a run with another build of your program or server, but this run tested mode {0}, which starts neither; remove --program"
     )]
@@ -82,7 +83,7 @@ pub enum ProgramError {
     Occupied,
 }
 
-/// Says whether this machine can test programs: an ability and, if it is missing, the reason.
+/// Checks whether this machine can test programs. Returns each required capability and, if it is missing, the reason.
 #[doc(hidden)]
 pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
     gain_network_rights();
@@ -94,13 +95,13 @@ pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
     ]
 }
 
-/// Gives this process the rights that programs in simulated time need. This must come before its first thread.
+/// Acquires the privileges needed to run programs in simulated time. Must be called before any thread is spawned.
 #[doc(hidden)]
 pub fn gain_rights() {
     gain_network_rights();
 }
 
-/// Gains the rights for simulated time, and checks that they suffice. This must come before the first thread.
+/// Acquires and verifies the privileges needed for simulated time. Must be called before any thread is spawned.
 fn prepare_machine(is_in_real_time: bool) -> Result<(), LaunchError> {
     if is_in_real_time {
         return Ok(());
@@ -115,22 +116,22 @@ fn prepare_machine(is_in_real_time: bool) -> Result<(), LaunchError> {
 pub enum Programs<'a> {
     /// A program that speaks Maelstrom's protocol, with its arguments. Every node runs it.
     Maelstrom(&'a [String]),
-    /// The file that describes a cluster of servers.
+    /// The path of a cluster file.
     Servers(&'a Path),
 }
 
-/// A cluster of programs as an experiment, with the names by which results refer to them.
+/// An experiment on a cluster of programs, with the files and options that identify the programs in results.
 struct TestedPrograms {
     experiment: Experiment,
-    /// The files that make a build of the programs.
+    /// The files that determine the programs' build id.
     files: Vec<PathBuf>,
-    /// The options of squall that name the programs.
+    /// The `squall` options that select the programs.
     options: String,
     is_in_real_time: bool,
 }
 
 impl TestedPrograms {
-    /// Creates a cluster of these programs. Without a workload, clients do what the file of a cluster describes.
+    /// Creates a cluster of the given programs. Without a workload, the cluster file determines what clients do.
     fn new(
         programs: Programs<'_>,
         workload: Option<&WorkloadChoice>,
@@ -156,7 +157,7 @@ impl TestedPrograms {
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
         prepare_machine(is_in_real_time)?;
-        // Only a plan gives settings. If they are wrong, no workload has that name.
+        // Workload settings only come from plans. Invalid settings are reported as an unknown workload name.
         let of_plan = MaelstromTest::from_choice(workload).ok().filter(|_| !workload.settings.is_empty());
         let test = match of_plan {
             Some(test) => test,
@@ -190,14 +191,14 @@ impl TestedPrograms {
         })
     }
 
-    /// Creates the cluster of servers that a file describes. A model program judges its runs, if one is given.
+    /// Creates the servers described by a cluster file. If `model` is given, it checks the runs.
     fn servers(
         path: &Path,
         workload: Option<&WorkloadChoice>,
         model: Option<&ModelCommand>,
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
-        // The user's engine runs before this process has a namespace of users, in which Podman could not create its own.
+        // Run the container engine before this process enters a user namespace, where Podman could not create its own.
         let cluster = ClusterFile::read(path)?;
         prepare_machine(is_in_real_time)?;
         let mut files = vec![path.to_owned()];
@@ -214,14 +215,14 @@ impl TestedPrograms {
         Ok(Self { experiment, files, options, is_in_real_time })
     }
 
-    /// Returns the programs as the system under test of a command.
+    /// Converts the programs into a system under test.
     fn into_system(self) -> TestedSystem {
         let system = self.experiment.system().clone().in_real_time(self.is_in_real_time);
         system.named(Invocation::by_options(self.options), &self.files)
     }
 }
 
-/// Returns a cluster of programs as a system under test, in simulated time or in that of the world.
+/// Returns a cluster of programs as a system under test, running in simulated or real time.
 #[doc(hidden)]
 pub fn tested_system(
     programs: Programs<'_>,
@@ -232,12 +233,13 @@ pub fn tested_system(
     TestedPrograms::new(programs, workload, model, is_in_real_time).map(TestedPrograms::into_system)
 }
 
-/// Returns the experiment of another build of the programs in a stored run, whose mode and workload are given. `build` is a command,
-/// or the file of a cluster of servers.
+/// Creates an experiment that replays a stored run, with the given mode and workload, against a different build.
+/// `build` is a command or a cluster file.
 ///
 /// # Errors
 ///
-/// If the run is not one of programs, if a program or its file cannot be used, or if this machine cannot run it.
+/// Returns an error if the run did not test programs, if a program or its cluster file is unusable, or if this machine
+/// cannot run it.
 #[doc(hidden)]
 pub fn experiment_of_build(
     build: &str,
@@ -258,7 +260,7 @@ pub fn experiment_of_build(
     Ok(programs?.experiment)
 }
 
-/// Returns the usual configuration of programs under a workload.
+/// Returns the default settings for running programs with a workload.
 fn config(mode: SystemMode, nodes: u32, workload: &impl Workload) -> RunSettings {
     RunSettings {
         mode,

@@ -1,4 +1,4 @@
-//! The workloads of a cluster of servers by their names, each as an experiment.
+//! Builds the experiment for a server cluster and a named workload.
 
 use std::sync::Arc;
 
@@ -19,19 +19,21 @@ use squall_workloads::test_commands::{HEALTH, health};
 /// The number of keys that clients use at a time.
 const KEYS: u32 = 3;
 
-/// The number of accounts of the bank, and the balance of each at first.
+/// The number of bank accounts, and the initial balance of each.
 const ACCOUNTS: u32 = 5;
 const OPENING_BALANCE: i64 = 100;
 
-/// The time for which a client waits for a test command that a fault has lost. A command that runs has the limit of its cluster.
+/// How long a client waits for a test command that was lost to a fault. A running command uses the cluster's own
+/// timeout.
 const COMMAND_MS: u64 = 60_000;
 
-/// The number of clients that run test commands at the same time, and of commands that each one runs. Each is a new process.
+/// The number of clients that run test commands concurrently, and the commands per client. Each command is a new
+/// process.
 const COMMAND_CLIENTS: u32 = 4;
 const COMMANDS_PER_CLIENT: u32 = 8;
 
-/// Returns the experiment of a cluster. Without a `workload`, that of the file runs, or else the first that
-/// its clients can do. A model program judges the runs, if one is given.
+/// Creates the experiment for a cluster. `workload` defaults to the one in the cluster file, or else to the first that
+/// the clients support. If `model` is given, it checks the runs.
 pub(super) fn experiment_of(
     cluster: ClusterFile,
     workload: Option<&WorkloadChoice>,
@@ -76,10 +78,10 @@ pub(super) fn experiment_of(
             steps_per_client = Some(COMMANDS_PER_CLIENT);
             (RunSettings { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
         }
-        _ => usual(system, Promise::from_name(name).expect("only promises are left")),
+        _ => usual(system, Promise::from_name(name).expect("only guarantee workloads remain")),
     };
     let (actions, servers) = system.actions();
-    // Neither real time nor test commands give a measure of the failover.
+    // The failover time cannot be measured in real time or with test commands.
     let is_measured = servers > 1 && !is_in_real_time && steps_per_client.is_none();
     let plans = ServerPlans {
         usual: runner,
@@ -92,7 +94,7 @@ pub(super) fn experiment_of(
         has_transactions: ["transactions", "bank"].contains(&name),
         boot_targets: system.boot_targets(),
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
-        // A test command is a new process each time, and the first ones belong to the plan.
+        // Each test command is a new process, and even the first commands depend on the plan.
         shares_boots: system.can_have_snapshots() && steps_per_client.is_none(),
         identity: (!is_in_real_time).then_some(identity),
         survey: Default::default(),
@@ -105,7 +107,7 @@ pub(super) fn experiment_of(
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
 }
 
-/// Returns the chosen workload with its level, or else the first one that the clients can do.
+/// Returns the selected workload and its consistency level, defaulting to the first workload that the clients support.
 fn choose(
     cluster: &ClusterFile,
     choice: Option<&WorkloadChoice>,
@@ -137,7 +139,7 @@ fn choose(
     Ok((name, choice.and_then(|choice| choice.settings.level)))
 }
 
-/// Returns the usual configuration of a workload, and the servers under it.
+/// Returns a workload's default settings, and a runner that applies it to the servers.
 fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunSettings, Arc<dyn Runner>)
 where
     ServerSystem: SystemUnderTest<W>,

@@ -1,7 +1,7 @@
-//! Reads stored plans and compares a second run with the stored one.
+//! Loads stored plans and compares a replay with the stored run.
 //!
-//! The same plan and the same build must give the same digest; another build may give another one. The files may have
-//! been edited by hand, so every error names the file, the position and the remedy.
+//! The same plan and build must produce the same digest, while a different build may not. The files may have been
+//! edited by hand, so every error reports the file, the position and a fix.
 
 #[cfg(feature = "soaks")]
 mod recording;
@@ -30,27 +30,27 @@ pub use crate::compat::{names::in_replay::*, stored::StoredPlan};
 #[doc(hidden)]
 pub use recording::{Recording, read_recording};
 
-/// The largest accepted size of a file with a plan or with the record of a run.
+/// The maximum size of a plan file or run record, in bytes.
 pub const BYTES_MAX: u64 = 256 << 20;
 
 /// A plan that was read from a file, with the record of its run.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub struct LoadedPlan {
-    /// The file that holds the plan.
+    /// The path of the plan file.
     pub path: PathBuf,
-    /// The plan that the file holds.
+    /// The parsed plan.
     pub plan: RunSpec,
     /// The experiment that runs the plan.
     pub experiment: Experiment,
     /// The contents of `run.json` in the same directory, if the file exists.
     pub record: Option<RunRecord>,
-    /// The directory of the plan and its record; `None` for a plan alone.
+    /// The run directory that contains the plan and its record, or `None` for a standalone plan file.
     pub folder: Option<PathBuf>,
 }
 
 impl LoadedPlan {
-    /// Compares a new run of the plan with the stored one. If they differ, this may make a further run.
+    /// Compares a replay with the stored run. If they differ, the plan may be run once more.
     pub fn compare(&self, outcome: &RunResult) -> Comparison {
         let stored = self.record.as_ref().zip(self.folder.as_deref());
         compare_with_stored(self.experiment.system(), stored, outcome, &|| {
@@ -59,16 +59,16 @@ impl LoadedPlan {
     }
 }
 
-/// The reason why a stored plan or its record cannot be used.
+/// The error returned when a stored plan or run record cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[doc(hidden)]
 pub enum ReplayError {
-    /// The operating system cannot read the file.
+    /// The file cannot be read.
     #[error("cannot read {}: {source}; give a plan.json, or a directory that holds one", path.display())]
     Unreadable {
         /// The path of the unreadable file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// A file exceeds the size limit.
@@ -78,7 +78,7 @@ pub enum ReplayError {
         path: PathBuf,
         /// The size of the file, in bytes.
         bytes: u64,
-        /// The expected contents of the file, in words.
+        /// A description of what the file should contain.
         what: &'static str,
     },
     /// The file is not valid JSON of the expected kind.
@@ -86,30 +86,30 @@ pub enum ReplayError {
     Malformed {
         /// The path of the file that cannot be parsed.
         path: PathBuf,
-        /// The line of the error, from 1.
+        /// The 1-based line of the error.
         line: usize,
-        /// The column of the error, from 1.
+        /// The 1-based column of the error.
         column: usize,
-        /// The message of the JSON parser.
+        /// The JSON parser's error message.
         message: String,
-        /// The expected contents of the file, in words.
+        /// A description of what the file should contain.
         what: &'static str,
     },
-    /// The directory holds a link or a pipe in the place of a file.
+    /// The directory contains a symlink or pipe where a regular file was expected.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The plan was parsed, but this build cannot run it.
     #[error("{}: {source}", path.display())]
     Impossible {
-        /// The path of the file with the plan.
+        /// The path of the plan file.
         path: PathBuf,
         /// The reason why the plan cannot run.
         source: ExperimentError,
     },
-    /// The run is of a user's own system, which this program does not contain.
+    /// The run tested a user's system that is not linked into this binary.
     #[error("{} is a run of your own system, so reproduce it with its test: {command}", path.display())]
     OwnSystem {
-        /// The path of the file with the plan.
+        /// The path of the plan file.
         path: PathBuf,
         /// The command that runs the test with this plan.
         command: String,
@@ -124,14 +124,14 @@ pub enum Comparison {
     NothingStored,
     /// The new run and the stored one have the same digest and verdict.
     Same,
-    /// The same build gave another run. Holds the difference in words.
+    /// The same build produced a different run. Contains a description of the difference.
     NotDeterministic(String),
-    /// Another build or another host gave another run. Holds the difference in words.
+    /// A different build or host produced a different run. Contains a description of the difference.
     OtherBuild(String),
 }
 
-/// Reads a stored plan of this system or of the built-in cluster, and the record of its run from the same directory. `path` is
-/// that directory or the file of the plan.
+/// Reads a stored plan for `system` or the built-in cluster, and the run record next to it. `path` is either the run
+/// directory or the plan file.
 #[doc(hidden)]
 pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, ReplayError> {
     let (path, mut plan, record) = read_files(path)?;
@@ -140,7 +140,7 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
     let is_of_a_test = plan.config.mode.traits().is_of_a_test;
     match system.experiment_of(&plan) {
         Ok(experiment) => Ok(LoadedPlan { path, plan, experiment, record, folder }),
-        // Only the test of the system knows it.
+        // Only the user's test binary contains this system.
         Err(_) if is_of_a_test => {
             let command = match record {
                 Some(record) => record.run.replay,
@@ -152,7 +152,7 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
     }
 }
 
-/// Reads a plan and the record beside it. Also returns the path of the file with the plan.
+/// Reads a plan and the run record next to it. Also returns the path of the plan file.
 #[doc(hidden)]
 pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
@@ -169,7 +169,7 @@ pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), 
 ///
 /// # Panics
 ///
-/// Panics if the text is not a possible plan, or the run is not valid. The message describes the problem.
+/// Panics if the plan is malformed or cannot run, or if the verdict is not valid. The message describes the problem.
 #[cfg(feature = "built-in")]
 pub fn assert_valid(plan: &str) {
     let plan: RunSpec = serde_json::from_slice(plan.as_bytes())
@@ -190,7 +190,7 @@ pub fn assert_valid(plan: &str) {
 }
 
 fn read_plan(path: &Path) -> Result<RunSpec, ReplayError> {
-    /// The field of a plan that holds the version of its format.
+    /// Deserializes only the schema version of a plan.
     #[derive(serde::Deserialize)]
     struct PlanHead {
         schema: u32,
@@ -220,8 +220,8 @@ fn read_bytes(path: &Path, what: &'static str) -> Result<Vec<u8>, ReplayError> {
     fs::read(path).map_err(unreadable)
 }
 
-/// Compares a run of this system with the stored one of the same plan, given by its record and its directory. The system counts as
-/// not deterministic only if `run_again` gives yet another run. Otherwise the result names what has changed on the host.
+/// Compares a replay with the stored run, given as its record and directory. The system is reported as nondeterministic
+/// only if `run_again` differs yet again. Otherwise the result lists what has changed on the host.
 #[doc(hidden)]
 pub fn compare_with_stored(
     system: &TestedSystem,
@@ -249,14 +249,15 @@ pub fn compare_with_stored(
     }
 }
 
-/// Returns the things that have changed on the host since a run of programs was stored. Older releases have not stored them.
+/// Lists what has changed on the host since a run of programs was stored. Older releases did not store host
+/// information.
 fn host_changes(folder: &Path, outcome: &RunResult) -> Vec<String> {
     let stored =
         below(folder, HOST).ok().and_then(|path| read_json::<HostFacts>(&path, "facts about a host").ok());
     stored.map(|stored| HostFacts::new(&outcome.files_read).changes_since(&stored)).unwrap_or_default()
 }
 
-/// Says how a run differs from the stored one.
+/// Describes how a replay differs from the stored run.
 fn difference(record: &RunRecord, outcome: &RunResult) -> String {
     let stored = &record.run;
     let verdicts = match (stored.verdict, outcome.verdict()) {
@@ -268,7 +269,7 @@ fn difference(record: &RunRecord, outcome: &RunResult) -> String {
     format!("{verdicts}; the digest is {}, not {}", outcome.digest, stored.digest)
 }
 
-/// Compares a run of this system with the stored record of the same plan, and blames the system for a difference.
+/// Compares a replay with the stored record, attributing any difference to the system rather than the host.
 #[doc(hidden)]
 pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &RunResult) -> Comparison {
     let Some(record) = record else { return Comparison::NothingStored };
@@ -287,7 +288,7 @@ pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &
 }
 
 impl ReplayError {
-    /// Returns the error for a file that the JSON parser refuses.
+    /// Creates the error for a file that the JSON parser rejects.
     fn malformed(path: &Path, error: &serde_json::Error, what: &'static str) -> Self {
         let (line, column) = (error.line(), error.column());
         let text = error.to_string();

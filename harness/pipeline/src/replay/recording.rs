@@ -1,4 +1,4 @@
-//! Reads a stored run back from its files, so that it is explained without its system and without a second run.
+//! Loads a stored run from its files, so that it can be explained without the system under test or a rerun.
 
 use std::io::Read;
 use std::path::Path;
@@ -16,19 +16,19 @@ use crate::compat::old_recording;
 use crate::store::result_file::{HISTORY, RESULT, RESULT_SCHEMA, ResultFile, TRACE, plan_checksum};
 use crate::store::{StoreError, below, read_below};
 
-/// The result of a run, as far as its files hold it.
+/// A run result reconstructed from stored files, which may be incomplete.
 #[derive(Clone, Debug)]
 pub struct Recording {
     /// The result, with its history and its trace.
     pub result: RunResult,
-    /// True if the run has stored its whole result. Runs that pass have not, nor have those of the first releases.
+    /// True if the full result was stored. This is not the case for passing runs or runs from early releases.
     pub is_complete: bool,
-    /// The parts of the run that its files lack, in words.
+    /// Human-readable descriptions of the parts that are missing from the files.
     pub lacking: Vec<String>,
 }
 
 impl Recording {
-    /// Returns true if the run in this directory has stored its whole result.
+    /// Returns true if the directory contains a full run result.
     pub fn is_in(folder: &Path) -> bool {
         folder.join(RESULT).symlink_metadata().is_ok()
     }
@@ -39,7 +39,7 @@ impl Recording {
 struct WrittenLine {
     index: usize,
     time: u64,
-    /// The number of a process, or the name of the nemesis.
+    /// A process number, or the name of the nemesis.
     process: serde_json::Value,
     #[serde(rename = "type")]
     kind: LineKind,
@@ -73,11 +73,11 @@ impl From<WrittenLine> for HistoryLine {
     }
 }
 
-/// Reads the run in a directory, whose plan and record are given.
+/// Loads the run stored in a directory, given its plan and record.
 ///
 /// # Errors
 ///
-/// If a file is damaged, or belongs to another run.
+/// Returns an error if a file is corrupt or belongs to a different run.
 pub fn read_recording(folder: &Path, plan: &RunSpec, record: &RunRecord) -> Result<Recording, ReplayError> {
     let history = read_below(folder, HISTORY)?;
     let lines = json_lines::<WrittenLine>(&folder.join(HISTORY), &history, "a history")?
@@ -102,7 +102,7 @@ pub fn read_recording(folder: &Path, plan: &RunSpec, record: &RunRecord) -> Resu
         }
     };
     match contradiction(&result, record) {
-        Some(problem) => Err(damaged(folder, &format!("its files are not of one run: {problem}"))),
+        Some(problem) => Err(damaged(folder, &format!("its files are not from the same run: {problem}"))),
         None => Ok(Recording { result, is_complete, lacking }),
     }
 }
@@ -131,16 +131,17 @@ fn read_result(folder: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
     Ok(file.result.into_owned())
 }
 
-/// Describes the first way in which the parts of a result contradict each other or the record. Explanations rely on their agreement.
+/// Returns the first inconsistency within a result, or between the result and its record. Explanations assume that
+/// there is none.
 fn contradiction(result: &RunResult, record: &RunRecord) -> Option<&'static str> {
     let counts = record.run.operations;
     let ended =
         result.lines.iter().filter(|line| matches!(line.process, Actor::Process(_)) && line.kind == "ok");
     if result.digest != record.run.digest || result.verdict() != record.run.verdict {
-        return Some("the result has another digest or verdict than run.json");
+        return Some("the result has a different digest or verdict than run.json");
     }
     if ended.count() as u64 != counts.ok {
-        return Some("the history has another number of operations than run.json");
+        return Some("the history has a different number of operations than run.json");
     }
     let begun = result.lines.iter().filter(|line| line.kind == "invoke").count();
     let is_missing = |violation: &Violation| {
@@ -148,17 +149,17 @@ fn contradiction(result: &RunResult, record: &RunRecord) -> Option<&'static str>
         violation.operations.iter().copied().chain(ends).any(|id| id.index() >= begun)
     };
     if result.findings.violations().any(is_missing) {
-        return Some("a violation names an operation that the history lacks");
+        return Some("a violation refers to an operation that is not in the history");
     }
     if !result.lines.is_sorted_by_key(|line| line.time) || !result.trace.is_sorted_by_key(|event| event.time)
     {
-        return Some("the history or the trace is not in the order of time");
+        return Some("the history or the trace is not in chronological order");
     }
     result
         .node_events
         .iter()
         .any(|event| event.server >= result.nodes.len())
-        .then_some("an event names no server of the run")
+        .then_some("an event refers to an unknown server")
 }
 
 fn damaged(path: &Path, problem: &str) -> ReplayError {
@@ -171,7 +172,7 @@ fn damaged(path: &Path, problem: &str) -> ReplayError {
     }
 }
 
-/// Reads a file that Zstandard has compressed. Returns `None` if it does not exist.
+/// Reads and decompresses a Zstandard file. Returns `None` if it does not exist.
 fn unpacked(folder: &Path, name: &str) -> Result<Option<Vec<u8>>, ReplayError> {
     let path = below(folder, name)?;
     if !path.exists() {
@@ -183,7 +184,7 @@ fn unpacked(folder: &Path, name: &str) -> Result<Option<Vec<u8>>, ReplayError> {
     decoder
         .take(BYTES_MAX + 1)
         .read_to_end(&mut bytes)
-        .map_err(|error| damaged(&path, &format!("it is damaged: {error}")))?;
+        .map_err(|error| damaged(&path, &format!("it is corrupt: {error}")))?;
     if bytes.len() as u64 > BYTES_MAX {
         return Err(damaged(&path, &format!("it holds more than {BYTES_MAX} bytes")));
     }

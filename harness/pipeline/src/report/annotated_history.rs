@@ -1,4 +1,5 @@
-//! The report of a history from a test in Python or Go, with the test's own words for operations and its annotations.
+//! Renders the report for a history from a Python or Go test, including the test's operation descriptions and
+//! annotations.
 
 use serde::Serialize;
 use squall_checker::binding::{Annotation, Drawing};
@@ -7,10 +8,11 @@ use squall_checker::judge::OperationCounts;
 use super::history_data::history_data;
 use super::html::render_with_notes;
 
-/// The microseconds of the page's axis between two events, if only their order is known. The scripts know it as `EVENT`.
+/// The spacing of events on the time axis when only their order is known, in microseconds. Must match `EVENT` in the
+/// page's scripts.
 const EVENT_US: u64 = 1_000;
 
-/// The parts of a page that only such a report has.
+/// The extra report data that a Python or Go test supplies.
 #[derive(Serialize)]
 struct CallerNotes<'a> {
     /// True if the axis shows the order of events, not their times.
@@ -21,7 +23,7 @@ struct CallerNotes<'a> {
     annotations: Vec<Annotation>,
 }
 
-/// Returns the HTML report of a drawing.
+/// Renders the HTML report for an annotated history.
 #[doc(hidden)]
 pub fn annotated_page(drawing: &Drawing<'_>) -> String {
     let Drawing { recording, descriptions, details, has_nanoseconds, .. } = drawing;
@@ -37,7 +39,7 @@ pub fn annotated_page(drawing: &Drawing<'_>) -> String {
     let time_us = |time: u64| if *has_nanoseconds { time / 1_000 } else { rank(time) * EVENT_US };
     for operation in &mut data.operations {
         for event in [Some(&mut operation.invoke), operation.complete.as_mut()].into_iter().flatten() {
-            // A script holds only 53 bits of a number.
+            // JavaScript numbers have only 53 bits of precision.
             (event.time_us, event.sequence) = (time_us(event.sequence), rank(event.sequence));
         }
     }

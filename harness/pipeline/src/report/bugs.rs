@@ -1,4 +1,4 @@
-//! Renders the HTML page that explains planted bugs, for people who learn the protocols.
+//! Renders the HTML page that explains the planted bugs to readers who are learning the protocols.
 
 use askama::Template;
 
@@ -15,7 +15,7 @@ struct BugsPage<'a> {
     lessons: &'a [Lesson],
 }
 
-/// Returns the HTML page with a section for each lesson.
+/// Renders the HTML page, with one section per bug tutorial.
 pub fn bugs_page(lessons: &[Lesson]) -> String {
     let style = [STYLE, SOAK_STYLE].concat();
     BugsPage { style: &style, style_hash: &hash(&style), lessons }

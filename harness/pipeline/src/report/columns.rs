@@ -1,18 +1,18 @@
-//! Encodes operations for the page, with one column per field, so that 10,000 of them stay small.
+//! Encodes operations in a columnar format, which keeps a report with 10,000 operations small.
 //!
-//! Repeated words are indices into a table, and times are differences. An output stores only what it adds to the previous
-//! output on the same key; otherwise growing lists would take quadratic space. `model.js` decodes the columns.
+//! Repeated strings are interned, and times are delta-encoded. An output stores only the suffix that differs from the
+//! previous output on the same key; otherwise growing lists would take quadratic space. `model.js` decodes the columns.
 
 use indexmap::{IndexMap, IndexSet};
 use serde::Serialize;
 
 use super::data::{OperationOutcome, ReportOperation};
 
-/// One column per field. The position in a column is the id of the operation; the word index `-1` means "none".
+/// One column per operation field, indexed by operation id. A string table index of `-1` means "none".
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Columns<'a> {
     words: Vec<&'a str>,
-    /// The process of each operation as text; empty if the previous operation of its client has the same one.
+    /// Each operation's process as a string, or empty if unchanged from the client's previous operation.
     process: Vec<String>,
     client: Vec<u64>,
     function: Vec<i64>,
@@ -29,10 +29,10 @@ pub(super) struct Columns<'a> {
     /// The microseconds since the invocation; `-1` if the operation never completed.
     complete_us: Vec<i64>,
     complete_sequence: Vec<i64>,
-    /// The number of UTF-16 units shared with the previous output on the same key; `-1` if nothing was returned, and
-    /// `-2` if the output is the last number that was an argument on that key.
+    /// The length of the prefix shared with the previous output on the same key, in UTF-16 code units. `-1` means no
+    /// output, and `-2` means that the output equals the last numeric argument on that key.
     output_shared: Vec<i64>,
-    /// The rest of the output, after the part that the previous output on the same key has too.
+    /// The remainder of the output after the shared prefix.
     output_rest: Vec<&'a str>,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Columns<'a> {
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Input<'a> {
-    /// A number, as its difference from the last number of the same client.
+    /// A number, encoded as the delta from the same client's previous number.
     Number(i64),
     Text(&'a str),
 }
@@ -97,7 +97,7 @@ pub(super) fn columns(operations: &[ReportOperation]) -> Columns<'_> {
     columns
 }
 
-/// Returns the index of a word in the table, to which it is added if it is new; `-1` for no word.
+/// Interns a string and returns its table index, or `-1` for `None`.
 fn word<'a>(words: &mut IndexSet<&'a str>, text: Option<&'a str>) -> i64 {
     text.map_or(-1, |text| i64::try_from(words.insert_full(text).0).expect("fewer words than 2^63"))
 }

@@ -1,7 +1,7 @@
-//! The data of a report: plain values, independent of the simulator, the nemesis and the file system.
+//! The report's data model: plain values that are independent of the simulator, the nemesis and the file system.
 //!
-//! [`render`](super::render) turns a [`ReportData`] into a page. The page leaves out the parts that a
-//! recorded history lacks. All times are simulated microseconds since the start of the run.
+//! [`render`](super::render) turns a [`ReportData`] into a page, omitting sections for which a recorded history has no
+//! data. All times are simulated microseconds since the start of the run.
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, OpId, ProcessId, Verdict, Violation};
@@ -13,23 +13,23 @@ use squall_engine::trial::{OperationCounts, Story};
 #[doc(hidden)]
 pub use crate::compat::names::in_report_data::*;
 
-/// The version of the embedded data. It is raised when a field changes its meaning.
+/// The schema version of the embedded data, incremented when a field changes its meaning.
 pub const SCHEMA: u32 = 2;
 
-/// Everything that the page of a run shows.
+/// All data shown in a run's report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportData {
-    /// The headline of the page: configuration, verdict, and the command that replays the run.
+    /// The page header: the configuration, the verdict and the replay command.
     pub meta: Meta,
     /// All operations, in the order of invocation. The position of an operation is its [`ReportOperation::id`].
     pub operations: Vec<ReportOperation>,
-    /// The faults, in the order of their start.
+    /// The faults, ordered by start time.
     pub faults: Vec<FaultSpan>,
-    /// The events of the nodes, in the order of time; empty for a recorded history.
+    /// Node events in chronological order. Empty for a recorded history.
     pub node_events: Vec<NodeMark>,
     /// The names of the nodes, in the order of their lanes on the page.
     pub nodes: Vec<String>,
-    /// How the failure came about; absent if the run did not fail.
+    /// The failure explanation, or `None` if the run did not fail.
     #[serde(default)]
     pub story: Option<Story>,
     /// The messages and steps around the failure; absent if the run did not fail, or was recorded elsewhere.
@@ -41,18 +41,18 @@ pub struct ReportData {
     pub statistics: Statistics,
 }
 
-/// The events that the picture of a failure shows.
+/// The events shown in a failure's sequence diagram.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Picture {
-    /// The events in the order of time.
+    /// The events in chronological order.
     pub events: Vec<RunEvent>,
-    /// The number of events that are left out, because they are far from the failure.
+    /// The number of events omitted because they are far from the failure.
     pub omitted: usize,
-    /// The limits that the run reached, in words. A full trace has no later messages.
+    /// Descriptions of the limits that the run hit. Once the trace limit is hit, later messages are missing.
     pub limits: Vec<String>,
-    /// The ids of the operations that the failure is about. The one that cannot be right is the last.
+    /// The ids of the operations involved in the failure. The offending operation comes last.
     pub operations: Vec<usize>,
-    /// The key whose writes the lanes of servers show; absent if they show all writes.
+    /// The key whose writes are shown in the server lanes, or `None` to show all writes.
     pub key: Option<String>,
 }
 
@@ -65,11 +65,11 @@ pub struct Meta {
     pub version: String,
     /// The worst verdict of all checks.
     pub verdict: Verdict,
-    /// The seed as text, such as `0x3f2a`, because JavaScript cannot hold 64 bits in a number.
+    /// The seed as a string, such as `0x3f2a`, because JavaScript numbers cannot hold 64 bits.
     pub seed: Option<String>,
     /// The digest of the plan; absent if it was not computed.
     pub plan_digest: Option<String>,
-    /// The digest of all events of the run. A replay must give the same one.
+    /// The digest of all events in the run. A replay must produce the same digest.
     pub trace_digest: Option<String>,
     /// The command that replays the run.
     pub replay: Option<String>,
@@ -79,7 +79,7 @@ pub struct Meta {
     pub workload: String,
     /// The selection of faults, as requested; absent for a recorded history.
     pub nemesis: Option<String>,
-    /// The names of the planted bugs that were switched on.
+    /// The names of the enabled planted bugs.
     pub bugs: Vec<String>,
     /// The name and verdict of every check.
     pub checks: Vec<CheckSummary>,
@@ -91,7 +91,7 @@ pub struct Meta {
     pub messages: Option<u64>,
     /// The size of the original run, if this one was shrunk.
     pub shrunk_from: Option<PlanSize>,
-    /// True if the directory `shrunk` beside the report has a shrunk run of the same failure.
+    /// True if the `shrunk` directory next to the report contains a shrunk version of this failure.
     #[serde(default)]
     pub has_shrunk_run: bool,
     /// The phases of the run with their times, in order.
@@ -147,7 +147,7 @@ pub enum OperationOutcome {
     Info,
 }
 
-/// An operation of a client, with its values as text.
+/// A client operation, with its values formatted as strings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportOperation {
     /// The id that violations use: the position in [`ReportData::operations`].
@@ -173,17 +173,17 @@ pub struct ReportOperation {
     pub outcome: OperationOutcome,
     /// The reason why the operation failed or its effect is unknown.
     pub error: Option<String>,
-    /// The name of the node that answered; if that is not known, of the one that the client asked first.
+    /// The node that responded or, if that is unknown, the first node that the client contacted.
     pub node: Option<String>,
-    /// The nodes that the client asked, such as `n1, n5, n2`; absent if the run has no trace.
+    /// The nodes that the client contacted, such as `n1, n5, n2`. `None` if the run has no trace.
     #[serde(default)]
     pub attempts: Option<String>,
 }
 
-/// A fault of the run, with its times and its effect.
+/// A fault, with its time span and its effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultSpan {
-    /// The number of the fault in the plan.
+    /// The fault's id in the plan.
     pub id: u32,
     /// The family of the fault, such as `partition` or `disk`. Each family has one lane on the page.
     pub family: String,
@@ -191,45 +191,45 @@ pub struct FaultSpan {
     pub kind: String,
     /// The description of the fault and its targets, in one line.
     pub description: String,
-    /// The start of the fault, or the planned start if it was withheld.
+    /// The fault's start time, or its planned start time if it was never injected.
     pub start_us: u64,
     /// The end of the fault; absent if it lasted until the end of the run.
     pub end_us: Option<u64>,
     /// The names of the affected nodes; empty for the whole network.
     pub targets: Vec<String>,
-    /// The number of messages, inputs and operations that the fault changed.
+    /// The number of messages, inputs and operations that the fault affected.
     pub effective: u64,
-    /// The reason why the fault never began; absent if it did.
+    /// Why the fault was not injected, or `None` if it was.
     pub withheld: Option<String>,
 }
 
-/// An event of a node, such as a crash or an election.
+/// A node event, such as a crash or an election.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeMark {
     /// The time at which the event happened.
     pub at: ReportTime,
-    /// The name of the node that had the event.
+    /// The name of the node on which the event occurred.
     pub node: String,
     /// The kind of the event. The page has symbols for `boot`, `crash`, `restart`, `pause`, `resume`, `candidate`, `leader`
     /// and `step-down`, and the same mark for all others.
     pub kind: String,
     /// The ballot, view or term in which the event happened.
     pub ballot: Option<String>,
-    /// The details of the event in words; may be empty.
+    /// A human-readable description of the event. May be empty.
     pub detail: String,
 }
 
-/// The number of messages in a run.
+/// Message statistics for a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statistics {
-    /// The counts for each kind of message, in the order of the page.
+    /// The counts for each message kind, in display order.
     pub messages: Vec<MessageCount>,
 }
 
-/// The number of messages of one kind, and their fates.
+/// Delivery statistics for one kind of message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageCount {
-    /// The name of this kind of message.
+    /// The name of the message kind.
     pub kind: String,
     /// The number of messages sent.
     pub sent: u64,

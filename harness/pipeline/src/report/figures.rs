@@ -1,4 +1,5 @@
-//! Draws the figures by which Maelstrom's exercises are graded, and the futures of a failure of servers, as pictures without scripts.
+//! Renders static plots of the Maelstrom grading metrics, and of how often alternative continuations of a failing
+//! server run also fail.
 
 use askama::Template;
 
@@ -8,13 +9,13 @@ use squall_engine::trial::Actor;
 use squall_engine::trial::Futures;
 use squall_engine::trial::RunResult;
 
-/// The size of the area of a plot, in the units of its picture.
+/// The size of the plot area, in SVG user units.
 const WIDTH: u64 = 900;
 const HEIGHT: u64 = 120;
-/// The largest number of bars in a plot over time, and in that of messages.
+/// The maximum number of bars in a time series plot, and in the message plot.
 const TIMES_MAX: u64 = 60;
 const KINDS_MAX: usize = 6;
-/// The side of the square that stands for an element.
+/// The side length of the square marker for a set element.
 const DOT: u64 = 3;
 
 #[derive(Template)]
@@ -24,31 +25,32 @@ struct FiguresSection {
     plots: Vec<Plot>,
 }
 
-/// A plot of rectangles, with the values at the ends of its axes.
+/// A plot made of rectangles, with its axis labels.
 struct Plot {
     title: String,
     /// The value at the top of the vertical axis.
     top: String,
     /// The left edge, the top edge, the width and the height of each rectangle.
     marks: Vec<[u64; 4]>,
-    /// The texts below the plot, each with the position of its middle.
+    /// The x-axis labels, each with the position of its center.
     labels: Vec<(u64, String)>,
 }
 
-/// Returns the section of a report that shows the figures of a run.
+/// Renders the report section with a run's grading metrics.
 pub(super) fn section(figures: &Figures, outcome: &RunResult) -> PlotSection {
     let plots = [
         messages(figures, outcome),
         stable_latencies(figures, outcome),
         Some(availability(figures, outcome)),
     ];
-    rendered(&[("figures", "Graded figures")], plots.into_iter().flatten().collect())
+    rendered(&[("figures", "Grading metrics")], plots.into_iter().flatten().collect())
 }
 
-/// Returns the section that shows how a failure became inevitable; `None` if no other futures were tried.
+/// Renders the section that shows when a failure became inevitable. Returns `None` if no alternative continuations were
+/// tried.
 pub(super) fn futures_section(outcome: &RunResult) -> Option<PlotSection> {
     let width = WIDTH.checked_div(outcome.futures.len() as u64)?;
-    // The moments may be a millisecond apart, so each gets the same room.
+    // Checkpoints may be only a millisecond apart, so space them evenly.
     let bar = |(nth, &Futures { from_ms, runs, failing }): (u64, _)| {
         let height = scaled(failing.into(), runs.into(), HEIGHT).clamp(1, HEIGHT);
         (
@@ -57,9 +59,9 @@ pub(super) fn futures_section(outcome: &RunResult) -> Option<PlotSection> {
         )
     };
     let (marks, labels) = (0..).zip(&outcome.futures).map(bar).unzip();
-    let title = "The runs that fail if they go on from a moment with new timing and no further fault".into();
+    let title = "Runs that still fail when resumed from a checkpoint with new timing and no further faults".into();
     Some(rendered(
-        &[("figures", "The moment of no return")],
+        &[("figures", "The point of no return")],
         vec![Plot { title, top: "100 %".into(), marks, labels }],
     ))
 }
@@ -72,7 +74,7 @@ fn rendered(link: &'static [(&str, &str); 1], plots: Vec<Plot>) -> PlotSection {
     }
 }
 
-/// Returns the length that stands for a part of a whole, which has the length `all`.
+/// Scales the fraction `part / whole` to the length `all`.
 fn scaled(part: u64, whole: u64, all: u64) -> u64 {
     part * all / whole.max(1)
 }
@@ -130,7 +132,7 @@ fn availability(figures: &Figures, outcome: &RunResult) -> Plot {
     }
     let width = WIDTH / TIMES_MAX;
     let bar = |(nth, (ok, all))| {
-        // A line shows that all operations of that time failed; without operations there is nothing.
+        // A flat bar means that all operations in the interval failed. An interval without operations has no bar.
         let height = scaled(ok, all, HEIGHT).max(1);
         (all > 0).then_some([nth * width, HEIGHT - height, width - 1, height])
     };

@@ -1,4 +1,4 @@
-//! The heading of a report: the verdict in the words of the terminal, and the kind of violation in plain English.
+//! Builds the report heading: the verdict as printed in the terminal, plus a readable name for the violation.
 
 use squall_checker::Violation;
 
@@ -16,7 +16,7 @@ pub(super) fn heading(data: &ReportData) -> String {
     format!("{verdict}: {workload}{}{details}", complaint(workload, violation))
 }
 
-/// Returns the kind of a violation in words, or `None` if it says no more than the name of the check.
+/// Returns a readable name for the violation kind, or `None` if it would only repeat the check name.
 fn anomaly(Violation { check, kind, .. }: &Violation) -> Option<String> {
     let words = match kind.as_str() {
         _ if kind.strip_prefix("not-").unwrap_or(kind) == check => return None,

@@ -1,4 +1,4 @@
-//! Converts a recorded history and its verdict to the data of a report.
+//! Converts a recorded history and its verdict into report data.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use super::data::{
 use super::html::render;
 use super::recorded_faults;
 
-/// The largest number of nodes that get a lane.
+/// The maximum number of node lanes in the timeline.
 const NODES_MAX: usize = 32;
 
 /// Returns the HTML report of a recorded history.
@@ -22,7 +22,7 @@ pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> 
     render(&history_data(recorded, judged.model.name(), &judged.outcome, judged.operations))
 }
 
-/// The names of functions that return a value even if it is null.
+/// The operations whose return value is meaningful even when it is null.
 const READS: [&str; 6] = ["read", "get", "r", "dequeue", "pop", "generate"];
 
 /// Converts a recorded operation for the report. If the history is not `timed`, the positions of events serve as times.
@@ -68,7 +68,7 @@ fn recorded_operation(id: OpId, raw: &RawOperation, node: Option<&str>, timed: b
     }
 }
 
-/// Returns the data for the report of a recorded history. If some events have no time, only their order is shown.
+/// Builds the report data for a recorded history. If any event has no timestamp, only the event order is shown.
 pub(super) fn history_data(
     recorded: &Recording<'_>,
     model: &str,
@@ -85,7 +85,7 @@ pub(super) fn history_data(
     let nodes: BTreeSet<&String> =
         operations.iter().filter_map(|operation| operation.node.as_ref()).collect();
     let nodes: Vec<String> = nodes.into_iter().take(NODES_MAX).cloned().collect();
-    // A fault without a time begins with the first operation after its line.
+    // A fault without a timestamp starts at the first operation that follows it in the file.
     let time_us = |fault: &FaultEvent| {
         let next = operations.partition_point(|operation| recorded.line(operation.id) < fault.line);
         let by_line = operations.get(next).map(|next| next.invoke.time_us).or(last).unwrap_or(0);

@@ -1,7 +1,7 @@
 //! Renders the report of a run as one HTML file with embedded style, script and data.
 //!
-//! The content security policy admits only the embedded script and style, by their hashes, and no requests. The template
-//! defines the parts of the page; the scripts in `page/` fill them.
+//! The content security policy allows only the embedded script and style, identified by hash, and blocks all requests.
+//! The template defines the page structure, and the scripts in `page/` populate it.
 
 use std::io::Write as _;
 
@@ -18,10 +18,10 @@ use super::columns::{Columns, columns};
 use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportData, SCHEMA, Statistics};
 use super::heading::heading;
 
-/// The style sheet of all reports.
+/// The stylesheet shared by all reports.
 pub(super) const STYLE: &str = include_str!("page/report.css");
 
-/// The script of the page: several files that form one module, in the order of their dependencies.
+/// The page's JavaScript: several files concatenated into one module, in dependency order.
 const SCRIPT: &str = concat!(
     include_str!("page/model.js"),
     include_str!("page/dom.js"),
@@ -41,14 +41,14 @@ const SCRIPT: &str = concat!(
     include_str!("page/report.js"),
 );
 
-/// A part of the page that only some reports have.
+/// An optional section of the report page.
 struct Section<'a> {
-    /// The anchors in the section, each with the text of its link.
+    /// The section's anchors, each with its link text.
     links: &'a [(&'a str, &'a str)],
     markup: &'a str,
 }
 
-/// A section of plots, with the anchor and the text of its link.
+/// A section of plots, with its anchor and link text.
 pub(super) struct PlotSection {
     pub(super) link: &'static [(&'static str, &'static str)],
     pub(super) markup: String,
@@ -56,7 +56,7 @@ pub(super) struct PlotSection {
 
 /// Returns the sections for which a report has data.
 fn sections<'a>(data: &ReportData, figures: Option<&'a PlotSection>) -> Vec<Section<'a>> {
-    let story = Section { links: &[("story", "How it came about")], markup: include_str!("page/story.html") };
+    let story = Section { links: &[("story", "How it happened")], markup: include_str!("page/story.html") };
     let picture =
         Section { links: &[("happened", "What happened")], markup: include_str!("page/picture.html") };
     let why = Section { links: &[("why", "Why it is wrong")], markup: include_str!("page/why.html") };
@@ -78,12 +78,12 @@ fn sections<'a>(data: &ReportData, figures: Option<&'a PlotSection>) -> Vec<Sect
     all.into_iter().flatten().collect()
 }
 
-/// The JSON data that the page embeds: a [`ReportData`] with its large parts packed.
+/// The JSON embedded in the page: a [`ReportData`] whose large parts are compressed.
 #[derive(Serialize)]
 struct EmbeddedData<'a> {
     meta: &'a Meta,
     heading: String,
-    /// The [`LargeParts`] as JSON, compressed by zlib, in base64.
+    /// The [`LargeParts`] as zlib-compressed, base64-encoded JSON.
     packed: String,
     nodes: &'a [String],
     story: Option<&'a Story>,
@@ -98,14 +98,14 @@ struct LargeParts<'a> {
     faults: &'a [FaultSpan],
     violations: &'a [Violation],
     picture: Option<&'a Picture>,
-    /// What a test in Python or Go has added.
+    /// Descriptions and annotations supplied by a Python or Go test.
     #[serde(skip_serializing_if = "Option::is_none")]
     notes: Option<&'a serde_json::Value>,
 }
 
-/// Compresses the large parts of a report. The browser unpacks them.
+/// Compresses the large parts of a report. The browser decompresses them.
 fn packed(data: &ReportData, notes: Option<&serde_json::Value>) -> String {
-    /// Below this size, a report is small in any case, and time counts more.
+    /// Below this size, compression speed matters more than compression ratio.
     const SMALL_BYTES_MAX: usize = 1 << 20;
     let parts = LargeParts {
         operations: columns(&data.operations),
@@ -151,12 +151,12 @@ pub fn render(data: &ReportData) -> String {
     render_with_figures(data, None)
 }
 
-/// Does the same as [`render`], with a section of plots.
+/// Like [`render`], but adds a section of plots.
 pub(super) fn render_with_figures(data: &ReportData, figures: Option<PlotSection>) -> String {
     page(data, figures, None)
 }
 
-/// Does the same as [`render`], with the notes of a test in Python or Go.
+/// Like [`render`], but adds the annotations from a Python or Go test.
 #[cfg(feature = "formats")]
 pub(super) fn render_with_notes(data: &ReportData, notes: &serde_json::Value) -> String {
     page(data, None, Some(notes))
@@ -181,7 +181,8 @@ fn page(data: &ReportData, figures: Option<PlotSection>, notes: Option<&serde_js
     let style = [STYLE, include_str!("page/picture.css")].concat();
     let sections = sections(data, figures.as_ref());
     let link = |(anchor, text): &(&str, &str)| format!("    <a href=\"#{anchor}\">{text}</a>\n");
-    // Every trial links this page, so it needs no template engine. Nothing here is a user's text but `data`, which is escaped.
+    // Every test binary links this code, so it avoids a template engine. The only user-controlled text is `data`, which
+    // is escaped.
     let page = format!(
         include_str!("page/report.html"),
         verdict = data.meta.verdict,
@@ -197,17 +198,18 @@ fn page(data: &ReportData, figures: Option<PlotSection>, notes: Option<&serde_js
     page.trim_end().into()
 }
 
-/// Returns the page of a run with a link to its shrunk run. The run is stored first, so that nothing is lost if shrinking is killed.
+/// Patches a rendered report to link to its shrunk run. The original is stored before shrinking, so that nothing is
+/// lost if the process is killed.
 pub fn link_to_shrunk_run(page: &str) -> String {
     page.replacen("\"has_shrunk_run\":false", "\"has_shrunk_run\":true", 1)
 }
 
-/// Returns the hash of an embedded text for a content security policy: SHA-256 in base64.
+/// Returns the base64 SHA-256 hash of an inline script or style, for the content security policy.
 pub(super) fn hash(text: &str) -> String {
     base64::engine::general_purpose::STANDARD.encode(Hash::hash(text.as_bytes()))
 }
 
-/// Formats a value as JSON that cannot end the script block around it.
+/// Serializes a value as JSON that is safe to embed in a script element.
 ///
 /// Every `<` is escaped: `</script>` would end the block, and `<!--<script>` would swallow the rest of the page. U+2028 and
 /// U+2029 are escaped because old JavaScript engines treat them as line breaks.

@@ -1,4 +1,4 @@
-//! Reports of runs, soaks and planted bugs: HTML files that load nothing and open without a server.
+//! Self-contained HTML reports for runs, soaks and planted bugs. They load no external resources and need no server.
 //!
 //! [`render`] is a pure function of [`ReportData`]: the same data gives the same bytes. Values of a run reach the page only
 //! as JSON data, and from there as text, never as markup. The caller writes the files.

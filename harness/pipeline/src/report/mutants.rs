@@ -1,4 +1,4 @@
-//! Renders the HTML page of planted bugs: a table of all hunts, with the shrunk plans.
+//! Renders the mutation testing page: a table of all planted bug searches, with their shrunk plans.
 
 use askama::Template;
 use squall_checker::Verdict;
@@ -22,7 +22,7 @@ struct MutantsPage<'a> {
     rows: Vec<BugRow>,
 }
 
-/// A row of the table: one hunt for a planted bug.
+/// A table row for one planted bug search.
 struct BugRow {
     bug: &'static str,
     summary: &'static str,

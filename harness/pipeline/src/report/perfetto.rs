@@ -1,4 +1,4 @@
-//! Formats the events of a run in the JSON trace format of Perfetto and Chrome: a track per node, and an arrow per message.
+//! Exports a run's events in the Perfetto/Chrome JSON trace format, with one track per node and one arrow per message.
 
 use indexmap::IndexSet;
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ pub fn perfetto(events: &[RunEvent]) -> String {
         json!({"ph": "M", "pid": 1, "tid": number, "name": "thread_name", "args": {"name": name}})
     };
     let mut entries: Vec<Value> = (1..).zip(&tracks).map(name_track).collect();
-    // Events of one millisecond share it, so that their slices keep their order and do not overlap.
+    // Spread simultaneous events across their millisecond, so that their slices stay ordered and do not overlap.
     let mut starts = Vec::with_capacity(events.len());
     for together in events.chunk_by(|one, other| one.at_us == other.at_us) {
         let length_us = 1_000 / together.len() as u64;

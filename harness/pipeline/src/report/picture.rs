@@ -1,7 +1,8 @@
-//! Chooses the events that the picture of a failure shows: all of a short run, and those near the explanation of a long one.
+//! Selects the events for a failure's sequence diagram: every event of a short run, or those near the explanation's
+//! steps in a long run.
 //!
-//! A reader follows some hundred arrows at most. With a few thousand events the page can draw SVG, in which every arrow can be
-//! clicked and prints sharply. `squall export` has all events.
+//! A reader can follow a few hundred arrows at most. Limiting the diagram to a few thousand events allows SVG, where
+//! every arrow is clickable and prints sharply. `squall export` outputs all events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,17 +12,17 @@ use squall_engine::trial::{RunResult, RunSettings};
 
 use super::data::{Picture, ReportOperation};
 
-/// The number of events that are chosen by their time. A few more come with them.
+/// The maximum number of events selected by proximity in time. A few related events are added on top.
 const EVENTS_MAX: usize = 6_000;
-/// The number of characters that are kept of the words or the content of an event.
+/// The maximum length of an event's description or payload, in characters.
 const TEXT_CHARS_MAX: usize = 400;
-/// The kinds of steps that change whether a server runs.
+/// The event kinds that stop or start a server.
 const LIFE: [&str; 5] = ["crash", "disk-failed", "boot", "pause", "resume"];
-/// The kinds of steps with which a server gets data without executing writes.
+/// The event kinds in which a server receives state without executing the writes.
 const TAKEOVERS: [&str; 4] =
     ["snapshot-installed", "snapshot-restored", "state-installed", "shard-installed"];
 
-/// Returns the picture of a failing run.
+/// Builds the sequence diagram data for a failing run.
 pub(super) fn picture(
     config: &RunSettings,
     outcome: &RunResult,
@@ -54,7 +55,7 @@ pub(super) fn picture(
     }
 }
 
-/// Returns the ids of the events that are nearest to these times, and of the events without which they would be drawn wrongly.
+/// Returns the ids of the events closest to `times`, plus the events needed to draw them correctly.
 fn chosen_ids(events: &[RunEvent], times: &BTreeSet<u64>) -> BTreeSet<usize> {
     let distance = |event: &&RunEvent| times.iter().map(|at_us| at_us.abs_diff(event.at_us)).min();
     let mut nearest: Vec<&RunEvent> = events.iter().collect();
@@ -63,7 +64,7 @@ fn chosen_ids(events: &[RunEvent], times: &BTreeSet<u64>) -> BTreeSet<usize> {
     let near: BTreeSet<usize> =
         nearest.iter().flat_map(|event| [Some(event.id), event.sent_by]).flatten().collect();
     let mut chosen = near.clone();
-    // The picture needs the state of each server after a gap, so the last changes in the gap stay.
+    // Keep the last state changes within a gap, because the diagram shows each server's state after it.
     let mut last_changes = BTreeMap::new();
     for event in events {
         let kind = event.kind.as_str();

@@ -1,6 +1,7 @@
-//! Converts the faults of a recorded history to spans on the axis, and tells the explanation of its violation by them.
+//! Converts the faults in a recorded history into timeline spans, and uses them to explain a violation.
 //!
-//! A fault lasts until an event whose name ends it, as `restart` ends `kill`. Any other event is a mark without a length.
+//! A fault lasts until its matching end event; for example, `restart` ends `kill`. Any other event is shown as an
+//! instant.
 
 use squall_checker::Violation;
 use squall_checker::format::FaultEvent;
@@ -10,14 +11,14 @@ use squall_engine::trial::{Story, StoryStep};
 
 use super::data::{FaultSpan, OperationOutcome, ReportOperation};
 
-/// The largest number of events of faults that a report shows.
+/// The maximum number of fault events shown in a report.
 const EVENTS_MAX: usize = 2_000;
-/// The number of operations in an explanation, and the number of faults.
+/// The maximum number of operations, and of faults, in an explanation.
 const STEPS_MAX: usize = 3;
-/// The number of characters of a value that a description shows.
+/// The maximum length of a value in a fault description, in characters.
 const VALUE_CHARS_MAX: usize = 100;
 
-/// Words in the names of faults, with the family that they belong to.
+/// Each fault family, with the keywords that identify it in a fault name.
 const FAMILIES: [(&str, &[&str]); 5] = [
     ("partition", &["partition", "oneway", "isolate", "split", "link"]),
     ("link", &["loss", "delay", "packet", "duplicat"]),
@@ -36,7 +37,7 @@ fn ends(name: &str, fault: &FaultSpan) -> bool {
     }
 }
 
-/// Returns the spans of recorded faults. `time_us` returns the place of an event on the axis.
+/// Converts recorded fault events into spans. `time_us` maps an event to its position on the time axis.
 pub(super) fn spans(
     events: &[FaultEvent],
     nodes: &[String],
@@ -91,12 +92,13 @@ pub(super) fn spans(
         span.end_us = (!lasts).then_some(span.start_us);
     }
     if let Some(last) = spans.last_mut().filter(|_| events.len() > EVENTS_MAX) {
-        last.description += &format!(" ({} later events of faults are not shown)", events.len() - EVENTS_MAX);
+        last.description += &format!(" ({} later fault events are not shown)", events.len() - EVENTS_MAX);
     }
     spans
 }
 
-/// Returns the explanation of a violation: its last operations, and the last faults before them. `None` if there is no such fault.
+/// Explains a violation by its last operations and the faults just before them. Returns `None` if no fault precedes
+/// them.
 pub(super) fn story(
     violation: &Violation,
     operations: &[ReportOperation],
@@ -141,7 +143,7 @@ fn step(operation: &ReportOperation) -> StoryStep {
     let text = match operation.outcome {
         OperationOutcome::Ok => format!("{node} answers {call}: {result}"),
         OperationOutcome::Fail => format!("{call} fails"),
-        OperationOutcome::Info => format!("{call} gets no answer"),
+        OperationOutcome::Info => format!("{call} gets no response"),
     };
     StoryStep { at_us: operation.complete.unwrap_or(operation.invoke).time_us, text }
 }

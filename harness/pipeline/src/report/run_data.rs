@@ -1,4 +1,4 @@
-//! Converts a run to the data of its report.
+//! Converts a run into report data.
 //!
 //! The history has one line per event. Each invocation becomes an operation whose position is the id that violations use.
 
@@ -24,12 +24,12 @@ use super::data::{
 use super::html::render_with_figures;
 use super::picture::picture;
 
-/// The relation of a run to the shrinking of its failure.
+/// Whether a run is unshrunk, the input of shrinking or its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shrinking {
     /// The run has not been shrunk.
     None,
-    /// The run has been shrunk, and the result lies in its directory.
+    /// This is the original run, and its directory contains the shrunk version.
     Original,
     /// The run is the result of shrinking a plan of this size.
     Result(PlanSize),
@@ -60,7 +60,7 @@ pub fn run_page(
     render_with_figures(&data, figures)
 }
 
-/// Converts a run to the data of its report. `replay` is the command that runs the plan again.
+/// Builds the report data for a run. `replay` is the command that replays the plan.
 pub fn page_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> ReportData {
     let config = &plan.config;
     let clients = u64::from(config.clients);
@@ -101,7 +101,8 @@ pub fn page_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> ReportDat
     }
 }
 
-/// Returns a violation with the names that the rest of the report uses: clients instead of processes, and invariants in words.
+/// Rewords a violation to match the rest of the report: client numbers instead of processes, and readable invariant
+/// names.
 fn in_words(violation: &Violation, clients: u64) -> Violation {
     let mut named = violation.clone();
     let reasons = named.edges.iter_mut().map(|edge| &mut edge.reason);
@@ -164,12 +165,12 @@ fn messages(outcome: &RunResult) -> Vec<MessageCount> {
     outcome.messages.iter().map(count).collect()
 }
 
-/// Formats a JSON value; null becomes an empty text.
+/// Formats a JSON value, with null as an empty string.
 fn value_text(value: &Value) -> String {
     if value.is_null() { String::new() } else { value.to_string() }
 }
 
-/// Pairs the lines of a history up to operations, in the order of their invocations.
+/// Pairs invocations with completions to form operations, in invocation order.
 fn operations(lines: &[HistoryLine], clients: u64) -> Vec<ReportOperation> {
     let mut operations: Vec<ReportOperation> = Vec::new();
     let mut open: BTreeMap<u64, usize> = BTreeMap::new();

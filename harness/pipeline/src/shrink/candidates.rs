@@ -1,7 +1,7 @@
-//! Runs candidate plans on several threads and finds the first one, in their order, that still fails in the same way.
+//! Runs candidate plans in parallel and finds the first one in list order that still fails in the same way.
 //!
-//! Every candidate before that one has been run too, so the result does not depend on the number of threads. The count
-//! of runs is the one of a single thread.
+//! All earlier candidates are also run, so the result does not depend on the thread count. Runs are counted as if there
+//! were a single thread.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,7 +11,7 @@ use crate::experiment::Experiment;
 use super::{Cause, ShrinkOptions};
 use squall_engine::trial::{RunResult, RunSpec};
 
-/// The most plans of which it is remembered that they pass.
+/// The maximum number of plans in the cache of passing plans.
 const PASSED_MAX: usize = 64;
 
 /// Runs candidate plans, and counts the runs until a limit is reached.
@@ -21,7 +21,8 @@ pub(super) struct CandidateRunner<'a> {
     limits: &'a ShrinkOptions<'a>,
     runs: u64,
     stopped: bool,
-    /// The plans of programs that have passed since the last one that has failed. Different edits often give the same plan.
+    /// For programs, the plans that have passed since the last failing one. Cached because different edits often
+    /// produce the same plan.
     passed: Vec<RunSpec>,
 }
 
@@ -42,7 +43,7 @@ impl<'a> CandidateRunner<'a> {
         self.runs
     }
 
-    /// Returns the first of the plans that fails with the cause, with its position and its run.
+    /// Returns the index, plan and result of the first candidate that fails with the original cause.
     pub(super) fn first_failing(&mut self, mut plans: Vec<RunSpec>) -> Option<(usize, RunSpec, RunResult)> {
         if self.is_exhausted() {
             return None;

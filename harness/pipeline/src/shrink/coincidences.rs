@@ -1,8 +1,8 @@
-//! Small plans in which the same failure may happen by another coincidence.
+//! Generates small, randomly retimed plans that may hit the same failure through a different interleaving.
 //!
-//! A plan from which nothing can be removed may still be large: its operations and faults meet by chance, and without one of them
-//! the others meet no more. These candidates have the smallest cluster, two clients and few of the operations and faults, and take times and
-//! random decisions anew. Most of them do not fail; one that does is shrunk further.
+//! A 1-minimal plan can still be large: its operations and faults line up by chance, and removing any one of them
+//! breaks the timing. These candidates use the smallest cluster, two clients and a few of the operations and faults,
+//! with new times and random decisions. Most of them pass; one that fails is shrunk further.
 
 use squall_workloads::decide::Draw;
 use squall_workloads::{ClientScript, Decide, ScriptedStep};
@@ -16,14 +16,16 @@ use super::edits::steps;
 use super::sizes::{CLIENTS_MIN, begun_earlier, fit_to_scripts, with_nodes};
 use super::timetable::Timetable;
 
-/// If the candidates are longer than this on average, fewer of them are tried.
+/// The simulated time budget per candidate, in milliseconds. Fewer candidates are tried if their mean duration is
+/// higher.
 const MEAN_DURATION_MS_MAX: u64 = 600;
-/// The largest time by which a plan and its faults become longer, in milliseconds.
+/// The maximum amount by which a plan and its faults are lengthened, in milliseconds.
 const LONGER_MS_MAX: u64 = 300;
-/// The largest changes of a time, in milliseconds. Some coincidences need close times, others only some times.
+/// The jitter bounds to choose from, in milliseconds. Some failures need precise timing, while others tolerate large
+/// shifts.
 const MOVES_MS: [u64; 5] = [0, 4, 12, 40, 120];
 
-/// Returns up to `count` smaller plans with other times and random decisions; none if the plan is small already.
+/// Returns up to `count` smaller plans with new times and random decisions, or none if the plan is already small.
 pub(super) fn with_other_coincidences(plan: &RunSpec, timetable: &Timetable, count: u64) -> Vec<RunSpec> {
     let excess = PlanSize::from(plan).excess();
     if excess == 0 {
@@ -49,7 +51,7 @@ fn keep_some<T>(items: &mut Vec<T>, count: u64, draw: &mut Draw) {
     }
 }
 
-/// Moves a time at random, but not beyond `last_ms`.
+/// Adds random jitter to a time, capped at `last_ms`.
 fn moved(at_ms: u64, last_ms: u64, draw: &mut Draw) -> u64 {
     let by_ms = *draw.pick(&MOVES_MS);
     (at_ms + draw.below(2 * by_ms + 1)).saturating_sub(by_ms).min(last_ms)
@@ -87,7 +89,7 @@ fn candidate(plan: &RunSpec, timetable: &Timetable, draw: &mut Draw) -> RunSpec 
         let pause_ms = u32::try_from(moved(at_ms, last_ms, draw)).expect("within the run");
         script.steps.push(ScriptedStep { pause_ms, ..step.clone() });
     }
-    // Fewer operations fill a log or a message only if it is smaller.
+    // With fewer operations, a log or batch only fills up if its limit is lower.
     if draw.chance(400_000) {
         small.config.compaction_slots = draw.range(1..=3).min(plan.config.compaction_slots);
     }
@@ -100,11 +102,11 @@ fn candidate(plan: &RunSpec, timetable: &Timetable, draw: &mut Draw) -> RunSpec 
     {
         small = earlier;
     }
-    // The server that was struck may lead only in the larger cluster.
+    // The targeted server may have been the leader only in the larger cluster.
     if draw.chance(400_000) { at_the_leader(small) } else { small }
 }
 
-/// Lets one fault do the work of all faults of a plan: it lasts as long as they do, and a cut or a crash is repeated.
+/// Makes one fault stand in for all of a plan's faults: it spans their whole duration, and a partition or crash recurs.
 fn stand_in_for_all(kept: &mut PlannedDisturbance, plan: &RunSpec, draw: &mut Draw) {
     let at_ms = plan.faults.iter().map(|fault| fault.at_ms).min().unwrap_or(0);
     (kept.at_ms, kept.for_ms, kept.on) = (at_ms, plan.config.duration_ms - at_ms, None);
@@ -123,7 +125,7 @@ fn stand_in_for_all(kept: &mut PlannedDisturbance, plan: &RunSpec, draw: &mut Dr
     }
 }
 
-/// Lets all faults of single servers strike the leader.
+/// Retargets every single-server fault at the leader.
 fn at_the_leader(plan: RunSpec) -> RunSpec {
     let strike = |fault: &PlannedDisturbance| {
         let mut value = serde_json::to_value(fault).expect("plain data");

@@ -1,7 +1,7 @@
 //! Edits that remove something from a plan: time, operations, faults, or all operations of a client.
 //!
-//! An edited plan may be impossible to run, or may no longer fail; the caller finds out by running it. Edits that make a
-//! dimension smaller are in [`sizes`](super::sizes).
+//! An edited plan may be invalid or may pass; the caller finds out by running it. Edits that reduce a size parameter
+//! are in [`sizes`](super::sizes).
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,16 +11,16 @@ use squall_workloads::Decide;
 
 use super::timetable::{StepTimes, Timetable};
 
-/// A plan with at most this many operations is easy to read and is not thinned out at random.
+/// A plan with at most this many operations is readable enough to skip random subsampling.
 pub(super) const OPERATIONS_FEW: usize = 8;
 
-/// The times around a proof of which the operations may belong to its cause.
+/// The time margins around the witness operations within which other operations are kept, in milliseconds.
 const MARGINS_MS: [u64; 4] = [0, 10, 50, 250];
 
-/// The number of random selections of operations that are tried.
+/// The number of random subsets of operations to try.
 const SELECTIONS: u64 = 200;
 
-/// Returns a copy of a plan to which `edit` was applied.
+/// Returns a copy of `plan` with `edit` applied.
 pub(super) fn edited(plan: &RunSpec, edit: impl FnOnce(&mut RunSpec)) -> RunSpec {
     let mut plan = plan.clone();
     edit(&mut plan);
@@ -38,7 +38,7 @@ pub(super) fn ended_at(plan: &RunSpec, end_ms: u64) -> RunSpec {
     })
 }
 
-/// Removes the steps that are far from those which prove the violation. Returns plans that keep more and more around these.
+/// Returns plans that keep only the steps near the violation's witness operations, with increasing margins.
 pub(super) fn around_the_proof(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     let times =
         |(client, at): &(usize, usize)| timetable.operations.get(*client).and_then(|steps| steps.get(*at));
@@ -64,17 +64,18 @@ pub(super) fn without_idle_steps(plan: &RunSpec, timetable: &Timetable) -> RunSp
     })
 }
 
-/// Removes the faults at these positions of the plan's list.
+/// Removes the faults in the given index range.
 pub(super) fn without_faults(plan: &RunSpec, range: Range<usize>) -> RunSpec {
     edited(plan, |plan| drop(plan.faults.drain(range)))
 }
 
-/// Removes all operations of these clients. The clients keep their numbers, so the decisions of the others do not change.
+/// Removes all operations of the given clients. Client numbers are preserved, so other clients' random decisions do not
+/// change.
 pub(super) fn with_idle_clients(plan: &RunSpec, range: Range<usize>) -> RunSpec {
     edited(plan, |plan| plan.script[range].iter_mut().for_each(|script| script.steps.clear()))
 }
 
-/// Lists all steps as (client, position), in the order of their ids, which is roughly the order of time.
+/// Lists all steps as (client, position), sorted by id, which is roughly chronological.
 pub(super) fn steps(plan: &RunSpec) -> Vec<(usize, usize)> {
     let mut steps: Vec<(u32, usize, usize)> = Vec::new();
     for (client, script) in plan.script.iter().enumerate() {
@@ -84,8 +85,8 @@ pub(super) fn steps(plan: &RunSpec) -> Vec<(usize, usize)> {
     steps.into_iter().map(|(_, client, at)| (client, at)).collect()
 }
 
-/// Removes the steps in a range of [`steps`]. Returns a plan in which the other operations keep their times, and for a
-/// single step also one in which they keep their waits.
+/// Removes a range of [`steps`]. Returns a plan in which the remaining operations keep their start times and, if a
+/// single step is removed, also one in which they keep their pauses.
 pub(super) fn without_steps(plan: &RunSpec, timetable: &Timetable, range: Range<usize>) -> Vec<RunSpec> {
     let is_single = range.len() == 1;
     let removed: BTreeSet<(usize, usize)> = steps(plan)[range].iter().copied().collect();
@@ -100,7 +101,7 @@ pub(super) fn without_steps(plan: &RunSpec, timetable: &Timetable, range: Range<
     if same_waits == same_times { vec![same_times] } else { vec![same_times, same_waits] }
 }
 
-/// Removes steps and adjusts the waits, so that the other operations are invoked at the same times as before.
+/// Removes steps and adjusts the pauses so that the remaining operations keep their start times.
 pub(super) fn without_steps_at_same_times(
     plan: &RunSpec,
     timetable: &Timetable,
@@ -112,7 +113,7 @@ pub(super) fn without_steps_at_same_times(
         let mut before = None;
         for (at, mut step) in old.into_iter().enumerate().filter(|(at, _)| !removed.contains(&(client, *at)))
         {
-            // A step that still follows the same one keeps its wait.
+            // A step whose predecessor is unchanged keeps its pause.
             let follows = before.map_or(at == 0, |before: usize| before + 1 == at);
             if !follows && let Some(wait_ms) = timetable.wait_ms(client, before, at) {
                 step.pause_ms = wait_ms;
@@ -124,11 +125,10 @@ pub(super) fn without_steps_at_same_times(
     plan
 }
 
-/// Returns plans that keep a random part of the steps and take every other random decision anew; none if the plan is
-/// short.
+/// Returns plans with a random subset of the steps and new random decisions, or none if the plan is already short.
 ///
-/// A coincidence that needs many operations may survive the removal of none of them. A few of them under other decisions
-/// may produce it again.
+/// A failure that depends on the timing of many operations may vanish when any one is removed, yet reappear with a few
+/// operations and different random decisions.
 pub(super) fn with_random_steps(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     let steps = steps(plan);
     if steps.len() <= OPERATIONS_FEW {

@@ -1,7 +1,8 @@
-//! The first steps in shrinking a failure of servers, whose budget buys only some dozens of runs.
+//! The first shrinking passes for server failures, where the budget allows only a few dozen runs.
 //!
-//! Any change moves all later events of a server, and a failure that needs luck then vanishes. So the end of the run goes first: what is
-//! left stays exactly as it was, and resumes a snapshot. Only then are the events before the failure tried.
+//! Any change shifts all later server events, which makes a timing-dependent failure disappear. The end of the run is
+//! therefore trimmed first: the remaining prefix is unchanged and can resume from a snapshot. Events before the failure
+//! are removed only after that.
 
 use squall_engine::nemesis::PlannedDisturbance;
 use squall_engine::trial::RunSpec;
@@ -10,21 +11,21 @@ use super::edits::{self, edited};
 use super::timetable::Timetable;
 use super::{ALL_SIZES, Shrinker};
 
-/// The time for which a run goes on behind its last operation or fault, in milliseconds.
+/// How long a truncated run continues after its last operation or fault, in milliseconds.
 const AFTERMATH_MS: u64 = 100;
-/// The numbers of last faults that are tried without all earlier ones, each with the milliseconds by which they come sooner. An earlier
-/// fault may only have shifted the timers of a server.
+/// Candidates that keep only the last faults, as (faults to keep, milliseconds to move them earlier). An earlier fault
+/// may have done nothing but shift a server's timers.
 const LAST_FAULTS: [(usize, u64); 9] =
     [(0, 0), (1, 0), (2, 0), (1, 33), (2, 33), (1, 67), (2, 67), (2, 150), (4, 0)];
 
 impl Shrinker<'_> {
     pub(super) fn shrink_from_the_end(&mut self) {
-        // The harm is mostly done by one of the first faults after the first operation that shows it, and short runs are cheap.
+        // The culprit is usually one of the first faults after the first witness operation, and short runs are cheap.
         let ends = ends_ms(&self.plan, &self.timetable);
         let picked = (1..=ends.len()).filter(|nth| nth.is_power_of_two() || *nth == ends.len());
         self.take_first(picked.map(|nth| cut_at(&self.plan, &self.timetable, ends[nth - 1])).collect());
 
-        // Faults go before operations, because many operations give a coincidence many chances.
+        // Remove faults before operations, because more operations give a race more chances to occur.
         let fewer = LAST_FAULTS.into_iter().filter(|(count, _)| *count < self.plan.faults.len());
         self.take_first(fewer.map(|last| with_last_faults(&self.plan, &self.timetable, last)).collect());
         self.take_first(edits::around_the_proof(&self.plan, &self.timetable));
@@ -37,7 +38,7 @@ impl Shrinker<'_> {
     }
 }
 
-/// Lists the times at which the harm may be done: the beginnings of faults, and last the failure itself.
+/// Lists the times at which to try truncating the run: the fault start times, then the time of the failure itself.
 fn ends_ms(plan: &RunSpec, timetable: &Timetable) -> Vec<u64> {
     let last_ms = timetable.failed_ms.min(plan.config.duration_ms);
     let invocations =
@@ -51,7 +52,7 @@ fn ends_ms(plan: &RunSpec, timetable: &Timetable) -> Vec<u64> {
     ends
 }
 
-/// Removes the faults and operations that have not begun by a time, except for the operations that show the failure.
+/// Removes the faults and operations that start after `last_ms`, except for the witness operations.
 fn cut_at(plan: &RunSpec, timetable: &Timetable, last_ms: u64) -> RunSpec {
     let invoked_ms = |(client, at): &(usize, usize)| timetable.operations[*client][*at].invoked_ms;
     let used = edits::without_idle_steps(plan, timetable);
@@ -66,7 +67,7 @@ fn cut_at(plan: &RunSpec, timetable: &Timetable, last_ms: u64) -> RunSpec {
     edits::ended_at(&cut, end_ms.min(plan.config.duration_ms))
 }
 
-/// Keeps so many of the faults that have begun last, and moves them.
+/// Keeps only the last `count` faults to fire, and moves them `sooner_ms` earlier.
 fn with_last_faults(plan: &RunSpec, timetable: &Timetable, (count, sooner_ms): (usize, u64)) -> RunSpec {
     let mut by_time: Vec<&PlannedDisturbance> = plan.faults.iter().collect();
     by_time.sort_by_key(|fault| timetable.fired_ms.get(&fault.id));

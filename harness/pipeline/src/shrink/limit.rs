@@ -1,5 +1,4 @@
-//! The limit of shrinking: wall time, CPU time or runs. With the last two, the result does not depend on other work on the
-//! machine.
+//! Shrinking budgets in wall time, CPU time or runs. The last two make the result independent of machine load.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -7,20 +6,20 @@ use std::time::Duration;
 use crate::clocks::Stopwatch;
 use crate::experiment::TestedSystem;
 
-/// The usual limits for programs, whose runs take seconds, and for all other systems.
+/// The default budgets for programs, whose runs take seconds, and for all other systems.
 const OF_PROGRAMS: ShrinkLimit = ShrinkLimit::Processor(Duration::from_secs(40));
 const USUAL: ShrinkLimit = ShrinkLimit::Wall(Duration::from_secs(20));
 
-/// The effort that shrinking may take.
+/// The budget for shrinking a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShrinkLimit {
     Wall(Duration),
-    /// The CPU time of all runs, with that of their programs.
+    /// The total CPU time of all runs, including their child processes.
     Processor(Duration),
     Runs(u64),
 }
 
-/// The effort that shrinking has taken.
+/// The time and runs that shrinking has used so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Effort {
     pub wall: Duration,
@@ -29,7 +28,7 @@ pub struct Effort {
 }
 
 impl Effort {
-    /// Returns the effort since a stopwatch was started, when the system had this usage.
+    /// Returns the effort since `stopwatch` started. `before` is the system's run count and CPU time at that point.
     pub fn since(system: &TestedSystem, before: (u64, Duration), stopwatch: Stopwatch) -> Self {
         let (runs, processor) = system.usage();
         Self { wall: stopwatch.wall(), processor: processor - before.1, runs: runs - before.0 }
@@ -37,12 +36,12 @@ impl Effort {
 }
 
 impl ShrinkLimit {
-    /// Returns the limit for a system, if the user has set none.
+    /// Returns the default budget for a system.
     pub fn usual(system: &TestedSystem) -> Self {
         if system.has_programs() { OF_PROGRAMS } else { USUAL }
     }
 
-    /// Returns the share of the limit that an effort has used, in per cent; at most 100.
+    /// Returns the percentage of this budget that `effort` uses, capped at 100.
     pub fn percent(self, effort: Effort) -> u64 {
         let (used, all) = match self {
             Self::Wall(time) => (effort.wall.as_micros(), time.as_micros()),
@@ -52,7 +51,7 @@ impl ShrinkLimit {
         (used * 100).checked_div(all).and_then(|percent| percent.try_into().ok()).unwrap_or(100).min(100)
     }
 
-    /// Returns what an effort leaves of the limit.
+    /// Returns the budget that remains after `effort`.
     pub fn after(self, effort: Effort) -> Self {
         match self {
             Self::Wall(time) => Self::Wall(time.saturating_sub(effort.wall)),

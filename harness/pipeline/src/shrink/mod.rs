@@ -4,13 +4,15 @@
 //! dimension of a plan: duration, faults, clients, operations, servers, keys, network. Rounds repeat until one changes
 //! nothing; the plan is then 1-minimal, that is, no single step, fault or client can be removed.
 //!
-//! Two things make it converge. Randomness is keyed, so the rest of a plan decides as before. And operations keep their
-//! times when another one is removed, because a failure mostly depends on which fault is active.
+//! Two properties make shrinking converge. Randomness is keyed, so an edit does not change the random decisions in the
+//! rest of the plan. Operations also keep their times when another one is removed, because a failure mostly depends on
+//! which fault is active.
 //!
-//! Three things avoid plans that are minimal but large. Snapshots become more frequent and messages hold fewer entries,
-//! so that a short log shows a bug that needed a long one. Random selections of the operations are tried with new
-//! decisions, because a coincidence of many operations may survive the removal of none of them. Each round begins with the smallest
-//! cluster, while the plan still holds much that can go wrong in it.
+//! Three techniques avoid large local minima:
+//! - Snapshots become more frequent and batches smaller, so that a short log exposes a bug that needed a long one.
+//! - Random subsets of the operations are tried with new random decisions, because a timing-dependent failure may
+//!   vanish when any single operation is removed.
+//! - Each round tries the smallest cluster first, while the plan still has many chances to trigger the bug.
 
 mod candidates;
 mod coincidences;
@@ -51,17 +53,17 @@ pub use crate::compat::{
 /// The default limit on the number of runs that shrinking one plan may take.
 pub const RUNS_MAX: u64 = 20_000;
 
-/// The number of small plans with other coincidences that are tried when nothing more can be removed.
+/// The number of small, randomly retimed plans to try once nothing more can be removed.
 const COINCIDENCES: u64 = 2_000;
-/// The same number for a system whose runs are slow.
+/// The number of retimed plans to try if the system's runs are slow.
 const SLOW_COINCIDENCES: u64 = 100;
 
-/// The precision to which the first halvings find the end of a slow run, as the number of its parts.
+/// The coarse bisection for the end of a slow run stops at a precision of the run duration divided by this number.
 const COARSE_PARTS: u64 = 8;
-/// A number of halvings that takes every piece down to one item.
+/// A halving count that never stops early, so chunks shrink all the way to single items.
 const ALL_SIZES: usize = usize::MAX;
 
-/// The largest number of failing plans without replication that are shrunk.
+/// The maximum number of failing unreplicated variants to shrink.
 const UNREPLICATED_STARTS: usize = 3;
 
 /// The cause of a failure: a check, and the kind of anomaly that it found.
@@ -80,20 +82,21 @@ impl Cause {
         Some(Self { check: first.check.clone(), kind: first.kind.clone() })
     }
 
-    /// Returns the cause of the first violation in a stored line, or `None` if there is none.
+    /// Returns the cause of the first violation in a stored run record, or `None` if there is no violation.
     pub fn from_line(line: &RunLine) -> Option<Self> {
         let first = line.violations.first()?;
         Some(Self { check: first.check.clone(), kind: first.kind.clone() })
     }
 
-    /// Returns the name that people read, such as `missed-write`.
+    /// Returns the display name, such as `missed-write`.
     pub fn name(&self) -> String {
         name_of_violation(&self.check, &self.kind)
     }
 
     /// Returns true if any violation of the run has this cause.
     pub fn is_in(&self, outcome: &RunResult) -> bool {
-        // A register that missed a write has lost it or is stale, depending on whether a later read happens to return the write.
+        // A missed write is reported as lost or stale depending on whether a later read happens to return it, so treat
+        // both alike.
         let misses = |kind: &str| self.check == "linearizable" && ["stale", "lost"].contains(&kind);
         let same = |one: &squall_checker::Violation| {
             one.check == self.check && (one.kind == self.kind || misses(&one.kind) && misses(&self.kind))
@@ -107,7 +110,7 @@ impl Cause {
 pub struct PlanSize {
     /// The number of servers in the cluster.
     pub nodes: u32,
-    /// The number of clients that work at the same time.
+    /// The number of concurrent clients.
     pub clients: u32,
     /// The number of operations in the scripts of all clients.
     pub operations: u64,
@@ -116,17 +119,18 @@ pub struct PlanSize {
 }
 
 impl PlanSize {
-    /// The size that suffices for most failures. Shrinking searches for other coincidences until a plan is that small.
+    /// The target size, which is enough for most failures. Shrinking tries retimed plans until it reaches this size.
     pub const SMALL: Self = Self { nodes: 3, clients: 2, operations: 2, faults: 1 };
 
-    /// Returns the size of a run as its summary and its report count it: the operations of its history, and the faults that fired.
+    /// Returns a run's size as shown in its summary and report: the operations in the history and the faults that
+    /// fired.
     pub(crate) fn from_run(config: &RunSettings, run: &RunLine) -> Self {
         let (counts, faults) = (run.operations, run.faults.injected);
         let operations = counts.ok + counts.fail + counts.info;
         Self { nodes: config.nodes, clients: config.clients, operations, faults }
     }
 
-    /// Formats the size, with these words for its operations.
+    /// Formats the size, using `operations` as the text for the operation count.
     pub(crate) fn with_operations(self, operations: &str) -> String {
         let (nodes, clients) =
             (pluralize(self.nodes.into(), "node"), pluralize(self.clients.into(), "client"));
@@ -170,9 +174,9 @@ impl From<&RunSpec> for PlanSize {
 pub struct ShrinkOptions<'a> {
     /// The number of threads that run candidate plans.
     pub jobs: usize,
-    /// The largest number of runs that shrinking may take.
+    /// The maximum number of runs to spend on shrinking.
     pub runs_max: u64,
-    /// Returns true if the shrinking must end with the smallest plan so far.
+    /// Returns true to stop shrinking and keep the smallest plan found so far.
     pub should_stop: &'a (dyn Fn() -> bool + Sync),
     /// Called with the new size and the number of runs whenever the plan has become smaller.
     pub on_progress: &'a dyn Fn(PlanSize, u64),
@@ -187,9 +191,9 @@ impl std::fmt::Debug for ShrinkOptions<'_> {
 /// A shrunk plan, its run, and the effort that shrinking took.
 #[derive(Clone, Debug)]
 pub struct ShrunkPlan {
-    /// The shrunk plan. It sets no minimum of operations or faults for its run.
+    /// The shrunk plan. It does not require a minimum number of operations or faults.
     pub plan: RunSpec,
-    /// The outcome of the shrunk plan, fully recorded; for the built-in cluster, under turmoil.
+    /// The fully traced result of the shrunk plan. For the built-in cluster, it comes from turmoil.
     pub outcome: RunResult,
     /// The check and the anomaly with which both the original and the shrunk plan fail.
     pub cause: Cause,
@@ -199,13 +203,13 @@ pub struct ShrunkPlan {
     pub is_minimal: bool,
     /// The simulator in which candidate plans ran.
     pub simulator: Simulator,
-    /// True if the plan is for a user's own system.
+    /// True if the plan is for a user's system rather than the built-in cluster.
     pub is_own: bool,
 }
 
 impl ShrunkPlan {
-    /// Returns the explanation of the failure with what it needs, which real runs of changed plans show, and these plans. The runs end
-    /// early once `should_stop` returns true. Returns `None` if the run has no trace.
+    /// Explains the failure and runs plan variants to find the conditions it requires. Returns the explanation and the
+    /// variants, or `None` if the run has no trace. Stops early once `should_stop` returns true.
     pub fn explain(
         &self,
         experiment: &Experiment,
@@ -222,8 +226,8 @@ impl ShrunkPlan {
 
 /// Shrinks a failing plan. Returns `None` if the plan does not fail, or if its programs run in real time.
 ///
-/// `experiment` is the one that has run the plan. If the system has a second one, as the
-/// built-in cluster has turmoil, the result is confirmed there, and a plan that fails only there is shrunk there.
+/// `experiment` must be the one that ran the plan. If the system has a reference simulator (turmoil, for the built-in
+/// cluster), the result is confirmed there, and a plan that fails only there is also shrunk there.
 pub fn shrink_plan(
     experiment: &Experiment,
     plan: &RunSpec,
@@ -259,7 +263,7 @@ pub fn shrink_plan(
     None
 }
 
-/// The state of shrinking one plan: the smallest plan so far that fails with the cause.
+/// The shrinker's state, including the smallest plan so far that fails with the original cause.
 struct Shrinker<'a> {
     options: &'a ShrinkOptions<'a>,
     cause: Cause,
@@ -267,9 +271,9 @@ struct Shrinker<'a> {
     /// The times of operations and faults in the run of the current plan.
     timetable: Timetable,
     candidates: CandidateRunner<'a>,
-    /// True if runs take long enough to save them.
+    /// True if runs are slow enough that their number should be minimized.
     is_slow: bool,
-    /// True if runs of servers resume snapshots.
+    /// True if server runs resume from snapshots.
     uses_snapshots: bool,
 }
 
@@ -283,7 +287,7 @@ impl<'a> Shrinker<'a> {
             outcome = experiment.execute(&plan);
         }
         let cause = Cause::from_result(&outcome).filter(|_| has_simulated_time(&outcome))?;
-        // If an invariant inside the cluster breaks, the rest of the run does not matter.
+        // Once a cluster invariant is violated, the rest of the run does not matter.
         let run_options = RunOptions { until_breach: cause.check == "monitor", ..experiment.options() };
         let is_slow = experiment.system().traits().is_slow;
         let candidates = CandidateRunner::new(experiment.with_options(run_options), cause.clone(), options);
@@ -300,8 +304,9 @@ impl<'a> Shrinker<'a> {
 
     /// Shrinks the plan. Returns the result, its cause, the number of runs, and whether the plan is minimal.
     ///
-    /// A sharded cluster is tried without replication first, because its picture then shows each group as one server. That must
-    /// happen while the plan is large: such groups are faster, and the few coincidences of a small plan do not survive that.
+    /// A sharded cluster is first tried without replication, so that its diagram shows each group as one server. This
+    /// must happen while the plan is still large: unreplicated groups are faster, which would break the exact timing
+    /// that a small plan relies on.
     fn run(mut self) -> (RunSpec, Cause, u64, bool) {
         let original = (self.plan.clone(), self.timetable.clone());
         let (mut starts, mut results) = (sizes::without_replication(&self.plan), Vec::new());
@@ -321,13 +326,13 @@ impl<'a> Shrinker<'a> {
         (plan, self.cause, self.candidates.runs(), !self.candidates.is_exhausted())
     }
 
-    /// Shrinks the current plan in rounds, until one changes nothing.
+    /// Shrinks the current plan in rounds until a round makes no progress.
     fn minimized(&mut self) -> RunSpec {
         let shares_boot = self.plan.config.rules.boot_key().is_some();
         if shares_boot {
             self.shrink_from_the_end();
         } else if self.is_slow {
-            // The largest steps come first, and those that make runs shorter.
+            // Start with the edits that remove the most and that shorten the run.
             let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);
             let used = edits::without_idle_steps(&self.plan, &self.timetable);
             self.take_first(vec![edits::ended_at(&used, end_ms)]);
@@ -344,7 +349,7 @@ impl<'a> Shrinker<'a> {
         let coincidences = if self.is_slow { SLOW_COINCIDENCES } else { COINCIDENCES };
         loop {
             let before = self.plan.clone();
-            // The smallest cluster comes first, while the plan still holds much that can go wrong in it.
+            // Try the smallest cluster first, while the plan still has many chances to trigger the bug.
             if !shares_boot {
                 self.try_each(|plan, _| sizes::with_the_first_clients(plan));
             }
@@ -372,7 +377,7 @@ impl<'a> Shrinker<'a> {
             self.try_each(|plan, _| weaker::with_a_weaker_fault(plan));
             self.try_each(weaker::with_a_plainer_moment);
             self.try_each(|plan, _| sizes::begun_earlier(plan));
-            // Even making the candidates of a large plan takes long.
+            // For a large plan, even generating the candidates is slow.
             if self.candidates.is_exhausted() {
                 return self.plan.clone();
             }
@@ -411,8 +416,8 @@ impl<'a> Shrinker<'a> {
         }
     }
 
-    /// Removes items in pieces that halve in size down to one item, or until so many `sizes` were tried. `edit` returns the
-    /// variants of removing a piece.
+    /// Removes items in chunks, halving the chunk size until it reaches one item or `sizes` sizes have been tried.
+    /// `edit` returns the candidate plans without a given chunk.
     fn thin_out(
         &mut self,
         count: impl Fn(&RunSpec) -> usize,
@@ -424,7 +429,8 @@ impl<'a> Shrinker<'a> {
             let mut from = 0;
             while from < count(&self.plan) && !self.candidates.is_exhausted() {
                 let all = count(&self.plan);
-                // Candidates for every piece from here on; `left_out` holds the start of the piece that each removes.
+                // Build candidates for all remaining chunks. `left_out` holds the start of the chunk that each one
+                // removes.
                 let starts = (from..all).step_by(piece);
                 let mut left_out = Vec::new();
                 let mut candidates = Vec::new();
@@ -437,7 +443,7 @@ impl<'a> Shrinker<'a> {
                     }
                 }
                 let Some(position) = self.take_first(candidates) else { break };
-                // Earlier pieces have been tried. If the count is unchanged, the piece was emptied in place.
+                // Earlier chunks have been tried. If the count is unchanged, the chunk was emptied in place.
                 let moved_up = count(&self.plan) < all;
                 from = if moved_up { left_out[position] } else { left_out[position] + piece };
             }
@@ -448,7 +454,8 @@ impl<'a> Shrinker<'a> {
         }
     }
 
-    /// Finds the earliest end of the chaos phase by bisection, to the millisecond or to one of so many parts of its length.
+    /// Bisects for the shortest chaos phase that still fails, to a precision of 1 ms or its duration divided by
+    /// `parts`.
     fn end_earlier(&mut self, parts: u64) {
         let mut too_short = 0;
         loop {

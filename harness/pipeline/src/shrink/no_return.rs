@@ -1,6 +1,7 @@
-//! Finds the moment from which a failure of servers no longer needs luck or a further fault.
+//! Finds the point of no return of a server failure, after which it depends on neither timing nor further faults.
 //!
-//! Runs resume the failing one at a moment, and go on in other ways. A bisection looks for the first moment at which all of them fail.
+//! The failing run is resumed from a checkpoint with different random decisions. Bisection finds the first checkpoint
+//! from which all such continuations fail.
 
 use squall_engine::trial::{Futures, RunPhase, Undoing};
 use squall_workloads::Decide;
@@ -10,13 +11,14 @@ use super::timetable::Timetable;
 use crate::experiment::Experiment;
 use crate::story::undone;
 
-/// The number of runs from each moment.
+/// The number of continuations to run from each checkpoint.
 const RUNS: u8 = 4;
-/// The number of moments that are spread evenly, besides those at which something happens.
+/// The number of evenly spaced checkpoints, in addition to those at faults and operations.
 const EVEN_MOMENTS: u64 = 4;
 
 impl ShrunkPlan {
-    /// Tries other futures of the failure until `should_stop` returns true. Returns none unless its plan has a shared boot.
+    /// Runs alternative continuations of the failing run until `should_stop` returns true. Returns an empty list unless
+    /// the plan has a shared boot.
     pub(crate) fn try_futures(
         &self,
         experiment: &Experiment,
@@ -42,7 +44,8 @@ impl ShrunkPlan {
         tried
     }
 
-    /// Lists the moments that are worth a try, from the start of the run: around each fault, and each operation of the violation.
+    /// Lists candidate checkpoints, in milliseconds since the start of the run: around each fault and each witness
+    /// operation.
     fn moments_ms(&self) -> Vec<u64> {
         let Some((_, chaos_us)) = self.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos)
         else {

@@ -1,7 +1,7 @@
 //! Edits that make one dimension of a plan smaller: clients, servers, keys, steps, logs, batches, latencies, waiting time.
 //!
-//! An edited plan may be impossible to run, or may no longer fail; the caller finds out by running it. Edits that remove
-//! operations and faults are in [`edits`](super::edits).
+//! An edited plan may be invalid or may pass; the caller finds out by running it. Edits that remove operations and
+//! faults are in [`edits`](super::edits).
 
 use std::collections::BTreeSet;
 
@@ -18,14 +18,14 @@ use super::timetable::Timetable;
 /// The smallest number of clients whose operations can be concurrent.
 pub(super) const CLIENTS_MIN: usize = 2;
 
-/// The number of other random keys that are tried with a smaller cluster.
+/// The number of alternative RNG keys to try with a smaller cluster.
 const OTHER_KEYS: u64 = 8;
 
-/// The number of ways to thin out operations evenly that are tried.
+/// The number of offsets to try when removing evenly spaced operations.
 const PHASES: u64 = 6;
 
-/// Returns the plans, followed by copies with other random keys. Renumbered servers or clients change the random decisions
-/// in any case.
+/// Returns `plans`, followed by copies with different RNG keys. Renumbering servers or clients changes the random
+/// decisions anyway.
 fn and_with_other_keys(plans: Vec<RunSpec>) -> Vec<RunSpec> {
     let other = |nth: u64| {
         let anew = move |plan: &RunSpec| RunSpec {
@@ -37,7 +37,7 @@ fn and_with_other_keys(plans: Vec<RunSpec>) -> Vec<RunSpec> {
     plans.iter().cloned().chain((0..OTHER_KEYS).flat_map(other)).collect()
 }
 
-/// Sets the number of clients to that of the scripts. A fault that cut off a removed client cuts off all clients instead.
+/// Sets the client count to the number of scripts. A fault that isolated a removed client isolates all clients instead.
 pub(super) fn fit_to_scripts(plan: &mut RunSpec) {
     plan.config.clients = u32::try_from(plan.script.len()).expect("few clients");
     for fault in &mut plan.faults {
@@ -50,7 +50,7 @@ pub(super) fn fit_to_scripts(plan: &mut RunSpec) {
     }
 }
 
-/// Keeps only the first clients with all their operations, the smallest number first.
+/// Returns plans that keep only the first n clients and their operations, for increasing n.
 pub(super) fn with_the_first_clients(plan: &RunSpec) -> Vec<RunSpec> {
     let first = |clients: usize| {
         edited(plan, |plan| {
@@ -62,7 +62,7 @@ pub(super) fn with_the_first_clients(plan: &RunSpec) -> Vec<RunSpec> {
     and_with_other_keys(counts.map(first).collect())
 }
 
-/// Removes one idle client. The last ones come first, because removing them renumbers no other client.
+/// Returns plans with one idle client removed, starting from the last client, whose removal renumbers no others.
 pub(super) fn with_fewer_clients(plan: &RunSpec) -> Vec<RunSpec> {
     if plan.script.len() <= CLIENTS_MIN {
         return Vec::new();
@@ -77,7 +77,7 @@ pub(super) fn with_fewer_clients(plan: &RunSpec) -> Vec<RunSpec> {
     and_with_other_keys(idle.map(without).collect())
 }
 
-/// Reduces the number of servers, the smallest number first. Faults of removed servers move to others.
+/// Returns plans with fewer servers, smallest first. Faults that targeted removed servers are retargeted.
 pub(super) fn with_fewer_nodes(plan: &RunSpec) -> Vec<RunSpec> {
     if plan.config.mode.protocol() == Some(Mode::Single) {
         return Vec::new();
@@ -89,7 +89,7 @@ pub(super) fn with_fewer_nodes(plan: &RunSpec) -> Vec<RunSpec> {
     and_with_other_keys((1..plan.config.nodes).step_by(2).map(smaller).collect())
 }
 
-/// Returns copies of a plan with different keys, in which each group of a sharded cluster has a single replica.
+/// Returns copies of a sharded plan with one replica per group, using several RNG keys.
 pub(super) fn without_replication(plan: &RunSpec) -> Vec<RunSpec> {
     if plan.config.mode.protocol() != Some(Mode::Sharded) || plan.config.unreplicated {
         return Vec::new();
@@ -98,13 +98,13 @@ pub(super) fn without_replication(plan: &RunSpec) -> Vec<RunSpec> {
         plan.config.unreplicated = true;
         plan.faults.retain(|planned| !planned.fault.needs_replication());
     });
-    // The number of servers decides which groups share one.
+    // The server count determines which groups share a server.
     and_with_other_keys(
         (SHARDED_NODES_MIN..=plan.config.nodes).map(|nodes| with_nodes(&plan, nodes)).collect(),
     )
 }
 
-/// Sets the number of servers. Faults of removed servers move to others.
+/// Sets the number of servers. Faults that targeted removed servers are retargeted.
 pub(super) fn with_nodes(plan: &RunSpec, nodes: u32) -> RunSpec {
     let struck = |fault: &PlannedDisturbance| {
         let mut value = serde_json::to_value(fault).expect("plain data");
@@ -112,7 +112,7 @@ pub(super) fn with_nodes(plan: &RunSpec, nodes: u32) -> RunSpec {
         wrap(&mut value, &["follower"], (nodes - 1).max(1));
         let mut moved: PlannedDisturbance =
             serde_json::from_value(value).expect("the same fault of another server");
-        // Two servers may have become one, which can be on one side only.
+        // Two servers may now map to the same one, which can only be on one side of the partition.
         if let Disturbance::Common(Fault::Partition(PartitionFault::Split { left, right, .. })) =
             &mut moved.fault
         {
@@ -128,7 +128,7 @@ pub(super) fn with_nodes(plan: &RunSpec, nodes: u32) -> RunSpec {
     })
 }
 
-/// Replaces every number in a JSON field with one of these names by its remainder modulo `count`.
+/// Recursively reduces the numbers in the JSON fields listed in `names` modulo `count`.
 fn wrap(value: &mut serde_json::Value, names: &[&str], count: u32) {
     match value {
         serde_json::Value::Object(fields) => {
@@ -146,7 +146,7 @@ fn wrap(value: &mut serde_json::Value, names: &[&str], count: u32) {
     }
 }
 
-/// Removes one part of a step that consists of several operations.
+/// Returns plans with one sub-operation removed from a multi-operation step.
 pub(super) fn with_shorter_steps(plan: &RunSpec) -> Vec<RunSpec> {
     let mut plans = Vec::new();
     for (client, script) in plan.script.iter().enumerate() {
@@ -163,7 +163,7 @@ pub(super) fn with_shorter_steps(plan: &RunSpec) -> Vec<RunSpec> {
     plans
 }
 
-/// Reduces the number of keys, the smallest number first. Steps on removed keys use others.
+/// Returns plans with fewer keys, smallest first. Steps that used removed keys are remapped.
 pub(super) fn with_fewer_keys(plan: &RunSpec) -> Vec<RunSpec> {
     let smaller = |keys: u32| {
         edited(plan, |plan| {
@@ -177,7 +177,7 @@ pub(super) fn with_fewer_keys(plan: &RunSpec) -> Vec<RunSpec> {
     (1..plan.config.keys).filter(|keys| *keys <= 8 || keys.is_power_of_two()).map(smaller).collect()
 }
 
-/// Takes snapshots more often, so that fewer operations fill a log.
+/// Returns plans that take snapshots more often, so that fewer operations are needed to fill the log.
 ///
 /// The first variants keep all operations. The others remove operations in proportion, so that each snapshot is taken at
 /// the same time as before.
@@ -206,7 +206,7 @@ pub(super) fn with_more_snapshots(plan: &RunSpec, timetable: &Timetable) -> Vec<
     plans
 }
 
-/// Reduces the number of entries per message, the smallest number first, so that few operations need several messages.
+/// Returns plans with smaller batches, smallest first, so that even a few operations span several messages.
 pub(super) fn with_smaller_batches(plan: &RunSpec) -> Vec<RunSpec> {
     if steps(plan).len() <= OPERATIONS_FEW {
         return Vec::new();
@@ -216,14 +216,14 @@ pub(super) fn with_smaller_batches(plan: &RunSpec) -> Vec<RunSpec> {
     counts.map(smaller).collect()
 }
 
-/// Sets the latency of all messages, or of all syncs, to one millisecond.
+/// Returns plans in which all message latencies, or all fsync latencies, are 1 ms.
 pub(super) fn with_a_simpler_network(plan: &RunSpec) -> Vec<RunSpec> {
     let network = |plan: &mut RunSpec| (plan.config.latency_min_ms, plan.config.latency_max_ms) = (1, 1);
     let disk = |plan: &mut RunSpec| (plan.config.sync_min_ms, plan.config.sync_max_ms) = (1, 1);
     vec![edited(plan, network), edited(plan, disk)]
 }
 
-/// Removes the idle time at the beginning, or half of it.
+/// Returns plans with all or half of the initial idle time removed.
 pub(super) fn begun_earlier(plan: &RunSpec) -> Vec<RunSpec> {
     let first_steps = plan.script.iter().filter_map(|script| script.steps.first());
     let waits = first_steps.map(|step| u64::from(step.pause_ms));

@@ -1,4 +1,4 @@
-//! Shrinks failures of planted bugs: the result fails in the same way, is small, and nothing more can be removed.
+//! Tests that shrinking a planted bug's failure produces a small, 1-minimal plan that fails in the same way.
 
 use super::*;
 use crate::experiment::tests::experiment;
@@ -100,7 +100,7 @@ fn faults_of_removed_servers_and_clients_stay_possible() {
     }
 }
 
-/// Returns a valid plan of many operations, with the times of its run.
+/// Returns a passing plan with many operations, and the timetable of its run.
 fn long_plan() -> (RunSpec, Timetable) {
     let experiment = experiment("--nodes 3 --duration 1500ms --nemesis none --simulator event-loop");
     let mut plan = experiment.spec(1);
@@ -149,7 +149,7 @@ fn edits_for_long_plans_leave_short_ones_unchanged() {
     );
 }
 
-/// Shrinks the first seed that fails under these faults, and returns the remaining faults in words.
+/// Shrinks the first seed that fails under `faults`, and returns the remaining faults as text.
 fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
     let flags = format!("--mode {mode} --workload append --bug {bug} --duration 2s --simulator event-loop");
     let experiment = experiment(&flags);
@@ -167,8 +167,8 @@ fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
     format!("{}\n", shrunk.plan.faults[0])
 }
 
-/// `crash it` means the server whose event fired the trigger, which no fixed time could name. So the trigger stays, while
-/// its count, the duration and the other fault are removed.
+/// `crash it` targets the server whose event fired the trigger, which a fixed time cannot express. The trigger
+/// therefore stays, while its count, the duration and the other fault are removed.
 #[test]
 fn a_fault_on_the_server_of_its_trigger_keeps_the_trigger() {
     let faults = "at 300ms: pause n1 for 100ms\non reply-sent nth 60: crash it losing unsynced for 300ms\n";
@@ -179,8 +179,8 @@ fn a_fault_on_the_server_of_its_trigger_keeps_the_trigger() {
     assert_eq!(left.trim(), "on snapshot-written before sync: crash it for 1ms");
 }
 
-/// A reader cannot find the 90th event in a history, but can find a time. And a count would keep all operations before it
-/// from being removed.
+/// A time is easier to find in a history than the 90th event. An event count would also prevent the removal of earlier
+/// operations.
 #[test]
 fn a_fault_on_a_late_event_gets_a_time_instead_of_its_trigger() {
     for (bug, faults) in [

@@ -1,7 +1,7 @@
-//! The times at which the operations and faults of a plan took place, read from the history of its run.
+//! Extracts the actual times of a plan's operations and faults from the history of its run.
 //!
-//! Removing an operation must not move the later ones to an earlier time, at which no fault may be active. The timetable
-//! gives the wait that keeps each of them at its time.
+//! Removing an operation must not shift later ones to an earlier time, when the fault may not be active yet. The
+//! timetable provides the pause that keeps each operation at its original time.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use squall_engine::trial::{RunResult, RunSpec};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct StepTimes {
     pub(super) invoked_ms: u64,
-    /// The completion of the operation; `None` if the run ended before it.
+    /// The completion time, or `None` if the run ended first.
     pub(super) completed_ms: Option<u64>,
 }
 
@@ -24,9 +24,10 @@ pub(super) struct Timetable {
     pub(super) operations: Vec<Vec<StepTimes>>,
     /// The time at which each fault fired, in milliseconds from the start of the chaos phase.
     pub(super) fired_ms: BTreeMap<FaultId, u64>,
-    /// The operations of the scripts that prove the first violation, as (client, position).
+    /// The scripted operations that witness the first violation, as (client, position).
     pub(super) proof: Vec<(usize, usize)>,
-    /// The time by which the violation has happened: the end of its proof, or of the run.
+    /// The time by which the violation had occurred: when its last witness operation completed, or else the end of the
+    /// run.
     pub(super) failed_ms: u64,
 }
 
@@ -73,12 +74,12 @@ impl Timetable {
         Self { operations, fired_ms, proof, failed_ms }
     }
 
-    /// Returns the number of operations of a client's script that were invoked.
+    /// Returns how many of a client's scripted operations were invoked.
     pub(super) fn invoked(&self, client: usize) -> usize {
         self.operations.get(client).map_or(0, Vec::len)
     }
 
-    /// Returns the wait that keeps `step` at its time if `before` becomes the operation before it.
+    /// Returns the pause that keeps `step` at its original time when it directly follows `before`.
     pub(super) fn wait_ms(&self, client: usize, before: Option<usize>, step: usize) -> Option<u32> {
         let times = self.operations.get(client)?;
         let free_ms = match before {

@@ -1,7 +1,7 @@
-//! Finds what a shrunk plan needs to fail, by real runs of it, each with one thing changed.
+//! Determines the conditions that a shrunk plan needs to fail, by rerunning it with one change at a time.
 //!
-//! Randomness is keyed, so a run without one fault, operation or message differs in no other decision. Every claim has its plan,
-//! which can be run again. The number of runs is bounded; a time limit may end them earlier.
+//! Randomness is keyed, so removing one fault, operation or message changes no other random decision. Every finding is
+//! backed by a replayable plan. The number of runs is bounded, and a time limit may stop them earlier.
 
 use std::collections::BTreeMap;
 
@@ -20,26 +20,26 @@ use super::ShrunkPlan;
 use super::edits::{edited, steps, without_faults, without_steps};
 use super::timetable::Timetable;
 
-/// The largest number of runs with moved times, and the largest number with lost messages.
+/// The maximum number of runs with shifted times, and separately with dropped messages.
 const RUNS_MAX: usize = 400;
-/// The same limit for a system whose runs are slow.
+/// The run limit for a system whose runs are slow.
 const SLOW_RUNS_MAX: usize = 100;
-/// The same limit for programs, whose runs may take seconds.
+/// The run limit for programs, whose runs may take seconds.
 const PROGRAM_RUNS_MAX: usize = 12;
-/// The largest number of milliseconds by which a time is moved to either side.
+/// The maximum shift of a time in either direction, in milliseconds.
 const MOVED_MS_MAX: usize = 50;
-/// The number of needed messages at which the search for them ends.
+/// The search for required messages stops after finding this many.
 const MESSAGES_MAX: usize = 12;
-/// The number of different events that are kept of the nearest passing run.
+/// The maximum number of differing events to keep from the most similar passing run.
 const DIFFERENT_EVENTS_MAX: usize = 60;
 
-/// The name of a file, and the plan with one thing changed that it holds.
+/// A variant of a plan with a single change, and the name of its file.
 pub type PlanVariant = (String, RunSpec);
 
-/// A time in a plan that can be moved.
+/// A time in a plan that can be shifted.
 #[derive(Clone, Copy)]
 enum Time {
-    /// The beginning of the fault at this position. Its end stays.
+    /// The start of the fault at this index. Shifting it leaves the fault's end unchanged.
     Beginning(usize),
     /// The end of the fault at this position.
     End(usize),
@@ -72,18 +72,18 @@ impl Time {
     }
 }
 
-/// Runs changed copies of a shrunk plan, and keeps those that show something.
+/// Runs variants of a shrunk plan and keeps those that change the outcome.
 pub(super) struct Variator<'a> {
     shrunk: &'a ShrunkPlan,
     experiment: Experiment,
     should_stop: &'a dyn Fn() -> bool,
     timetable: Timetable,
-    /// The start of the chaos phase, from which the plan counts its times.
+    /// The start of the chaos phase, to which all plan times are relative.
     chaos_ms: u64,
     runs_max: usize,
     runs: u64,
     kept: Vec<PlanVariant>,
-    /// The passing plans that have all operations: the change in words, and the position among those that are kept.
+    /// The passing variants that retain all operations, as (description of the change, index in `kept`).
     passing: Vec<(String, usize)>,
 }
 
@@ -113,7 +113,7 @@ impl<'a> Variator<'a> {
         }
     }
 
-    /// Adds to an explanation what its failure needs. Returns the plans that show it.
+    /// Adds the failure's required conditions to its explanation. Returns the plan variants that demonstrate them.
     pub(super) fn complete(mut self, story: &mut Story) -> Vec<PlanVariant> {
         story.needs = self.needed_faults();
         story.needs.extend(self.needed_operations());
@@ -141,7 +141,8 @@ impl<'a> Variator<'a> {
         Some(experiment.execute_variation(plan))
     }
 
-    /// Keeps a plan, and returns the name of its file. `change` describes it if it may be the nearest passing one.
+    /// Keeps a variant and returns its file name. `change` is its description if it is a candidate for the most similar
+    /// passing run.
     fn keep(&mut self, prefix: &str, plan: RunSpec, change: Option<String>) -> String {
         let number = self.kept.iter().filter(|(name, _)| name.starts_with(prefix)).count() + 1;
         let name = format!("{prefix}-{number}.json");
@@ -150,7 +151,7 @@ impl<'a> Variator<'a> {
         name
     }
 
-    /// Returns a need with this text if the plan without it passes.
+    /// Runs the plan `without` and, if it passes, returns a required condition described by `text`.
     fn need(&mut self, text: String, without: RunSpec, change: Option<String>) -> Option<Need> {
         self.run(&without).filter(passes).map(|_| Need { text, plan: self.keep("without", without, change) })
     }
@@ -179,7 +180,7 @@ impl<'a> Variator<'a> {
         steps(plan).into_iter().enumerate().take_while(|_| !should_stop()).filter_map(need).collect()
     }
 
-    /// Loses each message that was sent before the failure, the last one first.
+    /// Finds the required messages by dropping each message sent before the failure in turn, latest first.
     fn needed_messages(&mut self, failed_us: u64) -> Variations {
         let ShrunkPlan { plan, outcome, .. } = self.shrunk;
         let (mut counts, mut sent) = (BTreeMap::new(), Vec::new());
@@ -219,7 +220,7 @@ impl<'a> Variator<'a> {
         }
     }
 
-    /// Lists the times of the plan, each with its event in words and its value from the start of the chaos phase.
+    /// Lists the plan's shiftable times, each with a description and its offset from the start of the chaos phase.
     fn times(&self) -> Vec<(Time, String, u64)> {
         let ShrunkPlan { plan, outcome, .. } = self.shrunk;
         let mut times = Vec::new();
@@ -242,7 +243,8 @@ impl<'a> Variator<'a> {
         times
     }
 
-    /// Moves a time to both sides until the plan no longer fails in the same way. Returns `None` if it cannot move.
+    /// Shifts a time in both directions to find the window in which the plan still fails in the same way. Returns
+    /// `None` if the time cannot be shifted.
     fn window(
         &mut self,
         (time, event, planned_ms): (Time, String, u64),
@@ -250,7 +252,7 @@ impl<'a> Variator<'a> {
     ) -> Option<Window> {
         let (at_ms, runs_before) = (self.chaos_ms + planned_ms, self.runs);
         let plan = &self.shrunk.plan;
-        // A client begins no step of its script after the chaos phase.
+        // Clients do not start scripted steps after the chaos phase.
         let left_ms =
             usize::try_from(plan.config.duration_ms.saturating_sub(planned_ms + 1)).unwrap_or(usize::MAX);
         let mut edge = |side: &str, sign: i32, count: usize| {
@@ -272,7 +274,8 @@ impl<'a> Variator<'a> {
         (self.runs > runs_before).then_some(Window { event, at_ms, from_ms, to_ms, earlier, later })
     }
 
-    /// Returns the passing run with the fewest different events, and its record. The first one is run even after the limit.
+    /// Returns the passing variant that differs in the fewest events, with its result. The first variant runs even
+    /// after the time limit.
     fn nearest(&self) -> Option<(NearestRun, RunResult)> {
         let failing = run_events(&self.shrunk.plan.config, &self.shrunk.outcome);
         let compared = |(nth, (change, position)): (usize, &(String, usize))| {
@@ -295,7 +298,7 @@ impl<'a> Variator<'a> {
     }
 }
 
-/// Returns true if a run has no violation, and every check came to an end.
+/// Returns true if a run has no violation and no check was inconclusive.
 fn passes(outcome: &RunResult) -> bool {
     outcome.verdict() <= Verdict::Vacuous
 }

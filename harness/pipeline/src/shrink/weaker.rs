@@ -1,6 +1,6 @@
-//! Weaker variants of faults: shorter, later, or of a kind that does less.
+//! Generates weaker variants of faults: shorter, later, or of a milder kind.
 //!
-//! Every variant is strictly weaker than what it takes the place of, so that weakening comes to an end.
+//! Every variant is strictly weaker than the fault it replaces, so weakening terminates.
 
 use squall_model::protocols::EVENT_KINDS;
 
@@ -11,7 +11,7 @@ use squall_engine::trial::RunSpec;
 use super::edits::edited;
 use super::timetable::Timetable;
 
-/// Returns plans in which a variant takes the place of one fault.
+/// Returns plans in which one fault is replaced by one of its variants.
 fn with_variants(
     plan: &RunSpec,
     variants: impl Fn(&PlannedDisturbance) -> Vec<PlannedDisturbance>,
@@ -25,20 +25,22 @@ fn with_variants(
     plans
 }
 
-/// Returns plans in which one fault is shorter, or of a kind that does less.
+/// Returns plans in which one fault is shorter or of a milder kind.
 pub(super) fn with_a_weaker_fault(plan: &RunSpec) -> Vec<RunSpec> {
     with_variants(plan, weaker)
 }
 
-/// Returns plans in which one fault fires at a moment that is easier to describe: the first event of a kind instead of a
-/// time, a time instead of a later event or the event of a certain server, an earlier event instead of a later one, after
-/// an event instead of within it.
+/// Returns plans in which one fault has a start condition that is easier to describe:
+/// - the first event of some kind instead of a fixed time
+/// - a fixed time instead of a later event or a specific server's event
+/// - an earlier occurrence of the event instead of a later one
+/// - after the event instead of during it
 pub(super) fn with_a_plainer_moment(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     with_variants(plan, |fault| plainer(fault, at_its_time(fault, plan, timetable)))
 }
 
-/// Returns plans in which one fault fires at a fixed time instead of after a number of events. The time is the one at which
-/// it fired. Without some operations there are fewer events, so the same number would mean another moment.
+/// Returns plans in which one fault fires at its observed time instead of after a number of events. Removing operations
+/// removes events, so the same count would refer to a different time.
 pub(super) fn with_a_time_for_a_count(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     with_variants(plan, |fault| {
         let counts = fault.on.as_ref().is_some_and(|trigger| trigger.nth > 1);
@@ -46,13 +48,13 @@ pub(super) fn with_a_time_for_a_count(plan: &RunSpec, timetable: &Timetable) -> 
     })
 }
 
-/// Returns variants of a fault with a trigger that fire at a fixed time, the one at which the fault fired. There are none if
-/// it never fired, or if it strikes the server whose event fired it. They end with the chaos phase at the latest.
+/// Returns variants of a triggered fault that start at the time it fired and end no later than the chaos phase. Returns
+/// none if the fault never fired or targets the server that triggered it.
 fn at_its_time(fault: &PlannedDisturbance, plan: &RunSpec, timetable: &Timetable) -> Vec<PlannedDisturbance> {
     let waits = fault.on.is_some() && !fault.fault.targets().contains(&Target::Actor);
     let Some(&fired_ms) = timetable.fired_ms.get(&fault.id).filter(|_| waits) else { return Vec::new() };
     let end_ms = plan.config.duration_ms;
-    // A fault with a time fires at the beginning of its millisecond, but the event may have been later in its own.
+    // A timed fault fires at the start of a millisecond, but the event may have occurred later within that millisecond.
     let times = (fired_ms..=fired_ms + 1).filter(|at_ms| *at_ms < end_ms);
     let at = |at_ms| PlannedDisturbance {
         at_ms,
@@ -66,7 +68,7 @@ fn at_its_time(fault: &PlannedDisturbance, plan: &RunSpec, timetable: &Timetable
 fn plainer(fault: &PlannedDisturbance, at_its_time: Vec<PlannedDisturbance>) -> Vec<PlannedDisturbance> {
     let on = |trigger: Cue| PlannedDisturbance { at_ms: 0, on: Some(trigger), ..fault.clone() };
     match &fault.on {
-        // What happens all the time is no better than a time.
+        // A frequent event would be no clearer than a fixed time.
         None => ["leader-elected", "step-down", "candidate", "promise-sent"]
             .into_iter()
             .filter(|event| EVENT_KINDS.contains(event))

@@ -1,14 +1,15 @@
-//! Adds up what the seeds of a soak have put servers through. A clean soak says nothing about a thing that never happened in it.
+//! Totals the server activity that a soak exercised. A clean soak says nothing about situations that never occurred in
+//! it.
 
 use squall_engine::trial::ServerActivity;
 use squall_engine::trial::run_summary::pluralize;
 
-/// The sums of all seeds; `None` while no seed has had servers.
+/// Server activity summed over all seeds, or `None` until a seed has run servers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ActivityTally(Option<ServerActivity>);
 
 impl ActivityTally {
-    /// Adds the counts of a seed. The sums saturate, because the lines of a soak may have been edited.
+    /// Adds one seed's counts. The sums saturate, because stored seed records may have been edited.
     pub(super) fn add(&mut self, seed: ServerActivity) {
         let all = self.0.get_or_insert_default();
         if let Some(changes) = seed.leader_changes {
@@ -23,7 +24,7 @@ impl ActivityTally {
         all.maintenance_done = all.maintenance_done.saturating_add(seed.maintenance_done);
     }
 
-    /// Returns the sums as one note; `None` if the soak had no servers.
+    /// Formats the totals as a note, or returns `None` if the soak ran no servers.
     pub(super) fn remark(&self) -> Option<String> {
         let all = self.0.as_ref()?;
         let leader = all.leader_changes.map(|changes| match changes {
@@ -34,7 +35,7 @@ impl ActivityTally {
             0 => "no server crashed".into(),
             crashes => format!("servers crashed {}", pluralize(crashes, "time")),
         };
-        let aimed = format!("{} began at rare calls", pluralize(all.faults_at_rare_calls, "fault"));
+        let aimed = format!("{} began at crash points", pluralize(all.faults_at_rare_calls, "fault"));
         let maintenance = match (all.maintenance_begun, all.maintenance_done) {
             (0, _) => "no maintenance ran".into(),
             (_, 0) => "maintenance never succeeded: see the notes in seeds.jsonl".into(),
@@ -42,7 +43,7 @@ impl ActivityTally {
         };
         let (crashed, seen) = (all.calls_crashed.count(), all.calls_seen.count());
         let places =
-            (seen > 0).then(|| format!("crashes struck {crashed} of about {seen} kinds of rare calls"));
+            (seen > 0).then(|| format!("crashes hit {crashed} of about {seen} kinds of crash points"));
         Some(
             leader
                 .into_iter()

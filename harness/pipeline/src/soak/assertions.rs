@@ -1,4 +1,4 @@
-//! The assertions that programs must meet at least once in a soak, in any seed.
+//! Tracks program assertions that must be met by at least one seed of a soak.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +7,15 @@ use squall_checker::Verdict;
 use super::statistics::SoakSummary;
 use crate::compat::assertion_remarks::{Remark, required};
 
-/// Returns true for a note about the assertions of a seed.
+/// Returns true if a seed's note encodes assertion results.
 pub(super) fn is_about_assertions(remark: &str) -> bool {
     Remark::read(remark) != Remark::Other
 }
 
-/// The assertions of all seeds so far.
+/// Assertion results accumulated over all seeds so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AssertionTally {
-    /// The notes about assertions that a seed has not met, by their digests.
+    /// The notes for assertions that some seed did not meet, keyed by assertion digest.
     unmet: BTreeMap<String, String>,
     met: BTreeSet<String>,
 }
@@ -42,7 +42,7 @@ impl AssertionTally {
 }
 
 impl SoakSummary {
-    /// Returns the assertions that no seed has met: the name of each, and what is missing.
+    /// Returns the name and reason for each assertion that no seed met.
     pub(crate) fn unmet_assertions(&self) -> Vec<(&str, &str)> {
         let unmet = |remark| {
             if let Remark::Unmet { name, missing, .. } = remark { Some((name, missing)) } else { None }
@@ -50,7 +50,7 @@ impl SoakSummary {
         self.common_remarks.iter().map(|remark| Remark::read(remark)).filter_map(unmet).collect()
     }
 
-    /// Makes the soak invalid if no seed has met one of the assertions.
+    /// Marks the soak as invalid if any assertion was not met by any seed.
     pub fn require_assertions(&mut self) {
         let count = self.unmet_assertions().len() as u64;
         if count > 0 {
@@ -59,7 +59,7 @@ impl SoakSummary {
         }
     }
 
-    /// Returns true if the soak fails for assertions that no seed has met.
+    /// Returns true if the soak fails because of unmet assertions.
     pub fn fails_for_assertions(&self) -> bool {
         self.common_remarks.iter().any(|remark| Remark::read(remark) == Remark::Required)
     }

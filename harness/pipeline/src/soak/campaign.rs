@@ -1,13 +1,13 @@
-//! The experiments of a soak: one, or one for every combination of mode and workload.
+//! The experiments in a soak: either a single one, or one per combination of mode and workload.
 //!
-//! The seed alone picks the experiment, so that shares, resumed soaks and `squall run --seed` agree.
+//! The seed alone selects the experiment, so shards, resumed soaks and `squall run --seed` all agree.
 
 use squall_engine::built_in::built_in_workloads;
 use squall_workloads::Decide;
 
 use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, MODES, TestedSystem};
 
-/// The name that stands for every mode or every workload.
+/// The wildcard name that selects every mode or every workload.
 pub const ALL: &str = "all";
 
 /// An experiment of a soak, and the command-line flags that select it.
@@ -26,8 +26,7 @@ pub struct Campaign {
 }
 
 impl Campaign {
-    /// Creates the requested experiments. `all` stands for every mode or workload; combinations that cannot run are left
-    /// out.
+    /// Creates the requested experiments. `all` expands to every mode or workload, skipping invalid combinations.
     ///
     /// # Errors
     ///
@@ -36,7 +35,7 @@ impl Campaign {
         Self::on(&TestedSystem::implied(), requested)
     }
 
-    /// Does the same as [`Self::new`] for this system.
+    /// Like [`Self::new`], but for the given system.
     pub fn on(system: &TestedSystem, requested: &ExperimentConfig) -> Result<Self, ExperimentError> {
         let experiment = |requested: &ExperimentConfig| {
             let experiment = system.experiment(requested);
@@ -60,7 +59,7 @@ impl Campaign {
                 let requested =
                     ExperimentConfig { mode: mode.clone(), workload: workload.clone(), ..requested.clone() };
                 let result = experiment(&requested).or_else(|error| {
-                    // A number of servers that suits one mode may be impossible in another.
+                    // A server count that is valid in one mode may be invalid in another.
                     let default_size = ExperimentConfig { nodes: None, ..requested };
                     if is_single { Err(error) } else { experiment(&default_size).map_err(|_| error) }
                 });

@@ -1,7 +1,7 @@
 //! The configuration of a soak, stored beside its results as `soak.json`.
 //!
-//! A soak is resumed if the text of this file is the same, and only results with the same configuration can be merged.
-//! The number of threads and the time budget are not part of it, because no result depends on them.
+//! A soak is resumed only if this file's contents match, and only results with the same configuration can be merged.
+//! The thread count and time budget are excluded, because they do not affect results.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,24 +9,24 @@ use crate::experiment::ExperimentConfig;
 
 use super::seeds::Seeds;
 
-/// Everything that decides the results of a soak.
+/// All settings that determine a soak's results.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SoakConfig {
-    /// The version of the format of `soak.json`.
+    /// The schema version of `soak.json`.
     pub schema: u32,
-    /// The identity of the Squall build. Another build may give other results.
+    /// The Squall build id. A different build may produce different results.
     pub build: String,
     /// The configuration of the experiment, as given on the command line.
     #[serde(rename = "wanted")]
     pub requested: ExperimentConfig,
     /// True if every seed is run twice and the digests are compared.
     pub check_determinism: bool,
-    /// The tolerated share of vacuous seeds, in percent.
+    /// The maximum tolerated percentage of vacuous seeds.
     pub vacuous_percent_max: f64,
-    /// The seeds to run, and the share of this process.
+    /// The seed range, and this process's shard of it.
     pub seeds: Seeds,
-    /// True if the search is guided by coverage. The seeds then only count the runs.
+    /// True for a coverage-guided search. The seed range then only determines the number of runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub guided: bool,
 }
@@ -37,7 +37,7 @@ impl SoakConfig {
         serde_json::to_string_pretty(self).expect("a config is plain data") + "\n"
     }
 
-    /// Names the first setting in which two soaks differ; `None` if their results can be merged.
+    /// Returns the name of the first setting that differs between two soaks, or `None` if they can be merged.
     pub fn difference(&self, other: &Self) -> Option<&'static str> {
         let differences = [
             (self.schema != other.schema, "format"),

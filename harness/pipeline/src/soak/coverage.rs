@@ -1,8 +1,8 @@
-//! The coverage table of a soak: events of the protocol against families of faults.
+//! A soak's coverage table: protocol events by fault family.
 //!
-//! Each cell counts the runs in which the event occurred while a fault of the family was active. A *hole* is a possible
-//! pair that no run reached: a weakness of the nemesis or of the search. Events that the mode cannot produce are listed
-//! with the reason.
+//! Each cell counts the runs in which the event occurred while a fault of that family was active. A *hole* is a
+//! possible combination that no run reached, which indicates a gap in the nemesis or the search. Events that the mode
+//! cannot produce are listed with the reason.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -16,9 +16,9 @@ use squall_engine::sim::CoverageCell;
 
 use super::reached_events::ReachedEvents;
 
-/// Counts the runs of one mode by event and family of faults.
+/// Counts the runs of one mode by event and fault family.
 ///
-/// Its JSON holds the counts under `coverage`, the `holes`, and the `impossible` events by reason.
+/// The JSON form contains the counts under `coverage`, the `holes`, and the `impossible` events grouped by reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CoverageTable {
     mode: Mode,
@@ -26,12 +26,12 @@ pub struct CoverageTable {
 }
 
 impl CoverageTable {
-    /// Creates a table without any runs.
+    /// Creates an empty table.
     pub fn new(mode: Mode) -> Self {
         Self { mode, cells: BTreeMap::new() }
     }
 
-    /// Counts the pairs of event and family that a run reached. Returns the number of pairs that are new in the table.
+    /// Records the (event, fault family) pairs that a run reached, and returns how many of them are new.
     pub fn add(&mut self, reached: ReachedEvents) -> usize {
         let mut first_reached = 0;
         for cell in reached.cells() {
@@ -47,9 +47,9 @@ impl CoverageTable {
         self.mode
     }
 
-    /// Returns the columns: `None` for "no fault", then the families of faults that the mode can have.
+    /// Returns the columns: `None` for "no fault", then the fault families that apply to the mode.
     pub fn families(&self) -> Vec<Option<Family>> {
-        // Cluster faults change groups, which only the mode sharded has.
+        // Cluster faults reconfigure groups, which exist only in `sharded` mode.
         let is_possible = |family: &Family| *family != Family::Cluster || self.mode == Mode::Sharded;
         [None].into_iter().chain(Family::ALL.into_iter().filter(is_possible).map(Some)).collect()
     }
@@ -69,7 +69,7 @@ impl CoverageTable {
         (runs.iter().filter(|runs| **runs > 0).count(), runs.len())
     }
 
-    /// Lists every hole in words, such as `booted under partition`.
+    /// Describes each coverage hole, such as `booted under partition`.
     pub fn holes(&self) -> Vec<String> {
         let families = self.families();
         let holes = |(event, runs): (&str, Vec<u64>)| {
@@ -79,7 +79,8 @@ impl CoverageTable {
         self.rows().into_iter().flat_map(holes).collect()
     }
 
-    /// Lists the holes in few words: an empty column or row is one item, such as `anything under disk` or `booted`.
+    /// Summarizes the coverage holes, collapsing an empty column or row into one item, such as `anything under disk` or
+    /// `booted`.
     pub fn holes_summarized(&self) -> Vec<String> {
         let (families, rows) = (self.families(), self.rows());
         let is_empty = |column: usize| rows.iter().all(|(_, runs)| runs[column] == 0);
@@ -98,7 +99,7 @@ impl CoverageTable {
         holes
     }
 
-    /// Lists pairs that were seen although `impossible` rules them out; its reason is then wrong.
+    /// Lists pairs that were observed even though `impossible` rules them out, which means that the rule is wrong.
     pub fn refuted(&self) -> Vec<String> {
         let is_impossible = |cell: &&CoverageCell| impossible(self.mode, cell.0).is_some();
         self.cells.keys().filter(is_impossible).map(|(event, family)| in_words(event, *family)).collect()
@@ -162,8 +163,8 @@ impl Serialize for CoverageTable {
 
 /// Returns the reason why a mode cannot produce an event, or `None` if it can.
 ///
-/// A possible event can occur under every family of faults and under none. Even `snapshot-restored` can occur under
-/// none: a server that is paused while it restarts continues after the last fault has ended.
+/// Any possible event can occur under every fault family and with no fault active. This includes `snapshot-restored`,
+/// because a server that is paused during a restart resumes after the last fault has ended.
 fn impossible(mode: Mode, event: &str) -> Option<&'static str> {
     let of_views = ["view-chosen", "view-acked", "server-started", "view-entered", "state-installed"];
     let of_copies = ["view-acknowledged", "operation-performed", "operation-completed"];

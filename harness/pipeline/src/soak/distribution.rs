@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 /// The number of significant bits that the histogram keeps.
 const BITS: u32 = 10;
 
-/// The median, the 95th percentile and the maximum of some numbers.
+/// The median, 95th percentile and maximum of a sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Percentiles {
-    /// The median of the numbers.
+    /// The median.
     pub p50: u64,
-    /// The 95th percentile of the numbers.
+    /// The 95th percentile.
     pub p95: u64,
-    /// The largest of the numbers.
+    /// The maximum.
     pub max: u64,
 }
 
@@ -44,7 +44,7 @@ fn rank(count: u64, percent: u64) -> u64 {
     (count * percent).div_ceil(100).max(1) - 1
 }
 
-/// A histogram of numbers that takes bounded memory and gives nearly exact percentiles.
+/// A bounded-memory histogram with nearly exact percentiles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Distribution {
     counts: BTreeMap<u64, u64>,

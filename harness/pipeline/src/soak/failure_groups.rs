@@ -1,4 +1,4 @@
-//! Groups the failures of a soak by their mode and by the cause that their explanations name.
+//! Groups a soak's failures by mode and by the cause identified in their explanations.
 //!
 //! A thousand seeds that fail in the same way need one investigation. Each group shows its smallest stored failure.
 
@@ -15,9 +15,9 @@ use squall_engine::trial::Story;
 use super::seed_line::SeedLine;
 use super::statistics::{FailureLine, insert_bounded};
 
-/// The largest number of failing seeds that a summary lists.
+/// The maximum number of failing seeds listed in a summary.
 const FAILURES_NAMED_MAX: usize = 100;
-/// The largest number of seeds that a group of failures lists.
+/// The maximum number of seeds listed per failure group.
 const SEEDS_MAX: usize = 10;
 
 /// A failing run that is stored in full.
@@ -25,15 +25,15 @@ const SEEDS_MAX: usize = 10;
 pub struct StoredFailure {
     /// The seed that failed.
     pub seed: u64,
-    /// The name of the cluster's mode in the run.
+    /// The name of the cluster mode.
     pub mode: String,
     /// The name of the cause.
     pub cause: String,
-    /// The explanation of the shrunk run, or else of the run itself.
+    /// The explanation of the shrunk run if there is one, otherwise of the original run.
     pub story: Option<Story>,
     /// The description of the first violation, in one sentence.
     pub message: String,
-    /// The directory with the files of the run.
+    /// The run's results directory.
     pub folder: String,
     /// The shrunk plan, or `None` if the failure is not shrunk.
     pub shrunk: Option<ClusterPlan>,
@@ -42,7 +42,7 @@ pub struct StoredFailure {
 /// Failures of a soak that have the same cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailureGroup {
-    /// The name of the cluster's mode in which the seeds failed.
+    /// The name of the cluster mode in which the seeds failed.
     pub mode: String,
     /// The name of the cause, such as `missed-write`.
     #[serde(default)]
@@ -52,9 +52,9 @@ pub struct FailureGroup {
     pub is_known: bool,
     /// The name of the check that failed for the smallest seed.
     pub check: String,
-    /// The name of the anomaly in the run of that seed, such as `stale`.
+    /// The anomaly found for the smallest seed, such as `stale`.
     pub kind: String,
-    /// The kinds of fault in the shrunk plan of the example; absent if no failure is shrunk.
+    /// The fault kinds in the example's shrunk plan, or `None` if no failure was shrunk.
     pub faults: Option<Vec<String>>,
     /// The number of failing seeds in the group.
     pub seeds: u64,
@@ -65,7 +65,7 @@ pub struct FailureGroup {
 }
 
 impl FailureGroup {
-    /// Returns the mode and the cause, which name the group: `paxos missed-write`.
+    /// Returns the group's title, made of its mode and cause: `paxos missed-write`.
     pub fn title(&self) -> String {
         format!("{} {}", self.mode, self.cause)
     }
@@ -85,17 +85,17 @@ impl FailureGroup {
     }
 }
 
-/// The failure of a group that is the easiest to read.
+/// The simplest failure in a group, shown as its example.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailureExample {
     /// The seed of this failure.
     pub seed: u64,
     /// The description of its first violation, in one sentence.
     pub message: String,
-    /// The explanation of the failure; that of the shrunk run if there is one.
+    /// The failure explanation, taken from the shrunk run if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
-    /// The directory with the files of its run.
+    /// The run's results directory.
     pub results: String,
     /// The size of the shrunk plan; absent if the failure is not shrunk.
     pub shrunk: Option<PlanSize>,
@@ -115,7 +115,7 @@ struct CauseSeeds {
 }
 
 impl FailureTally {
-    /// Counts a seed if its line describes a failure.
+    /// Counts a seed if it failed.
     pub(super) fn add(&mut self, line: &SeedLine) {
         let (Some(cause), Some(violation)) = (line.cause(), line.run.violations.first()) else { return };
         let run = &line.run;
@@ -160,7 +160,7 @@ impl FailureTally {
     }
 }
 
-/// Returns the kinds of fault in a plan, sorted and without repetition.
+/// Returns the distinct fault kinds in a plan, sorted.
 fn kinds(plan: &RunSpec) -> Vec<String> {
     let mut kinds: Vec<String> = plan.faults.iter().map(|fault| fault.fault.name().to_owned()).collect();
     kinds.sort();
@@ -168,7 +168,7 @@ fn kinds(plan: &RunSpec) -> Vec<String> {
     kinds
 }
 
-/// Returns a sort key that puts the failure with the least to read first: few faults, then few operations and nodes.
+/// Returns a sort key that puts the simplest failure first: fewest faults, then fewest operations and nodes.
 fn reading_effort(failure: &StoredFailure) -> (bool, u64, u64, u32, u64) {
     let size = failure.shrunk.as_ref().map(PlanSize::from);
     let (faults, operations, nodes) =

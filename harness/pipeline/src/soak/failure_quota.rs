@@ -1,16 +1,16 @@
 //! The limit on failures that a soak records and stores in full.
 //!
-//! The total is bounded, and so is the number per cause: a frequent failure leaves room for rare ones.
+//! Both the total and the number per cause are limited, so a frequent failure cannot crowd out rare ones.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// The largest number of failures that one soak stores in full.
+/// The maximum number of failures that a soak stores in full.
 pub const FAILURES_MAX: usize = 20;
-/// The largest number of failures with the same cause that one soak stores in full.
+/// The maximum number of failures per cause that a soak stores in full.
 pub const FAILURES_PER_CAUSE_MAX: usize = 5;
 
-/// Counts the stored failures of a soak by cause and refuses those beyond the limits.
+/// Counts a soak's stored failures by cause and rejects those over the limits.
 #[derive(Debug, Default)]
 pub struct FailureQuota {
     stored: Mutex<BTreeMap<String, usize>>,
@@ -26,7 +26,7 @@ impl FailureQuota {
         Self { stored: Mutex::new(counts) }
     }
 
-    /// Returns true, and counts the failure, if another failure with this cause may be stored.
+    /// Reserves a slot for storing a failure with this cause. Returns false if the quota is used up.
     pub fn grant(&self, cause: &str) -> bool {
         let mut stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
         if stored.values().sum::<usize>() >= FAILURES_MAX {

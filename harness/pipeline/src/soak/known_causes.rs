@@ -1,4 +1,4 @@
-//! The causes of failure that a team knows of, and that must not fail its soaks. People write the file; Squall only reads it.
+//! Parses the list of known failure causes, which do not fail a soak. Users write this file, and Squall only reads it.
 //!
 //! ```text
 //! # The mode, then the name of the cause, as the summary of a soak prints them.
@@ -6,7 +6,7 @@
 //! cause  single executed-twice: 3 seeds
 //! ```
 //!
-//! The last line is pasted from a summary. Letter case, `_` for `-` and the kind of line endings make no difference.
+//! The last line was pasted from a summary. Matching ignores case and line ending style, and treats `_` as `-`.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -16,13 +16,13 @@ use crate::story::name_of_violation;
 use super::failure_groups::FailureGroup;
 use squall_engine::trial::SystemMode;
 
-/// The largest number of wrong letters in a line for which the cause of a failure is suggested.
+/// The maximum edit distance at which an observed cause is suggested for an unmatched line.
 const TYPOS_MAX: usize = 3;
 
-/// A set of causes, each with its mode.
+/// A set of known failure causes, each qualified by its mode.
 #[derive(Clone, Debug, Default)]
 pub struct KnownCauses {
-    /// The folded titles, each with the number of the first line that has it.
+    /// Maps each normalized title to the line on which it first appears.
     lines: BTreeMap<String, usize>,
 }
 
@@ -56,13 +56,14 @@ impl KnownCauses {
                 Some(near) => format!("did you mean `{near}`?"),
                 None => "remove it if the bug is fixed".to_owned(),
             };
-            format!("warning: no seed failed with `{title}`, which line {number} of --known names; {advice}")
+            format!("warning: no seed failed with `{title}`, listed on line {number} of --known; {advice}")
         };
         unused.into_iter().map(warning).collect()
     }
 }
 
-/// Returns the folded titles of a group. A cause in programs is also known by its violation, such as `missed-write`.
+/// Returns the normalized titles that match a group. For programs, the violation name, such as `missed-write`, also
+/// matches.
 fn titles(group: &FailureGroup) -> Vec<String> {
     let has_programs = SystemMode::from_name(&group.mode).nodes().has_programs;
     let of_violation = format!("{} {}", group.mode, name_of_violation(&group.check, &group.kind));
@@ -73,12 +74,12 @@ fn titles(group: &FailureGroup) -> Vec<String> {
         .collect()
 }
 
-/// Returns a title in lower case, with `-` for `_` and one space between its words.
+/// Normalizes a title: lowercases it, replaces `_` with `-` and collapses whitespace.
 fn fold(title: &str) -> String {
     title.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase().replace('_', "-")
 }
 
-/// Returns the title in a folded line, without the label and the count that a summary prints around it.
+/// Extracts the title from a normalized line, stripping the label and seed count that a summary adds.
 fn title(line: &str) -> &str {
     let is_count = |text: &str| {
         let (count, noun) = text.trim().split_once(' ').unwrap_or_default();

@@ -1,7 +1,7 @@
-//! Merges the results of several soaks, such as the shards of one: every seed once, in the order of the seeds.
+//! Merges the results of several soaks, typically shards, deduplicated and sorted by seed.
 //!
-//! A seed always gives the same run, so two lines of one seed must agree; if they do not, the seed is reported as not
-//! deterministic. Only the positions of the lines are kept in memory, so the results may be larger than the memory.
+//! A seed always produces the same run, so two records for one seed must agree; otherwise the seed is reported as
+//! nondeterministic. Only file offsets are kept in memory, so the results can be larger than RAM.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -21,10 +21,10 @@ use super::seed_line::SeedLine;
 use super::seeds::{Seeds, Shard};
 use super::statistics::SoakTally;
 
-/// The reason why soaks cannot be merged.
+/// The error returned when soaks cannot be merged.
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError {
-    /// A file of a soak cannot be read or written.
+    /// A soak file cannot be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The file `soak.json` cannot be parsed.
@@ -33,12 +33,12 @@ pub enum MergeError {
         path.display()
     )]
     SoakConfig {
-        /// The directory of the soak with this file.
+        /// The soak directory that contains the file.
         path: PathBuf,
-        /// The message of the JSON parser.
+        /// The JSON parser's error message.
         message: String,
     },
-    /// Two directories hold results of different soaks.
+    /// Two soaks have different configurations.
     #[error(
         "cannot merge {} with {}: they differ in {difference}; give only results of `squall soak` with the same options, made by the same build",
         one.display(),
@@ -47,7 +47,7 @@ pub enum MergeError {
     Differ {
         /// The directory of the first soak.
         one: PathBuf,
-        /// The directory of the soak that differs from it.
+        /// The directory of the second soak.
         other: PathBuf,
         /// The name of the first setting in which they differ.
         difference: &'static str,
@@ -63,27 +63,27 @@ pub enum MergeError {
     Experiment(#[from] ExperimentError),
 }
 
-/// The totals of merged soaks, and what was noticed while reading them.
+/// The totals of the merged soaks, plus any irregularities found in their files.
 #[derive(Debug)]
 pub struct MergeResult {
     /// The totals over all seeds of all sources.
     pub tally: SoakTally,
     /// The failures that are stored in the merged directory.
     pub stored: Vec<StoredFailure>,
-    /// The number of lines that repeat a seed.
+    /// The number of duplicate seed records.
     pub repeated: u64,
-    /// The directories whose last line is incomplete.
+    /// The soak directories whose `seeds.jsonl` ends in an incomplete line.
     pub torn: Vec<PathBuf>,
 }
 
-/// The position of a line: the index of its source, and the offset in the source's file.
+/// The location of a seed record: the index of its source soak and its byte offset in the file.
 #[derive(Clone, Copy, Debug)]
 struct LinePosition {
     source: usize,
     offset: u64,
 }
 
-/// Returns the common configuration of all sources, with a range that covers the seeds of all.
+/// Returns the configuration shared by all sources, with a seed range that covers them all.
 ///
 /// # Errors
 ///
@@ -102,7 +102,7 @@ pub fn config_of(source: &SoakSource) -> Result<SoakConfig, MergeError> {
     serde_json::from_slice(source.config().as_bytes()).map_err(unreadable)
 }
 
-/// Does the same as [`merged_config`], also for guided soaks.
+/// Like [`merged_config`], but also accepts guided soaks.
 pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
     let (first, others) = sources.split_first().expect("there is at least one source");
     let mut config = config_of(first)?;
@@ -119,7 +119,7 @@ pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
     Ok(config)
 }
 
-/// Writes the lines and failures of all sources to a new directory, and returns their totals.
+/// Writes the seed records and failures of all sources to a new directory, and returns their totals.
 ///
 /// # Errors
 ///
@@ -132,15 +132,15 @@ pub fn merge(
     merge_for(&TestedSystem::implied(), sources, config, into)
 }
 
-/// Does the same as [`merge`], and offers the commands of this system. Nothing is run, so it may be another one than that of
-/// the soak.
+/// Like [`merge`], but builds replay commands for `system`. Nothing is run, so it need not be the system that the soak
+/// tested.
 pub fn merge_for(
     system: &TestedSystem,
     sources: &[SoakSource],
     config: &SoakConfig,
     into: &mut MergedFolder,
 ) -> Result<MergeResult, MergeError> {
-    // Only in a soak of the built-in cluster can each seed pick its mode and its workload.
+    // The mode and workload can vary by seed only in a soak of the built-in cluster.
     let (campaign, invocation) =
         (Campaign::on(&TestedSystem::built_in(), &config.requested), system.invocation());
     let mut index = LineIndex::default();
@@ -168,18 +168,18 @@ pub fn merge_for(
     Ok(MergeResult { tally, stored: stored.into_values().collect(), repeated, torn })
 }
 
-/// The position of the line of every seed, and the irregularities that were noticed while reading the lines.
+/// The location of every seed record, plus any irregularities found while indexing.
 #[derive(Debug, Default)]
 struct LineIndex {
     positions: BTreeMap<u64, LinePosition>,
-    /// The seeds with two lines that describe different runs.
+    /// The seeds with two records that describe different runs.
     contradictions: BTreeSet<u64>,
     repeated: u64,
     torn: Vec<PathBuf>,
 }
 
 impl LineIndex {
-    /// Adds the lines of one source. If a seed has several lines, the first one counts.
+    /// Indexes the records of one source. If a seed has several records, the first one wins.
     fn add(&mut self, sources: &[SoakSource], number: usize) -> Result<(), MergeError> {
         let mut take = |offset: u64, text: &str| -> Result<(), String> {
             let line: SeedLine =
@@ -208,7 +208,7 @@ fn read_line(source: &SoakSource, offset: u64) -> Result<SeedLine, StoreError> {
     serde_json::from_slice(text.as_bytes()).map_err(StoreError::malformed(source.path()))
 }
 
-/// Copies stored failures in the order of their seeds, as many as a single soak would have stored. Returns them by seed.
+/// Copies stored failures in seed order, up to the quota of a single soak. Returns them keyed by seed.
 fn copy_failures(
     sources: &[SoakSource],
     into: &MergedFolder,
@@ -231,7 +231,7 @@ fn copy_failures(
     Ok(stored)
 }
 
-/// Returns a stored run as a failure in a summary, or `None` if the run did not fail.
+/// Converts a stored run into a failure entry for the summary, or returns `None` if the run did not fail.
 fn stored_failure(path: &Path, record: &RunRecord) -> Option<StoredFailure> {
     let violation = Cause::from_line(&record.run)?;
     let named = record.story.as_ref().map(|story| story.name.clone()).filter(|name| !name.is_empty());
@@ -249,7 +249,7 @@ fn stored_failure(path: &Path, record: &RunRecord) -> Option<StoredFailure> {
     })
 }
 
-/// Reads the failures that are stored in the directory of a soak, for its summary.
+/// Reads the failures stored in a soak directory, for use in the summary.
 ///
 /// # Errors
 ///

@@ -1,9 +1,8 @@
 //! Runs many seeds on several threads and summarizes the results.
 //!
-//! The seed alone decides a run, and also which mode and workload it uses if the soak covers several. So the shares of
-//! a soak, a resumed soak and `squall run --seed` agree without exchanging anything, and the number of threads changes
-//! only the order of the results and which of many equal failures are recorded in full. Files, output and exit codes are
-//! the caller's concern.
+//! The seed alone determines a run, including its mode and workload if the soak covers several. Shards, resumed soaks
+//! and `squall run --seed` therefore agree without coordination. The thread count affects only the order of results and
+//! which of many equivalent failures are recorded in full. The caller handles files, output and exit codes.
 
 mod activity;
 mod assertions;
@@ -62,9 +61,9 @@ pub use crate::experiment::ClusterPlan;
 /// The seeds of a soak, their experiments, and the number of threads.
 #[derive(Debug)]
 pub struct SoakSettings {
-    /// The experiments from which each seed takes one.
+    /// The experiments to run. Each seed selects one.
     pub campaign: Campaign,
-    /// The range of seeds, and the share of this process.
+    /// The seed range, and this process's shard of it.
     pub seeds: Seeds,
     /// The seeds that an earlier process has finished; they are skipped.
     pub finished: FinishedSeeds,
@@ -79,28 +78,28 @@ pub struct SoakSettings {
 /// The result of running one seed.
 #[derive(Clone, Debug)]
 pub struct SeedResult {
-    /// The line that `seeds.jsonl` gets for the seed.
+    /// The seed's record in `seeds.jsonl`.
     pub line: SeedLine,
-    /// The plan and the full recording, if the run failed and the quota admits it.
+    /// The plan and the full recording, if the run failed and the quota of stored failures is not used up.
     pub failure: Option<Box<(RunSpec, RunResult)>>,
 }
 
-/// A panic of Squall itself on a worker thread, which ends a soak or a measurement early.
+/// A panic in Squall's own code on a worker thread, which aborts a soak or measurement.
 #[derive(Debug, thiserror::Error)]
 #[error("panic while running {task}: {message}")]
 pub struct Panicked {
     /// The task that panicked: a seed, or the search for a planted bug.
     pub task: String,
-    /// The message of the panic.
+    /// The panic message.
     pub message: String,
 }
 
-/// Runs every seed that is not finished and passes each result to `take` as soon as it is ready. Begins no further seed
-/// once `should_stop` returns true, and drops those under way once `is_interrupted` does.
+/// Runs all unfinished seeds and passes each result to `take` as soon as it is ready. Stops starting seeds once
+/// `should_stop` returns true, and abandons running seeds once `is_interrupted` returns true.
 ///
 /// # Errors
 ///
-/// Returns the first error of `take`, or a panic of Squall itself.
+/// Returns the first error from `take`, or an error if Squall itself panics.
 pub fn soak_seeds<E: From<Panicked>>(
     settings: SoakSettings,
     should_stop: impl Fn() -> bool + Send + Sync + 'static,
@@ -118,7 +117,7 @@ pub fn soak_seeds<E: From<Panicked>>(
     })
 }
 
-/// Returns the next seed of this share that is not finished.
+/// Returns the next unfinished seed in this shard.
 fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
     loop {
         let position = next.fetch_add(1, Ordering::Relaxed);
@@ -184,7 +183,7 @@ mod tests {
         soak_seeds(settings, || false, &|| false, take)
     }
 
-    /// Runs a small soak and returns its lines, without measured times, in the order of their seeds.
+    /// Runs a small soak and returns its records in seed order, with timings cleared.
     fn lines(jobs: usize, seeds: &Seeds, finished: &FinishedSeeds) -> Vec<SeedLine> {
         let mut lines = Vec::new();
         let mut take = |SeedResult { mut line, .. }| {

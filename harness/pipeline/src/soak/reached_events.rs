@@ -1,7 +1,7 @@
-//! The events that a run reached, by family of faults: the coverage that is stored per seed.
+//! The coverage stored for each seed: the events that the run reached, by fault family.
 //!
-//! A line per seed must stay short, so each event is one bit instead of a name, and occurrences are not counted. The bits
-//! follow the numbering of events in this build; `soak.json` makes sure that no other build reads them.
+//! Seed records must stay small, so each event is a single bit and occurrences are not counted. Bit positions follow
+//! this build's event numbering, and `soak.json` prevents other builds from reading them.
 
 use std::collections::BTreeMap;
 
@@ -18,21 +18,21 @@ const NO_FAULT: &str = "none";
 /// The number of columns: "no fault" and each family.
 const COLUMNS: usize = Family::ALL.len() + 1;
 
-// JSON readers hold integers exactly up to 2^53.
+// JSON parsers represent integers exactly only up to 2^53.
 const _: () = assert!(EVENT_KINDS.len() <= 53, "every event needs a bit");
 
-/// Holds, per family of faults, a bit set of the events that occurred while a fault of the family was active.
+/// One bit set per fault family, holding the events that occurred while a fault of that family was active.
 ///
 /// Bit n stands for the n-th of [`EVENT_KINDS`]. In JSON, the key `none` holds the events without any active fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "WrittenEvents", into = "WrittenEvents")]
 pub struct ReachedEvents {
     bits: [u64; COLUMNS],
-    /// The counts of a run of servers, whose protocol Squall does not know.
+    /// Activity counters for a run of external servers, whose protocol events Squall does not know.
     pub(super) servers: Option<ServerActivity>,
 }
 
-/// The reached events as JSON has them.
+/// The JSON representation of the reached events.
 #[derive(Serialize, Deserialize)]
 struct WrittenEvents {
     #[serde(flatten)]
@@ -70,7 +70,7 @@ impl ReachedEvents {
         Self { servers: outcome.activity, ..Self::from(&outcome.coverage) }
     }
 
-    /// Lists the reached pairs of event and family.
+    /// Iterates over the reached (event, fault family) pairs.
     pub fn cells(self) -> impl Iterator<Item = CoverageCell> {
         let events = |bits: u64| {
             let kinds = EVENT_KINDS.iter().enumerate();
@@ -89,7 +89,7 @@ impl From<&Coverage> for ReachedEvents {
     fn from(coverage: &Coverage) -> Self {
         let mut reached = Self::default();
         for (kind, family) in coverage.cells.keys() {
-            // Nodes of users also report events of their own.
+            // Users' nodes can also report custom events.
             let Some(event) = EVENT_KINDS.iter().position(|known| known == kind) else { continue };
             let column = columns().position(|known| known == *family).expect("every family has a column");
             reached.bits[column] |= 1 << event;
@@ -111,7 +111,7 @@ impl TryFrom<BTreeMap<String, u64>> for ReachedEvents {
         let mut reached = Self::default();
         for (text, bits) in read {
             let column = columns().position(|column| name(column) == text);
-            let column = column.ok_or_else(|| format!("unknown family of faults {text:?}"))?;
+            let column = column.ok_or_else(|| format!("unknown fault family {text:?}"))?;
             if bits >> EVENT_KINDS.len() != 0 {
                 return Err(format!(
                     "the stored set of reached events, {bits:#x}, has bits beyond the {} known events",
@@ -138,7 +138,7 @@ mod tests {
         assert_eq!(text, r#"{"disk":128,"none":129}"#);
         assert_eq!(serde_json::from_str::<ReachedEvents>(&text).expect("as it was written"), reached);
         for (wrong, why) in [
-            (r#"{"weather":1}"#, "unknown family of faults \"weather\""),
+            (r#"{"weather":1}"#, "unknown fault family \"weather\""),
             (r#"{"none":9007199254740992}"#, "bits beyond"),
             (r#"{"none":-1}"#, "invalid value"),
         ] {

@@ -1,7 +1,7 @@
-//! Recovery times after faults of each family, over many runs.
+//! Aggregates recovery times by fault family across runs.
 //!
-//! `trial/recovery.rs` defines a healing and measures it. A healing counts for every family whose faults were active
-//! before it. A healing that the next fault interrupts is counted, but its missing times are not estimated.
+//! `trial/recovery.rs` defines and measures a recovery. A recovery counts toward every family whose faults were active
+//! before it. One that the next fault interrupts is counted, but its missing times are not estimated.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use squall_engine::trial::Recovery;
 
 use super::distribution::{Distribution, Percentiles};
 
-/// Collects the recovery times of many runs by family of faults.
+/// Accumulates recovery times by fault family.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecoveryTally {
     families: BTreeMap<String, FamilyHealings>,
@@ -25,16 +25,17 @@ struct FamilyHealings {
     full_us: Distribution,
 }
 
-/// The recovery times after faults of one family, over many runs.
+/// Recovery statistics for one fault family, across runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryLine {
-    /// The number of healings after faults of this family.
+    /// The number of recovery periods after faults of this family.
     pub healings: u64,
-    /// The number of healings that ended without full service, because of another fault or the end of the run.
+    /// The number of recoveries cut short by another fault or the end of the run before service was fully restored.
     pub interrupted: u64,
-    /// The times from a healing until an operation succeeded, in milliseconds.
+    /// The time from the end of the faults to the first successful operation, in milliseconds.
     pub first_ms: Percentiles,
-    /// The times from a healing until every active client had a successful operation, in milliseconds.
+    /// The time from the end of the faults until every active client completed an operation successfully, in
+    /// milliseconds.
     pub full_ms: Percentiles,
 }
 
@@ -51,7 +52,7 @@ impl RecoveryTally {
         }
     }
 
-    /// Returns the recovery times, with the names of the families as keys.
+    /// Returns the recovery statistics, keyed by family name.
     pub(super) fn lines(&self) -> BTreeMap<String, RecoveryLine> {
         let line = |healings: &FamilyHealings| RecoveryLine {
             healings: healings.count,

@@ -1,7 +1,7 @@
-//! The line that a soak stores per seed in `seeds.jsonl`.
+//! The per-seed record that a soak stores as one line of `seeds.jsonl`.
 //!
-//! The line is all that remains of a valid seed. It holds everything that the summary needs, so a resumed or merged soak
-//! computes its summary from the lines alone. Its length is bounded.
+//! This record is all that is kept for a valid seed. It contains everything the summary needs, so a resumed or merged
+//! soak computes its summary from the records alone. Its size is bounded.
 
 use std::collections::BTreeMap;
 
@@ -16,16 +16,16 @@ use squall_engine::trial::record::{FaultCounts, RunLine};
 
 use super::reached_events::ReachedEvents;
 
-/// The largest number of violations that a line keeps.
+/// The maximum number of violations in a seed record.
 const VIOLATIONS_MAX: usize = 3;
-/// The largest number of operations that a violation in a line keeps.
+/// The maximum number of operations per violation in a seed record.
 const OPERATIONS_MAX: usize = 32;
-/// The largest number of notes that a line keeps.
+/// The maximum number of notes in a seed record.
 const REMARKS_MAX: usize = 4;
-/// The largest number of characters that a sentence in a line keeps.
+/// The maximum length of a message in a seed record, in characters.
 const SENTENCE_MAX: usize = 500;
 
-/// The line of a seed: the summary of its run, and further numbers for the summary of the soak.
+/// A seed record: the run summary, plus the statistics needed for the soak summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeedLine {
     /// The summary of the run, as `squall run --json` prints it.
@@ -40,14 +40,14 @@ pub struct SeedLine {
     /// The recovery after each group of overlapping faults, including those during the chaos phase.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub healings: Vec<Recovery>,
-    /// The events of the protocol that occurred, by family of the faults during which they did.
+    /// The protocol events that occurred, grouped by the fault family that was active at the time.
     #[serde(default, skip_serializing_if = "ReachedEvents::is_empty")]
     pub reached: ReachedEvents,
-    /// True if a fault ran that the mode does not promise to survive.
+    /// True if an injected fault was outside the mode's fault model.
     pub outside_model: bool,
     /// The reasons for an unknown or vacuous verdict, and the limits that were reached.
     pub remarks: Vec<String>,
-    /// The name of the cause that the explanation of the failure gives; absent if there is no explanation.
+    /// The cause identified by the failure explanation, or `None` if there is no explanation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub story_name: Option<String>,
     /// The difference between two runs of the plan; absent if they were equal or the plan ran once.
@@ -55,7 +55,7 @@ pub struct SeedLine {
 }
 
 impl SeedLine {
-    /// Creates the line of a run. Long lists and texts are cut off.
+    /// Creates the seed record for a run, truncating long lists and strings.
     pub fn from_result(mut run: RunLine, outcome: &RunResult, cpu_us: u64) -> Self {
         run.violations.truncate(VIOLATIONS_MAX);
         for violation in &mut run.violations {
@@ -90,14 +90,14 @@ impl SeedLine {
         self.differs = Some(sentence(difference));
     }
 
-    /// Returns true if both lines have the same seed, verdict and digest.
+    /// Returns true if both records have the same seed, verdict and digest.
     pub fn is_same_run(&self, other: &Self) -> bool {
         let run = |line: &Self| (line.run.seed, line.run.verdict, line.run.digest.clone());
         run(self) == run(other)
     }
 }
 
-/// Returns a text, cut off after [`SENTENCE_MAX`] characters.
+/// Truncates a string to [`SENTENCE_MAX`] characters.
 fn sentence(text: &str) -> String {
     match text.char_indices().nth(SENTENCE_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),

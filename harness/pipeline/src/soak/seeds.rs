@@ -1,7 +1,7 @@
-//! The seeds of a soak: a range, the share of one process, and the seeds that are already finished.
+//! Seed bookkeeping for a soak: the range, each process's shard, and the finished seeds.
 //!
-//! A share is every n-th seed, so that endless ranges can be shared too. Finished seeds are stored as intervals; because
-//! seeds start in order, there are hardly more intervals than threads.
+//! A shard takes every n-th seed, so unbounded ranges can be sharded too. Finished seeds are stored as intervals.
+//! Because seeds start in order, there are about as many intervals as threads.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,18 +9,18 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// One of several shares of a soak, written `index/count`.
+/// One shard of a soak, written as `index/count`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
-    /// The number of this share, from 0.
+    /// The zero-based index of this shard.
     pub index: u64,
-    /// The number of shares into which the soak is divided.
+    /// The total number of shards.
     #[serde(rename = "of")]
     pub count: u64,
 }
 
 impl Shard {
-    /// The only share of a soak that is not divided.
+    /// The single shard of an unsharded soak.
     pub const WHOLE: Self = Self { index: 0, count: 1 };
 }
 
@@ -39,55 +39,55 @@ impl FromStr for Shard {
     }
 }
 
-/// A range of seeds, and the share of it that one process runs.
+/// A seed range, and the shard of it that one process runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seeds {
-    /// The seeds of all shares together.
+    /// The seed range across all shards.
     pub range: Range<u64>,
-    /// The share of this process: the seeds that leave the remainder `index` when divided by `count`.
+    /// This process's shard: the seeds for which `seed % count == index`.
     pub shard: Shard,
 }
 
 impl Seeds {
-    /// Creates a range that is not divided into shares.
+    /// Creates an unsharded range.
     pub fn all(range: Range<u64>) -> Self {
         Self { range, shard: Shard::WHOLE }
     }
 
-    /// Returns the first seed of the share. It may lie beyond the range.
+    /// Returns the shard's first seed, which may be past the end of the range.
     fn first(&self) -> Option<u64> {
         let Shard { index, count } = self.shard;
         self.range.start.checked_add((index + count - self.range.start % count) % count)
     }
 
-    /// Returns the seed at a position within the share, or `None` if the share has fewer seeds.
+    /// Returns the seed at `position` within the shard, or `None` if it is out of range.
     pub fn nth(&self, position: u64) -> Option<u64> {
         let seed = position.checked_mul(self.shard.count)?.checked_add(self.first()?)?;
         self.range.contains(&seed).then_some(seed)
     }
 
-    /// Returns the position of a seed within the share, or `None` if the seed is not part of it.
+    /// Returns a seed's position within the shard, or `None` if the shard does not contain it.
     pub fn position(&self, seed: u64) -> Option<u64> {
         let position = seed.checked_sub(self.first()?)? / self.shard.count;
         (self.nth(position) == Some(seed)).then_some(position)
     }
 
-    /// Returns the number of seeds in the share.
+    /// Returns the number of seeds in the shard.
     pub fn count(&self) -> u64 {
         let first = self.first().unwrap_or(u64::MAX);
         self.range.end.saturating_sub(first).div_ceil(self.shard.count)
     }
 
-    /// Returns true if the range has no end. The soak then ends by its time budget.
+    /// Returns true if the range is unbounded, in which case the soak runs until its time budget is used up.
     pub fn is_endless(&self) -> bool {
         self.range.end == u64::MAX
     }
 }
 
-/// The finished seeds of a share, by position.
+/// The set of finished seeds, identified by their position in the shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FinishedSeeds {
-    /// Intervals that do not touch each other: start (included) to end (excluded).
+    /// Disjoint, non-adjacent intervals, mapping start (inclusive) to end (exclusive).
     intervals: BTreeMap<u64, u64>,
 }
 

@@ -1,7 +1,7 @@
 //! Measures how fast the simulators run the same plans.
 //!
-//! Every seed runs in all simulators in turn, on one thread, so that a disturbance of the machine affects all of them.
-//! Checking the history is part of the measured time. The runs must be equal, or the comparison would mean nothing.
+//! Each seed runs in every simulator in turn on one thread, so machine noise affects them all equally. The measured
+//! time includes checking the history. The runs must be identical for the comparison to be meaningful.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -12,25 +12,25 @@ use squall_engine::trial::Simulator;
 
 use super::distribution::Distribution;
 
-/// The time that one simulator took for a number of runs, and the amount of work in them.
+/// Benchmark results for one simulator: the CPU time used and the work done.
 #[derive(Clone, Debug, Default)]
 pub struct SimulatorSpeed {
     /// The simulator that was measured.
     pub simulator: Simulator,
-    /// The number of seeds that it ran.
+    /// The number of seeds run.
     pub seeds: u64,
-    /// The CPU time of all its runs.
+    /// The total CPU time of all runs.
     pub cpu: Duration,
-    /// The number of messages sent in all its runs.
+    /// The total number of messages sent.
     pub messages: u64,
-    /// The simulated time of all its runs.
+    /// The total simulated time of all runs.
     pub simulated: Duration,
     /// The distribution of the number of successful operations per run.
     pub completed: Distribution,
 }
 
 impl SimulatorSpeed {
-    /// Divides an amount by the minutes of CPU time that all runs took.
+    /// Converts a total into a rate per CPU minute.
     #[expect(clippy::cast_precision_loss, reason = "rates for people")]
     pub fn per_cpu_minute(&self, amount: u64) -> f64 {
         let minutes = self.cpu.as_secs_f64() / 60.0;
@@ -38,7 +38,7 @@ impl SimulatorSpeed {
     }
 }
 
-/// Two simulators gave different runs of one plan.
+/// The error returned when two simulators produce different runs from the same plan.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{one} and {other} gave different runs of seed {seed:#x}; `squall run --check-determinism --seed {seed}` may show \
@@ -49,7 +49,7 @@ pub struct SimulatorsDiffer {
     pub seed: u64,
     /// The simulator that ran the plan first.
     pub one: Simulator,
-    /// The simulator that differs from it.
+    /// The simulator whose run differed from the first.
     pub other: Simulator,
 }
 
@@ -57,7 +57,7 @@ pub struct SimulatorsDiffer {
 ///
 /// # Errors
 ///
-/// Returns an error if two simulators give different runs.
+/// Returns an error if two simulators produce different runs.
 pub fn measure_simulators(
     experiment: &Experiment,
     seeds: Range<u64>,

@@ -1,6 +1,6 @@
 //! Aggregates the runs of a soak: verdicts, rates, recovery times, and the confidence bound of a soak without failures.
 //!
-//! Everything is computed from the lines of the seeds, in any order and in bounded memory.
+//! Everything is computed from the seed records, in any order and in bounded memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -26,7 +26,7 @@ use super::failure_groups::{FailureGroup, FailureTally, StoredFailure};
 use super::recovery::{RecoveryLine, RecoveryTally};
 use super::seed_line::SeedLine;
 
-/// The largest number of seeds that a summary lists as not deterministic.
+/// The maximum number of nondeterministic seeds listed in a summary.
 const SEEDS_NAMED_MAX: usize = 100;
 
 /// The number of runs with each verdict.
@@ -38,7 +38,7 @@ pub struct VerdictCounts {
     pub invalid: u64,
     /// The number of runs that the checker could not decide within its limits.
     pub unknown: u64,
-    /// The number of runs in which too little happened to judge.
+    /// The number of runs with too little activity for a meaningful check.
     pub vacuous: u64,
 }
 
@@ -53,18 +53,18 @@ impl VerdictCounts {
         }
     }
 
-    /// Returns the number of runs with any verdict.
+    /// Returns the total number of runs.
     pub fn all(&self) -> u64 {
         self.valid + self.invalid + self.unknown + self.vacuous
     }
 
-    /// Returns the share of vacuous runs, in percent; 100 if there are no runs.
+    /// Returns the percentage of vacuous runs, or 100 if there are no runs.
     pub fn vacuous_percent(&self) -> f64 {
         if self.all() == 0 { 100.0 } else { 100.0 * float(self.vacuous) / float(self.all()) }
     }
 
-    /// Returns the worst verdict. Vacuous runs count only if their share in percent exceeds `vacuous_percent_max`. If most runs are
-    /// valid, that share is rounded up to whole runs.
+    /// Returns the worst verdict. Vacuous runs count only if their percentage exceeds `vacuous_percent_max`. If most
+    /// runs are valid, that allowance is rounded up to a whole number of runs.
     pub fn verdict(&self, vacuous_percent_max: f64) -> Verdict {
         if self.invalid > 0 {
             Verdict::Invalid
@@ -83,7 +83,7 @@ impl VerdictCounts {
     /// This is the rule of three: n valid runs bound the probability by 3/n (Hanley and Lippman-Hand, "If nothing goes
     /// wrong, is everything all right?", 1983). Vacuous runs do not count.
     pub fn failure_probability_max(&self) -> Option<f64> {
-        /// With fewer seeds, the bound says nothing.
+        /// With fewer seeds, the bound is too loose to be useful.
         const SEEDS_MIN: u64 = 20;
         let is_clean = self.valid >= SEEDS_MIN && self.invalid + self.unknown == 0;
         is_clean.then(|| 3.0 / float(self.valid))
@@ -97,12 +97,12 @@ impl std::fmt::Display for VerdictCounts {
     }
 }
 
-/// Adds a number to a sum, which saturates: the lines of a soak may have been edited.
+/// Adds `number` to `sum`, saturating because stored seed records may have been edited.
 fn add(sum: &mut u64, number: u64) {
     *sum = sum.saturating_add(number);
 }
 
-/// Totals over the seeds of one mode and workload, or over all.
+/// Totals for one combination of mode and workload, or for the whole soak.
 #[derive(Clone, Debug, Default)]
 struct SeedTotals {
     verdicts: VerdictCounts,
@@ -124,17 +124,17 @@ impl SeedTotals {
         self.completed.add(operations.ok);
     }
 
-    /// Divides an amount by the seconds of CPU time that all runs took.
+    /// Converts a total into a rate per CPU second.
     fn per_second(&self, amount: u64) -> f64 {
         if self.cpu_us == 0 { 0.0 } else { float(amount) * 1e6 / float(self.cpu_us) }
     }
 }
 
-/// The totals of a soak, collected from the lines of its seeds.
+/// Accumulates a soak's totals from its seed records.
 #[derive(Clone, Debug, Default)]
 pub struct SoakTally {
     all: SeedTotals,
-    /// The counts of finished seeds, by the cluster's mode and the workload.
+    /// Totals for the finished seeds, keyed by cluster mode and workload.
     configurations: BTreeMap<(String, String), SeedTotals>,
     families: BTreeMap<String, FaultCounts>,
     recovery_first_us: Distribution,
@@ -148,11 +148,11 @@ pub struct SoakTally {
     outside_model: u64,
     elapsed_ms: u64,
     seed_first: Option<u64>,
-    /// The notes that every seed has; `None` before the first one.
+    /// The notes common to all seeds, or `None` before the first seed is added.
     common_remarks: Option<BTreeSet<String>>,
 }
 
-/// A failing seed, as the summary of a soak lists it.
+/// An entry for a failing seed in the soak summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailureLine {
     /// The seed that failed.
@@ -163,7 +163,7 @@ pub struct FailureLine {
     pub kind: String,
     /// The description of the first violation, in one sentence.
     pub message: String,
-    /// The directory with the files of the run; absent if they are not stored.
+    /// The run's results directory, or `None` if the run was not stored.
     pub results: Option<String>,
 }
 
@@ -191,9 +191,9 @@ pub struct ConfigurationLine {
 /// The summary of a soak: `summary.json`, and the last line of `squall soak --json`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct SoakSummary {
-    /// The version of the format of `summary.json`.
+    /// The schema version of `summary.json`.
     pub schema: u32,
-    /// The worst verdict. A tolerated share of vacuous seeds does not count.
+    /// The worst verdict, ignoring vacuous seeds up to the tolerated percentage.
     pub verdict: Verdict,
     /// The name of the cluster's mode, or `all` for several.
     pub mode: String,
@@ -201,9 +201,9 @@ pub struct SoakSummary {
     pub workload: String,
     /// The selection of faults, as requested.
     pub nemesis: String,
-    /// The names of the planted bugs that were switched on.
+    /// The names of the enabled planted bugs.
     pub bugs: Vec<String>,
-    /// The identity of the Squall build that ran the soak.
+    /// The id of the Squall build that ran the soak.
     pub build: String,
     /// The smallest seed that was run.
     pub seed_first: u64,
@@ -211,11 +211,11 @@ pub struct SoakSummary {
     pub seeds: u64,
     /// The number of seeds with each verdict.
     pub verdicts: VerdictCounts,
-    /// The share of vacuous seeds, in percent.
+    /// The percentage of vacuous seeds.
     pub vacuous_percent: f64,
-    /// The number of seeds with a fault that the mode does not promise to survive.
+    /// The number of seeds with a fault outside the mode's fault model.
     pub outside_model: u64,
-    /// The smallest seeds whose plan gave two different runs.
+    /// The smallest seeds that were found to be nondeterministic.
     pub not_deterministic: Vec<u64>,
     /// The number of operations by outcome, over all seeds.
     pub operations: OperationCounts,
@@ -237,23 +237,23 @@ pub struct SoakSummary {
     pub completed_operations_per_seed_median: u64,
     /// The time from the end of all faults to the first successful operation, in milliseconds.
     pub recovery_first_ms: Percentiles,
-    /// The time from the end of all faults until all operations that must succeed then have done so, in milliseconds.
+    /// The time from the end of all faults until every required operation has succeeded, in milliseconds.
     pub recovery_all_ms: Percentiles,
-    /// The recovery times after every healing, by family of faults.
+    /// Recovery times after each group of faults, by fault family.
     pub recovery: BTreeMap<String, RecoveryLine>,
     /// The result of [`VerdictCounts::failure_probability_max`].
     pub failure_probability_max: Option<f64>,
     /// The smallest failing seeds, with their violations.
     pub failures: Vec<FailureLine>,
-    /// The directory with the files of the soak.
+    /// The soak's results directory.
     pub results: String,
     /// The results by mode and workload.
     pub configurations: Vec<ConfigurationLine>,
     /// The failures grouped by cause, the most frequent cause first.
     pub groups: Vec<FailureGroup>,
-    /// The events that were reached under each family of faults, in one table per mode.
+    /// Event coverage by fault family, with one table per mode.
     pub coverage: Vec<CoverageTable>,
-    /// The notes that every seed has, such as that an assertion in the programs never held.
+    /// The notes common to all seeds, such as a program assertion that never held.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub common_remarks: Vec<String>,
 }
@@ -297,7 +297,7 @@ impl SoakTally {
         }
     }
 
-    /// Records a seed whose plan gave two different runs.
+    /// Records a seed whose plan produced two different runs.
     pub fn add_not_deterministic(&mut self, seed: u64) {
         insert_bounded(&mut self.not_deterministic, seed, SEEDS_NAMED_MAX, |seed| *seed);
     }
@@ -312,7 +312,7 @@ impl SoakTally {
         self.all.simulated_ms
     }
 
-    /// Returns the sum of the wall times of all runs, which overlap if several threads work.
+    /// Returns the summed wall time of all runs, which can exceed the soak's duration when runs are parallel.
     pub fn elapsed(&self) -> Duration {
         Duration::from_millis(self.elapsed_ms)
     }

@@ -1,4 +1,4 @@
-//! Measures how many seeds of servers a minute of CPU time buys. Each seed runs from a snapshot and from the boot, in turns.
+//! Benchmarks server seeds per CPU minute. Each seed runs once from a snapshot and once from boot.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use squall_engine::trial::RunResult;
 use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
 use crate::experiment::Experiment;
 
-/// The work in some runs, and their CPU time.
+/// The work done by a set of runs, and the CPU time they used.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Yield {
@@ -17,7 +17,7 @@ pub struct Yield {
     pub cpu_us: u64,
 }
 
-/// The same seeds in both ways. The time with snapshots includes the boots from which they were taken.
+/// Results for the same seeds with and without snapshots. The time with snapshots includes the boots that created them.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Yields {
@@ -29,11 +29,11 @@ pub struct Yields {
 #[non_exhaustive]
 pub struct Throughput {
     pub all: Yields,
-    /// The seeds that are shorter than the usual run, and have fewer clients.
+    /// Results for light-load seeds, which are shorter than the default run and have fewer clients.
     pub lean: Yields,
-    /// The number of seeds that have resumed a snapshot.
+    /// The number of seeds that resumed from a snapshot.
     pub resumed: u64,
-    /// The seeds whose two runs have different digests.
+    /// The seeds whose digest differed between the run from a snapshot and the run from boot.
     pub differing: Vec<u64>,
 }
 

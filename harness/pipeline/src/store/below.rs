@@ -1,9 +1,9 @@
-//! Finds the files and directories below a directory that the user named.
+//! Safely resolves paths inside a user-specified directory.
 //!
-//! Results may come from elsewhere, such as the artifact of a pull request. Their texts and links must not lead a command
-//! to other places, and a pipe among them must not stop it. Only the path that the user gives may itself be a link.
+//! Results may be untrusted, such as a pull request's CI artifact. Names and symlinks in them must not escape the
+//! directory, and a named pipe must not block a command. Only the user-supplied path may itself be a symlink.
 //!
-//! These checks protect against what a directory holds, not against a process that changes the directory at the same time.
+//! These checks guard against the directory's contents, not against concurrent modification by another process.
 
 use std::fs;
 use std::io;
@@ -11,15 +11,15 @@ use std::path::{Component, Path, PathBuf};
 
 use super::error::StoreError;
 
-/// The largest size of a stored file that is read at once, in bytes. The rest is ignored.
+/// The maximum number of bytes read from a stored file. The rest is ignored.
 #[cfg(feature = "soaks")]
 const BYTES_MAX: u64 = 256 << 20;
 
-/// Returns the path of the file or directory with this name in `folder`, which need not exist yet.
+/// Returns the path of the entry `name` in `folder`. The entry need not exist yet.
 ///
 /// # Errors
 ///
-/// Returns an error if `name` is not a single plain name, or if it belongs to a link, a pipe or a device.
+/// Returns an error if `name` is not a single path component, or refers to a symlink, pipe or device.
 pub fn below(folder: &Path, name: &str) -> Result<PathBuf, StoreError> {
     if !Path::new(name).components().eq([Component::Normal(name.as_ref())]) {
         return Err(StoreError::NotAName { folder: folder.to_owned(), name: name.to_owned() });
@@ -27,7 +27,7 @@ pub fn below(folder: &Path, name: &str) -> Result<PathBuf, StoreError> {
     checked(folder.join(name))
 }
 
-/// Returns the path, unless it is a link, a pipe or a device.
+/// Returns `path`, or an error if it is a symlink, pipe or device.
 pub(super) fn checked(path: PathBuf) -> Result<PathBuf, StoreError> {
     match fs::symlink_metadata(&path) {
         Ok(found) if !found.is_file() && !found.is_dir() => Err(StoreError::Foreign { path }),

@@ -1,14 +1,14 @@
-//! Identifies a build by its files. Only runs of one build must be equal.
+//! Computes build ids from file checksums. Runs are only required to be identical within one build.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-/// The number of bytes that are read at once while a program is hashed.
+/// The read buffer size for hashing an executable, in bytes.
 const CHUNK_BYTES: usize = 1 << 16;
 
-/// Returns the identity of this build: its version, and the length and checksum of the running program.
+/// Returns this build's id: the version, plus the size and checksum of the running executable.
 pub fn build_id() -> &'static str {
     static ID: OnceLock<String> = OnceLock::new();
     ID.get_or_init(|| {
@@ -17,12 +17,12 @@ pub fn build_id() -> &'static str {
     })
 }
 
-/// Returns the text that the files of programs under test add to [`build_id`].
+/// Returns the suffix for [`build_id`] that identifies the files of the programs under test.
 pub fn files_id(files: &[PathBuf]) -> String {
     files.iter().map(|path| format!("-{}", checksum(path))).collect()
 }
 
-/// Returns true if two identities of builds name different files of programs under test.
+/// Returns true if two build ids differ in the files of the programs under test.
 pub fn have_other_files(one: &str, other: &str) -> bool {
     // The version, the length and the checksum of Squall itself come first.
     one.splitn(4, '-').nth(3) != other.splitn(4, '-').nth(3)
@@ -32,8 +32,7 @@ pub(super) fn checksum(path: &Path) -> String {
     checksum_of_file(path).unwrap_or_else(|_| "unknown".into())
 }
 
-/// Returns the length and a checksum of a file, as text. Reads it in chunks, because a program can have a hundred
-/// megabytes.
+/// Returns a file's size and checksum as a string. Reads in chunks, because an executable can be 100 MB.
 fn checksum_of_file(path: &Path) -> io::Result<String> {
     let mut file = BufReader::with_capacity(CHUNK_BYTES, File::open(path)?);
     let (mut hasher, mut bytes) = (crc32fast::Hasher::new(), 0);

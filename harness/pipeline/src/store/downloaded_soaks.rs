@@ -14,7 +14,7 @@ pub struct DownloadedSoaks {
 }
 
 impl DownloadedSoaks {
-    /// Downloads all soaks at an address and returns their directories.
+    /// Downloads all soaks at an object store URL and returns their local directories.
     ///
     /// # Errors
     ///

@@ -1,55 +1,55 @@
-//! The errors of stored results: the cause, the path, and the remedy.
+//! Errors from reading or writing results. Each message includes the cause, the path and a fix.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A file or directory of results cannot be read or written.
+/// The error returned when a results file or directory cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The operating system refused to read or write a file or directory.
+    /// An I/O operation on a file or directory failed.
     #[error("cannot {action} {}: {source}; {}", path.display(), remedy(source))]
     Refused {
         /// The attempted action as a verb, such as `write`.
         action: &'static str,
         /// The path of the file or directory.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// A file is where the directory of the results should be.
+    /// The results path is a file, not a directory.
     #[error("cannot write results to {}, because it is a file; give another directory with --results", path.display())]
     NotAFolder {
         /// The path of this file.
         path: PathBuf,
     },
-    /// A link, a pipe or a device lies in a directory of results.
+    /// A results directory contains a symlink, pipe or device.
     #[error("{} is a link, a pipe or a device, not a file or directory of results; remove it", path.display())]
     Foreign {
         /// The path of the link, pipe or device.
         path: PathBuf,
     },
-    /// A text that should name a file or directory leads elsewhere or nowhere.
+    /// A stored file name is not a single, normal path component.
     #[error("{name:?} cannot be the name of a file in {}; stored results contain this text as a name, so correct or remove them", folder.display())]
     NotAName {
-        /// The directory in which the file would be.
+        /// The directory in which the name was resolved.
         folder: PathBuf,
-        /// The text.
+        /// The invalid name.
         name: String,
     },
-    /// The output of a command would replace its input.
+    /// A command's output would overwrite its input.
     #[error("cannot write to {}, because the command reads this file; give another one", path.display())]
     ReplacesInput {
         /// The path of the output.
         path: PathBuf,
     },
-    /// The text of a stored file is not what Squall writes.
+    /// A stored file is malformed.
     #[error("{}:{line}: {message}; `squall soak` did not write this: remove the directory, or give another one", path.display())]
     Malformed {
-        /// The path of the file with the unexpected text.
+        /// The path of the malformed file.
         path: PathBuf,
-        /// The line of the error, from 1.
+        /// The 1-based line of the error.
         line: usize,
-        /// The message of the parser.
+        /// The parser's error message.
         message: String,
     },
     /// A directory does not hold the results of a soak.
@@ -58,7 +58,7 @@ pub enum StoreError {
         /// The path of this directory.
         path: PathBuf,
     },
-    /// Another process runs the soak in a directory.
+    /// Another process is already running the soak in this directory.
     #[error("another process runs the same `squall soak`, in {}; wait until it ends, or begin a new soak with --anew", path.display())]
     InUse {
         /// The path of the directory that is in use.
@@ -67,7 +67,7 @@ pub enum StoreError {
     /// A name for a new directory or file exists already, and so do all its numbered variants.
     #[error("{} and {tried} numbered names like it exist already, so the results have no free name; remove some of them", path.display())]
     NamesTaken {
-        /// The path with the name itself, without a number.
+        /// The base path, without a numeric suffix.
         path: PathBuf,
         /// The number of names that were tried.
         tried: u32,
@@ -75,19 +75,19 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Returns a function that turns an error of the operating system into a [`StoreError::Refused`].
+    /// Returns a closure that wraps an I/O error in [`StoreError::Refused`].
     pub(crate) fn refused<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> Self + 'a {
         move |source| Self::Refused { action, path: path.to_owned(), source }
     }
 
-    /// Returns a function that turns an error of the JSON parser into a [`StoreError::Malformed`].
+    /// Returns a closure that wraps a JSON parse error in [`StoreError::Malformed`].
     #[cfg(feature = "soaks")]
     pub(crate) fn malformed(path: &Path) -> impl FnOnce(serde_json::Error) -> Self {
         move |error| Self::Malformed { path: path.to_owned(), line: error.line(), message: error.to_string() }
     }
 }
 
-/// Returns what the user can do about an error of the operating system.
+/// Returns a suggested fix for an I/O error.
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {

@@ -1,4 +1,4 @@
-//! Writes single files and directories durably, with errors that name the path.
+//! Durable file and directory operations whose errors include the path.
 
 use std::borrow::Cow;
 use std::fs::{self, File};
@@ -9,7 +9,7 @@ use super::below::checked;
 use super::error::StoreError;
 use super::unfinished::Unfinished;
 
-/// Writes a file and waits until it is durable. An existing file is replaced when the new one is complete.
+/// Writes and fsyncs a file, atomically replacing any existing one.
 ///
 /// # Errors
 ///
@@ -18,15 +18,16 @@ pub fn write_file(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let refused = || StoreError::refused("write", path);
     let existing = fs::metadata(path).ok();
     let is_file = existing.as_ref().map_or(!path.is_symlink(), fs::Metadata::is_file);
-    // Devices and pipes hold nothing that could be lost. /dev/stdout may lead to a file that the shell has opened.
+    // Write devices and pipes directly, since they have no contents to lose. /dev/stdout may point to a file that the
+    // shell opened.
     if !is_file || path.starts_with("/dev") {
         return fs::write(path, bytes).map_err(refused());
     }
-    // A link that the user named stays a link: the file that it leads to is replaced.
+    // Preserve a user-specified symlink and replace its target.
     let target = if path.is_symlink() { fs::canonicalize(path).map_err(refused())? } else { path.to_owned() };
     let mut unfinished = Unfinished::file(&target)?;
     if let Some(existing) = existing {
-        // A file that may not be written may not be replaced, either.
+        // Do not replace a file that is not writable.
         File::options().write(true).open(&target).map_err(refused())?;
         fs::set_permissions(unfinished.path(), existing.permissions()).map_err(refused())?;
     }
@@ -34,7 +35,7 @@ pub fn write_file(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     unfinished.finish(&target)
 }
 
-/// Writes a file in a directory that is still hidden, and waits until it is durable.
+/// Creates and fsyncs a file inside a hidden staging directory.
 pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let written = File::create_new(path).and_then(|mut file| {
         file.write_all(bytes)?;
@@ -43,7 +44,7 @@ pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     written.map_err(StoreError::refused("write", path))
 }
 
-/// Checks that writing to `output` would not replace the file `input`, by whatever path or link.
+/// Checks that `output` is not the same file as `input`, including through links.
 ///
 /// # Errors
 ///
@@ -84,12 +85,12 @@ pub(super) fn create_folder(path: &Path) -> Result<(), StoreError> {
     fs::create_dir_all(path).map_err(StoreError::refused("create the directory", path))
 }
 
-/// Returns the last part of a path; empty if there is none.
+/// Returns the last component of a path, or an empty string if there is none.
 pub(super) fn file_name(path: &Path) -> Cow<'_, str> {
     path.file_name().unwrap_or_default().to_string_lossy()
 }
 
-/// Lists the files in a directory and in its subdirectories down to this depth. Hidden files and directories are left out.
+/// Recursively lists the files in a directory, up to `depth_max` levels deep. Skips hidden entries.
 pub(super) fn files_below(folder: &Path, depth_max: usize) -> Result<Vec<PathBuf>, StoreError> {
     let refused = || StoreError::refused("list", folder);
     let mut files = Vec::new();
@@ -108,7 +109,7 @@ pub(super) fn files_below(folder: &Path, depth_max: usize) -> Result<Vec<PathBuf
     Ok(files)
 }
 
-/// Waits until the entries of a directory are durable.
+/// Fsyncs a directory to make its entries durable.
 #[cfg(unix)]
 pub(super) fn sync_folder(path: &Path) -> Result<(), StoreError> {
     File::open(path).and_then(|folder| folder.sync_all()).map_err(StoreError::refused("sync", path))
@@ -121,7 +122,7 @@ pub(super) fn sync_folder(_path: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Lists the directories directly below a directory, in the order of their names. Links are left out.
+/// Lists the immediate subdirectories of `parent`, sorted by name. Skips symlinks.
 pub(super) fn folders(parent: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let refused = || StoreError::refused("list", parent);
     let mut found = Vec::new();

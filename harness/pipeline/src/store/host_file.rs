@@ -1,4 +1,4 @@
-//! The facts about the host that a run of programs depends on. A replay that differs names those that have changed.
+//! Records the host properties that a run of programs depends on, so that a diverging replay can report what changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,22 +8,22 @@ use serde::{Deserialize, Serialize};
 
 use super::build::checksum;
 
-/// The name of the file in the directory of a run.
+/// The name of the host information file in a run directory.
 pub(crate) const HOST: &str = "host.json";
 
-/// The most changed files that a message names.
+/// The maximum number of changed files listed in a message.
 const NAMED_FILES_MAX: usize = 5;
 
-/// The width of the column of names in `/proc/self/limits`.
+/// The width of the name column in `/proc/self/limits`.
 const LIMIT_NAME_BYTES: usize = 26;
 
 /// The content of [`HOST`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
     schema: u32,
-    /// The kernel, the CPU and each limit of resources, by the words that name them in a message.
+    /// The kernel version, CPU and resource limits, keyed by their display names.
     properties: BTreeMap<String, String>,
-    /// The length and the checksum of each file that a program has read, by its path.
+    /// The size and checksum of each file that the programs read, keyed by path.
     files: BTreeMap<String, String>,
 }
 
@@ -62,9 +62,10 @@ impl HostFacts {
         serde_json::to_string_pretty(self).expect("facts are plain data") + "\n"
     }
 
-    /// Returns a phrase for each thing that differs from the host of a stored run.
+    /// Describes each difference between this host and the host of a stored run.
     pub(crate) fn changes_since(&self, stored: &Self) -> Vec<String> {
-        // The directory of a project may have moved, and a library may have a new version in its name.
+        // Compare contents, because the project directory may have moved or a library's file name may contain a new
+        // version.
         let known: BTreeSet<_> = stored.files.values().collect();
         let name = |path: &str| Path::new(path).file_name().map(ToOwned::to_owned);
         let was_read = |path: &str| stored.files.keys().any(|other| name(other) == name(path));

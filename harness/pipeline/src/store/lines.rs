@@ -1,6 +1,6 @@
-//! Reads files with one record per line. The last line may be incomplete if a process was killed while it wrote.
+//! Reads files with one record per line. The last line may be incomplete if the writer was killed.
 //!
-//! Lines are passed on one by one, so memory does not grow with the file. The caller parses them.
+//! Lines are streamed, so memory use is independent of the file size. The caller parses them.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -8,10 +8,10 @@ use std::path::Path;
 
 use super::error::StoreError;
 
-/// The largest accepted size of a line, in bytes.
+/// The maximum line length, in bytes.
 const LINE_BYTES_MAX: u64 = 1 << 20;
 
-/// The result of reading a file of lines to its end.
+/// The state at the end of a line-delimited file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LinesEnd {
     /// The total size of all complete lines, in bytes.
@@ -24,7 +24,7 @@ pub(super) struct LinesEnd {
 ///
 /// # Errors
 ///
-/// Returns an error if the file cannot be read, or `take` refuses a complete line with a message.
+/// Returns an error if the file cannot be read or `take` rejects a complete line.
 pub(super) fn read_lines(
     path: &Path,
     take: &mut dyn FnMut(u64, &str) -> Result<(), String>,

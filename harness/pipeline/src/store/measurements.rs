@@ -1,7 +1,7 @@
-//! The results of the runs that measure servers, kept in the user's cache for later commands.
+//! Caches the results of server calibration runs in the user's cache directory.
 //!
-//! A result counts as long as the plan, the cluster, Squall and every file that the run has read are the same. Without it the run is only
-//! made again, so every error here is ignored.
+//! An entry is valid while the plan, the cluster, the Squall build and every file that the run read are unchanged. A
+//! cache miss only costs a rerun, so all errors are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use super::build::build_id;
 
-/// The most results in the cache. The oldest make room.
+/// The maximum number of cache entries. The oldest are evicted first.
 const FILES_MAX: usize = 200;
 
-/// The length of a file and the time of its last change; `None` if it does not exist.
+/// A file's size and modification time, or `None` if it does not exist.
 type Stamp = Option<(u64, SystemTime)>;
 
 #[derive(Serialize, Deserialize)]
@@ -26,11 +26,11 @@ struct Kept<T> {
     files: BTreeMap<PathBuf, Stamp>,
 }
 
-/// The place of one result.
+/// The path of one cache entry.
 pub(crate) struct Measurement(PathBuf);
 
 impl Measurement {
-    /// Returns the place for the run that these things decide; `None` if the user has no cache.
+    /// Returns the cache entry for the given key, or `None` if the user has no cache directory.
     pub(crate) fn of(circumstances: impl Hash) -> Option<Self> {
         let mut hasher = DefaultHasher::new();
         (build_id(), circumstances).hash(&mut hasher);
@@ -50,7 +50,7 @@ impl Measurement {
         older.sort_by_cached_key(|path| stamp(path).map(|(_, changed)| changed));
         older.iter().rev().skip(FILES_MAX - 1).for_each(|path| drop(fs::remove_file(path)));
         let files = files_read.iter().map(|path| (path.clone(), stamp(path))).collect();
-        // A reader that meets half of the file finds no JSON.
+        // The write need not be atomic, because a partial file fails to parse as JSON.
         fs::write(&self.0, serde_json::to_vec(&Kept { result, files }).ok()?).ok()
     }
 }

@@ -1,7 +1,7 @@
-//! Reads the directories of soaks, and writes the directory of a merged soak.
+//! Reads soak directories and writes the merged directory.
 //!
-//! The merged directory is written under a hidden name and renamed when it is complete. It has the files of a soak, so it
-//! can be merged again, even with itself. The caller decides which lines and failures it gets.
+//! The merged directory is written under a hidden name and renamed when complete. It has the normal soak layout, so it
+//! can be merged again, even with itself. The caller chooses which seed records and failures to include.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
@@ -19,10 +19,10 @@ use super::run_folder::{record_text, stored_record};
 use super::soak_folder::{CONFIG, FAILURES, LINES, SoakPages, write_pages};
 use super::unfinished::{Unfinished, parent};
 
-/// The largest depth of directories that are copied with a stored failure.
+/// The maximum directory depth when copying a stored failure.
 const DEPTH_MAX: usize = 4;
 
-/// The directory of a soak, opened to read its results. The soak may be unfinished.
+/// A soak directory opened for reading. The soak may be unfinished.
 #[derive(Debug)]
 pub struct SoakSource {
     path: PathBuf,
@@ -60,7 +60,7 @@ impl SoakSource {
     ///
     /// # Errors
     ///
-    /// Returns an error if the file cannot be read, or `take` refuses a line with a message.
+    /// Returns an error if the file cannot be read or `take` rejects a line.
     pub fn lines(&self, take: &mut dyn FnMut(u64, &str) -> Result<(), String>) -> Result<bool, StoreError> {
         Ok(read_lines(&self.path.join(LINES), take)?.is_torn)
     }
@@ -79,7 +79,7 @@ impl SoakSource {
     }
 }
 
-/// The directory of a merged soak while it is written.
+/// A merged soak directory that is still being written.
 #[derive(Debug)]
 pub struct MergedFolder {
     path: PathBuf,
@@ -88,7 +88,7 @@ pub struct MergedFolder {
 }
 
 impl MergedFolder {
-    /// Creates the hidden directory of a merged soak. An existing soak at `path` is replaced at the end.
+    /// Creates the staging directory for a merged soak. An existing soak at `path` is replaced when the merge finishes.
     ///
     /// # Errors
     ///
@@ -105,7 +105,7 @@ impl MergedFolder {
         Ok(Self { path: path.to_owned(), unfinished, lines: BufWriter::new(lines) })
     }
 
-    /// Appends the line of a seed to `seeds.jsonl`.
+    /// Appends a seed record to `seeds.jsonl`.
     ///
     /// # Errors
     ///
@@ -115,7 +115,7 @@ impl MergedFolder {
         writeln!(self.lines, "{line}").map_err(StoreError::refused("write", &self.path.join(LINES)))
     }
 
-    /// Copies the files of a stored failure. Returns the directory that they will have when the merge is finished.
+    /// Copies a stored failure, and returns the path that it will have once the merge finishes.
     ///
     /// # Errors
     ///
@@ -124,7 +124,7 @@ impl MergedFolder {
         self.copy_failure_of(&Invocation::default(), from, record)
     }
 
-    /// Does the same as [`Self::copy_failure`] for the system with this invocation.
+    /// Like [`Self::copy_failure`], but builds the replay command with `invocation`.
     pub(crate) fn copy_failure_of(
         &self,
         invocation: &Invocation,

@@ -1,7 +1,7 @@
 //! Writes the results of runs and soaks. No other part of the crate writes files.
 //!
-//! A directory is written under a hidden name, synced, and then renamed, so an incomplete one is never taken for a result.
-//! Everything has a limit. The caller provides the time as text.
+//! Each directory is written under a hidden name, fsynced and then renamed, so an incomplete one is never mistaken for
+//! a result. All sizes and counts are bounded. The caller supplies timestamps as strings.
 
 mod below;
 mod build;
@@ -72,7 +72,7 @@ pub use crate::compat::{
 #[doc(hidden)]
 pub use squall_engine::trial::record::RunRecord;
 
-/// The largest number that is appended to a name that is already taken.
+/// The highest numeric suffix to try when a name is already taken.
 const NAMES_MAX: u32 = 1_000;
 
 /// The directory that holds the results of all runs.
@@ -96,7 +96,7 @@ impl Store {
         Ok(Self { root: root.to_owned() })
     }
 
-    /// Replaces the report of a stored run by a changed copy. Does nothing if the run has no report.
+    /// Rewrites a stored run's report by applying `change`. Does nothing if the run has no report.
     ///
     /// # Errors
     ///
@@ -138,7 +138,7 @@ impl Store {
         replace_link(&latest, target).map_err(StoreError::refused("create the link", &latest))
     }
 
-    /// Does nothing: links need special rights on this platform.
+    /// Does nothing, because creating symlinks requires special privileges on this platform.
     #[cfg(not(unix))]
     #[expect(clippy::unnecessary_wraps, reason = "fails on other platforms")]
     fn point_latest_at(&self, _folder: &Path) -> Result<(), StoreError> {
@@ -146,13 +146,13 @@ impl Store {
     }
 }
 
-/// Returns the name to try at an attempt: `name`, `name-2`, `name-3`, …
+/// Returns the name for the given attempt: `name`, `name-2`, `name-3`, …
 fn numbered(name: &str, attempt: u32) -> String {
     if attempt == 1 { name.to_owned() } else { format!("{name}-{attempt}") }
 }
 
-/// Creates a directory below `parent` under the first free name. `fill` writes its files while it is hidden; it gets the hidden
-/// directory and the final one.
+/// Creates a subdirectory of `parent` with the first free name. `fill` populates it, and receives the staging path and
+/// the final path.
 fn create_named_folder<T>(
     parent: &Path,
     name: &str,

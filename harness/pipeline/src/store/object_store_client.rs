@@ -1,6 +1,6 @@
-//! The client of object stores, by the `object_store` crate.
+//! An object store client based on the `object_store` crate.
 //!
-//! Credentials, region and endpoint come from the variables `AWS_…` of the environment.
+//! Credentials, region and endpoint come from the `AWS_…` environment variables.
 
 use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload, parse_url_opts};
@@ -8,7 +8,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::remote_store::{Listing, Objects};
 
-/// A connection to a location in an object store, with the runtime that its requests need.
+/// A client for one object store location, with the async runtime that drives its requests.
 #[derive(Debug)]
 struct ObjectStoreClient {
     store: Box<dyn ObjectStore>,
@@ -22,7 +22,7 @@ pub(super) fn connect(address: &str) -> Result<Box<dyn Objects>, String> {
     if !matches!(url.scheme(), "s3" | "s3a" | "file") {
         return Err(format!("{:?} is not a supported kind of object store", url.scheme()));
     }
-    // The HTTP client is built without cryptography of its own. This fails if it has been installed before.
+    // The HTTP client has no built-in crypto provider. Installing one fails only if one is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let settings = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -43,7 +43,7 @@ impl Objects for ObjectStoreClient {
     fn list(&self, key: &str) -> Result<Listing, String> {
         let listed = self.runtime.block_on(self.store.list_with_delimiter(Some(&self.key(key))));
         let listed = listed.map_err(|error| error.to_string())?;
-        // Soaks write no hidden files; a name without a file name is the key itself.
+        // Soaks never write hidden files. An entry without a file name is the listed key itself.
         let name = |key: &Key| key.filename().filter(|name| !name.starts_with('.')).map(str::to_owned);
         let mut folders: Vec<String> = listed.common_prefixes.iter().filter_map(name).collect();
         let objects = listed.objects.iter();

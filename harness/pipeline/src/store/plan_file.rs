@@ -1,4 +1,4 @@
-//! Formats a plan as JSON with one line per fault and per step, so that people can read, edit and compare it.
+//! Formats a plan as JSON with one line per fault and per step, so that it is easy to read, edit and diff.
 
 use serde::Serialize;
 
@@ -14,12 +14,12 @@ fn indented(value: &impl Serialize) -> String {
     serde_json::to_string_pretty(value).expect("a plan is plain data").replace('\n', "\n  ")
 }
 
-/// Formats values as a JSON list with one of them per line, indented to this depth.
+/// Formats values as a JSON array with one element per line, indented to `depth`.
 fn list(items: &[impl Serialize], depth: usize) -> String {
     lines(&items.iter().map(compact).collect::<Vec<_>>(), depth)
 }
 
-/// Joins texts to a JSON list with one of them per line, indented to this depth.
+/// Joins preformatted strings into a JSON array with one element per line, indented to `depth`.
 fn lines(items: &[String], depth: usize) -> String {
     if items.is_empty() {
         return "[]".into();
@@ -34,9 +34,9 @@ pub fn spec_text(plan: &RunSpec) -> String {
     text_of_schema(plan.schema(), plan)
 }
 
-/// Formats the fields of a plan as they are, under this number of a format.
+/// Formats a plan with the given schema version, without converting its fields.
 pub(crate) fn text_of_schema<T: Serialize>(schema: u32, plan: &RunSpec<T>) -> String {
-    // Every field is named, so that a new one cannot be forgotten here.
+    // Destructure every field, so that a new one cannot be forgotten here.
     let RunSpec { seed, key, config, minima, limits, faults, schedule, lost_messages, script } = plan;
     let script: Vec<String> = script.iter().map(|script| list(&script.steps, 2)).collect();
     let fields = [

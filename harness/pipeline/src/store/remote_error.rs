@@ -1,43 +1,43 @@
-//! The errors of object stores.
+//! Object store errors.
 
 use super::error::StoreError;
 
 /// An object store cannot be opened, read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteError {
-    /// This build of Squall has no client for object stores.
+    /// This build of Squall was compiled without object store support.
     #[error(
         "cannot open {address}: this build of squall has no object stores; build it with --features object-store, or \
          give a directory"
     )]
     NotBuiltIn {
-        /// The address that the user gave.
+        /// The user-supplied URL.
         address: String,
     },
-    /// The address names no object store.
+    /// The URL is not a valid object store location.
     #[error("cannot open {address}: {message}; give an address such as s3://bucket/prefix or file:///folder")]
     Address {
-        /// The address that the user gave.
+        /// The user-supplied URL.
         address: String,
-        /// The reason why the address is wrong.
+        /// Why the URL is invalid.
         message: String,
     },
-    /// The object store refused a request.
+    /// An object store request failed.
     #[error(
-        "cannot {action} {place}: {message}; check the address and the AWS_… variables of the environment"
+        "cannot {action} {place}: {message}; check the address and the AWS_… environment variables"
     )]
     Refused {
         /// The attempted action as a verb, such as `write`.
         action: &'static str,
-        /// The address of the object.
+        /// The URL of the object.
         place: String,
-        /// The message of the object store.
+        /// The object store's error message.
         message: String,
     },
-    /// The address holds no soak that could be merged.
+    /// There is no soak to merge at the URL.
     #[error("{address} holds no soak; give an address that `squall soak --upload` wrote to")]
     Empty {
-        /// The address that the user gave.
+        /// The user-supplied URL.
         address: String,
     },
     /// A local file or directory cannot be read or written.

@@ -1,9 +1,10 @@
-//! Copies of soaks in an object store such as S3.
+//! Mirrors soaks to an object store such as S3.
 //!
-//! A copy follows its soak: new lines in numbered parts, failures in full, `summary.json` last. So an object store shows
-//! by the same file as a directory whether a soak has ended. Objects are only added, never changed, and repeated lines count
-//! once; a copy may therefore be interrupted at any time. If the directory of a soak is lost, another machine continues
-//! from the copy. The directory remains the place of work, because object stores cannot append, rename or lock.
+//! The mirror is updated as the soak runs: new seed records in numbered parts, complete failures, and `summary.json`
+//! last. As in a local directory, that file marks the soak as finished. Objects are only added, never modified, and
+//! duplicate records count once, so an upload can be interrupted at any time. If the local directory is lost, another
+//! machine can resume from the mirror. The soak still works in a local directory, because object stores cannot append,
+//! rename or lock.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -20,22 +21,21 @@ use super::remote_error::RemoteError;
 use super::soak_folder::{CONFIG, LINES, SUMMARY, read_failures};
 use super::unfinished::Unfinished;
 
-/// The directory in the object store with the parts of `seeds.jsonl`.
+/// The key prefix under which the parts of `seeds.jsonl` are stored.
 const PARTS: &str = "lines";
-/// The largest size of a part of `seeds.jsonl`, in bytes. A line is shorter.
+/// The maximum size of one part of `seeds.jsonl`, in bytes. It exceeds the maximum line length.
 const PART_BYTES_MAX: u64 = 16 << 20;
-/// The largest number of parts of `seeds.jsonl` that one soak may have.
+/// The maximum number of `seeds.jsonl` parts per soak.
 const PARTS_MAX: usize = 999_999;
-/// The largest depth of directories that are copied with a soak.
+/// The maximum directory depth when copying a soak.
 const DEPTH_MAX: usize = 6;
 
-/// The names directly below a key: directories, then objects with their sizes in bytes.
+/// The immediate children of a key prefix: directory names, then object names with their sizes in bytes.
 pub(super) type Listing = (Vec<String>, Vec<(String, u64)>);
 
-/// The operations of an object store that copies of soaks need. Keys are relative to the address of the store; errors are
-/// messages.
+/// The object store operations needed to mirror a soak. Keys are relative to the store's URL, and errors are strings.
 pub(super) trait Objects: std::fmt::Debug {
-    /// Lists the names directly below a key.
+    /// Lists the immediate children of a key prefix.
     fn list(&self, key: &str) -> Result<Listing, String>;
     /// Reads the object with this key.
     fn get(&self, key: &str) -> Result<Vec<u8>, String>;
@@ -43,7 +43,7 @@ pub(super) trait Objects: std::fmt::Debug {
     fn put(&self, key: &str, bytes: Vec<u8>) -> Result<(), String>;
 }
 
-/// A location in an object store that holds the copies of soaks, such as `s3://bucket/prefix`.
+/// An object store location that holds mirrored soaks, such as `s3://bucket/prefix`.
 #[derive(Debug)]
 pub struct RemoteStore {
     address: String,
@@ -51,11 +51,12 @@ pub struct RemoteStore {
 }
 
 impl RemoteStore {
-    /// Opens the store at an address. Nothing is sent yet.
+    /// Opens the store at a URL without sending any requests.
     ///
     /// # Errors
     ///
-    /// Returns an error if the address is wrong, the environment lacks a setting, or this build has no object stores.
+    /// Returns an error if the URL is invalid, an environment variable is missing, or this build has no object store
+    /// support.
     pub fn open(address: &str) -> Result<Self, RemoteError> {
         #[cfg(feature = "object-store")]
         let objects = super::object_store_client::connect(address)
@@ -65,11 +66,11 @@ impl RemoteStore {
         Ok(Self { address: address.trim_end_matches('/').to_owned(), objects })
     }
 
-    /// Returns the names of the soaks below the address, or an empty name if the address is itself a soak.
+    /// Returns the names of the soaks under the store's URL, or one empty name if the URL points directly at a soak.
     ///
     /// # Errors
     ///
-    /// Returns an error if the store refuses.
+    /// Returns an error if a request fails.
     pub fn soaks(&self) -> Result<Vec<String>, RemoteError> {
         let (folders, objects) = self.list("")?;
         if objects.iter().any(|(name, _)| name == CONFIG) {
@@ -78,11 +79,11 @@ impl RemoteStore {
         Ok(folders.into_iter().filter(|name| name.starts_with("soak-")).collect())
     }
 
-    /// Returns the newest soak with this configuration that has not ended.
+    /// Returns the newest unfinished soak with this configuration.
     ///
     /// # Errors
     ///
-    /// Returns an error if the store refuses.
+    /// Returns an error if a request fails.
     pub fn unfinished(&self, config: &str) -> Result<Option<String>, RemoteError> {
         let mut names = self.soaks()?;
         names.retain(|name| name.ends_with(&digest(config)));
@@ -100,7 +101,7 @@ impl RemoteStore {
     ///
     /// # Errors
     ///
-    /// Returns an error if the store refuses or the directory cannot be written.
+    /// Returns an error if a request fails or the directory cannot be written.
     pub fn download(&self, name: &str, parent: &Path) -> Result<PathBuf, RemoteError> {
         let path = self.address.split_once("://").map_or("", |(_, path)| path);
         let last = path.split('/').skip(1).filter(|part| !part.is_empty()).last();
@@ -130,11 +131,11 @@ impl RemoteStore {
         Ok(())
     }
 
-    /// Begins or continues the copy of the soak in a directory.
+    /// Starts or resumes uploading a soak directory.
     ///
     /// # Errors
     ///
-    /// Returns an error if the directory cannot be read or the store refuses.
+    /// Returns an error if the directory cannot be read or a request fails.
     pub fn upload(self, folder: &Path) -> Result<SoakUpload, RemoteError> {
         let config_path = folder.join(CONFIG);
         let config = fs::read_to_string(&config_path).map_err(StoreError::refused("read", &config_path))?;
@@ -169,11 +170,11 @@ impl RemoteStore {
     }
 }
 
-/// The copy of a soak that is still running.
+/// The incremental upload of a running soak.
 #[derive(Debug)]
 pub struct SoakUpload {
     store: RemoteStore,
-    /// The name of the copy in the object store.
+    /// The soak's name in the object store.
     soak: String,
     folder: PathBuf,
     /// The number of uploaded parts of `seeds.jsonl`, and their total size.
@@ -184,11 +185,11 @@ pub struct SoakUpload {
 }
 
 impl SoakUpload {
-    /// Uploads the lines and failures that are new since the last call.
+    /// Uploads the seed records and failures added since the last call.
     ///
     /// # Errors
     ///
-    /// Returns an error if a file cannot be read or the store refuses. The next call continues at that point.
+    /// Returns an error if a file cannot be read or a request fails. The next call resumes from that point.
     pub fn update(&mut self) -> Result<(), RemoteError> {
         while let Some(part) = self.next_part()? {
             assert!(self.parts < PARTS_MAX, "the copy of a soak has few parts");
@@ -213,7 +214,8 @@ impl SoakUpload {
         let refused = || StoreError::refused("read", &path);
         let mut lines = File::open(&path).map_err(refused())?;
         if lines.metadata().map_err(refused())?.len() < self.bytes {
-            // The disk has lost lines that the store holds. The seeds run again, so the whole file is uploaded again.
+            // The local file lost lines that were already uploaded. Those seeds will rerun, so upload the whole file
+            // again.
             self.bytes = 0;
         }
         lines.seek(SeekFrom::Start(self.bytes)).map_err(refused())?;
@@ -223,11 +225,11 @@ impl SoakUpload {
         Ok(Some(part).filter(|part| !part.is_empty()))
     }
 
-    /// Uploads everything after the soak, and last the summary, if the soak has ended. Returns the address of the copy.
+    /// Uploads all remaining files, ending with the summary if the soak has finished. Returns the URL of the mirror.
     ///
     /// # Errors
     ///
-    /// Returns an error if a file cannot be read or the store refuses.
+    /// Returns an error if a file cannot be read or a request fails.
     pub fn finish(mut self) -> Result<String, RemoteError> {
         self.update()?;
         // The failures are uploaded again, because some have been shrunk since.
@@ -240,7 +242,7 @@ impl SoakUpload {
         Ok(join(&self.store.address, &self.soak))
     }
 
-    /// Uploads the files in a directory of the soak, except for the lines and the summary.
+    /// Uploads the files in one of the soak's directories, except for `seeds.jsonl` and the summary.
     fn upload_folder(&self, folder: &Path) -> Result<(), RemoteError> {
         for path in files_below(folder, DEPTH_MAX)? {
             let below = path.strip_prefix(&self.folder).expect("the file is in the directory of the soak");
@@ -259,7 +261,7 @@ fn join(key: &str, name: &str) -> String {
     if key.is_empty() || name.is_empty() { format!("{key}{name}") } else { format!("{key}/{name}") }
 }
 
-/// Returns a hash of a configuration; it ends the names of the copies of all soaks that have this configuration.
+/// Hashes a configuration. The hash is the name suffix of every mirrored soak with that configuration.
 fn digest(config: &str) -> String {
     let mut hasher = SipHasher13::new_with_keys(0, 1);
     hasher.write(config.as_bytes());
@@ -275,7 +277,7 @@ mod tests {
     use super::*;
     use crate::store::{SoakPages, Store};
 
-    /// An object store in memory.
+    /// An in-memory object store.
     type Memory = Rc<RefCell<BTreeMap<String, Vec<u8>>>>;
 
     impl Objects for Memory {

@@ -1,4 +1,4 @@
-//! The directory of a run: its plan, its record, its history, its trace and its report.
+//! Writes a run directory: the plan, run record, history, trace and report.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ use super::{Store, create_named_folder};
 /// The contents of the files that are written for one run.
 #[derive(Clone, Copy)]
 pub struct RunFiles<'a> {
-    /// The contents of `run.json`, without its directory and the command that repeats the run.
+    /// The contents of `run.json`, with the directory and replay command not yet filled in.
     pub record: &'a RunRecord,
     /// The text of `plan.json`.
     pub plan: &'a str,
@@ -31,7 +31,7 @@ pub struct RunFiles<'a> {
     pub report: &'a dyn Fn(&str) -> String,
     /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
     pub rust_test: Option<&'a str>,
-    /// The names and texts of further plans, which show what the failure needs.
+    /// File names and contents of plan variants that show which conditions the failure requires.
     pub changed_plans: &'a [(String, String)],
 }
 
@@ -41,21 +41,21 @@ impl std::fmt::Debug for RunFiles<'_> {
     }
 }
 
-/// The place at which a run is stored.
+/// Where to store a run.
 #[derive(Clone, Copy, Debug)]
 pub enum RunPlace<'a> {
-    /// A new directory `<workload>/<stamp>-<mode>-<seed>`, to which the link `latest` then leads.
+    /// A new directory `<workload>/<stamp>-<mode>-<seed>`. The `latest` symlink is updated to point to it.
     Results(&'a Store),
-    /// The failure of a soak with this name. If it exists, it is kept: it belongs to the same run, and the soak was killed
-    /// before it could write the line of the seed.
+    /// The named failure directory within a soak. An existing directory is kept: it holds the same run, from a soak
+    /// that was killed before it could write the seed record.
     #[cfg(feature = "soaks")]
     Soak(&'a SoakFolder, &'a str),
-    /// The directory `shrunk` in this directory of the original run.
+    /// The `shrunk` subdirectory of the original run's directory.
     Shrunk(&'a Path),
 }
 
 impl RunPlace<'_> {
-    /// Writes all files of a run that began at `stamp`, or none. Returns its directory and its record as it is stored.
+    /// Atomically writes all files of a run that started at `stamp`. Returns the directory and the stored record.
     pub fn write(
         self,
         stamp: &str,
@@ -122,7 +122,7 @@ fn fill_run_folder(
     Ok(record)
 }
 
-/// Returns what the nodes of a run have logged, each line with its simulated time and its node.
+/// Formats the nodes' log output, prefixing each line with the simulated time and node name.
 fn log_text(outcome: &RunResult) -> String {
     let line = |event: &ServerEvent| {
         let label = match &event.what {
@@ -140,7 +140,7 @@ fn log_text(outcome: &RunResult) -> String {
     outcome.node_events.iter().filter_map(line).collect()
 }
 
-/// Returns a copy of a run's record that names its directory and the command that replays it.
+/// Returns a copy of a run record with its directory and replay command filled in.
 pub(super) fn stored_record(record: &RunRecord, folder: &Path, invocation: &Invocation) -> RunRecord {
     let mut record = record.clone();
     let folder = folder.display().to_string();

@@ -1,9 +1,9 @@
-//! The directory of a soak: `soak.json` first, then a line per seed and the failures, `summary.json` last.
+//! Writes a soak directory: `soak.json` first, then seed records and failures, and `summary.json` last.
 //!
-//! A soak can be killed at any time. Each finished seed then has its line, at most the last line is incomplete, and the
-//! missing `summary.json` shows that the soak has not ended. A later process with the same configuration resumes it. A
-//! lock on the file of lines prevents two processes from writing to one directory; the operating system releases it when
-//! the process ends. Lines are appended as seeds end, not in the order of the seeds, so that a slow seed delays no other.
+//! A soak can be killed at any time. Every finished seed then has a record, only the last line can be incomplete, and
+//! the missing `summary.json` marks the soak as unfinished. A later process with the same configuration resumes it. A
+//! lock on `seeds.jsonl`, released by the OS on exit, prevents two processes from writing to the same directory.
+//! Records are appended in completion order, so a slow seed does not delay others.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::Write;
@@ -17,33 +17,33 @@ use super::error::StoreError;
 use super::files::{file_name, folders, sync_folder, write_file, write_new};
 use super::lines::{LinesEnd, read_lines};
 
-/// The name of the file with the configuration.
+/// The name of the configuration file.
 pub(super) const CONFIG: &str = "soak.json";
 /// The name of the file with one line per seed.
 pub(super) const LINES: &str = "seeds.jsonl";
-/// The name of the file with the summary. It is written last.
+/// The name of the summary file, which is written last.
 pub(super) const SUMMARY: &str = "summary.json";
-/// The name of the directory of the failures that are stored in full.
+/// The name of the subdirectory for fully stored failures.
 pub(super) const FAILURES: &str = "failures";
 
-/// The directory of a soak that is running, locked for this process.
+/// The directory of a running soak, locked by this process.
 #[derive(Debug)]
 pub struct SoakFolder {
     path: PathBuf,
     lines: File,
 }
 
-/// The texts of the files that are written at the end of a soak.
+/// The contents of the files written at the end of a soak.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SoakPages {
     /// The text of `summary.json`; `None` leaves the soak unfinished, so that it can be resumed.
     pub summary: Option<String>,
-    /// The names and texts of all other files.
+    /// The names and contents of all other files.
     pub others: Vec<(&'static str, String)>,
 }
 
 impl SoakFolder {
-    /// Creates the directory of a new soak. It gets its name when `soak.json` is complete, so no soak is ever without its
+    /// Creates a new soak directory. It is renamed into place only after `soak.json` is written, so every soak has a
     /// configuration.
     pub(super) fn begin(root: &Path, name: &str, config: &str) -> Result<Self, StoreError> {
         let (path, lines) = create_named_folder(root, name, &|unfinished, _| {
@@ -57,7 +57,7 @@ impl SoakFolder {
         Ok(Self { path, lines })
     }
 
-    /// Opens the newest soak with this configuration that has not ended. It is an error if another process runs it.
+    /// Opens the newest unfinished soak with this configuration. Fails if another process is running it.
     pub(super) fn resume(root: &Path, config: &str) -> Result<Option<Self>, StoreError> {
         let mut soaks = folders(root)?;
         soaks.retain(|path| file_name(path).starts_with("soak-"));
@@ -68,7 +68,7 @@ impl SoakFolder {
             }
             let lines = open_lines(&path)?;
             match lines.try_lock() {
-                // The soak may have ended since the first look.
+                // The soak may have finished since the check above.
                 Ok(()) if path.join(SUMMARY).exists() => {}
                 Ok(()) => {
                     remove_unfinished(&path)?;
@@ -88,11 +88,12 @@ impl SoakFolder {
         &self.path
     }
 
-    /// Passes the lines of finished seeds to `take`. An incomplete last line is deleted; the result is then true.
+    /// Passes the records of finished seeds to `take` and truncates an incomplete last line. Returns true if it
+    /// truncated one.
     ///
     /// # Errors
     ///
-    /// Returns an error if the file cannot be read, or `take` refuses a complete line with a message.
+    /// Returns an error if the file cannot be read or `take` rejects a complete line.
     pub fn recover_lines(
         &mut self,
         take: &mut dyn FnMut(&str) -> Result<(), String>,
@@ -120,13 +121,13 @@ impl SoakFolder {
     ///
     /// # Errors
     ///
-    /// Returns an error if the name leads out of the soak's directory.
+    /// Returns an error if `name` would escape the soak directory.
     pub fn failure(&self, name: &str) -> Result<Option<PathBuf>, StoreError> {
         let folder = below(&below(&self.path, FAILURES)?, name)?;
         Ok(Some(folder).filter(|folder| folder.exists()))
     }
 
-    /// Ends the soak: writes the pages, then the summary.
+    /// Finishes the soak by writing the reports and then the summary.
     ///
     /// # Errors
     ///
@@ -139,7 +140,7 @@ impl SoakFolder {
     }
 }
 
-/// Writes the pages of a soak, the summary last.
+/// Writes a soak's report files, ending with the summary.
 pub(super) fn write_pages(folder: &Path, pages: &SoakPages) -> Result<(), StoreError> {
     let others = pages.others.iter().map(|(name, text)| (*name, text));
     for (name, text) in others.chain(pages.summary.iter().map(|text| (SUMMARY, text))) {
@@ -148,7 +149,7 @@ pub(super) fn write_pages(folder: &Path, pages: &SoakPages) -> Result<(), StoreE
     sync_folder(folder)
 }
 
-/// Reads the records of the failures that are stored in the directory of a soak, in the order of their names.
+/// Reads the run records of the failures stored in a soak directory, sorted by name.
 ///
 /// # Errors
 ///

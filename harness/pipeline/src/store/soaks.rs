@@ -1,4 +1,4 @@
-//! Begins, resumes and names the directories of soaks in the results.
+//! Creates, resumes and names soak directories within the results directory.
 
 use std::path::PathBuf;
 
@@ -9,13 +9,15 @@ use super::soak_folder::SoakFolder;
 use super::{NAMES_MAX, Store, numbered};
 
 impl Store {
-    /// Locks the choice between resuming a soak and beginning one, until the result is dropped.
+    /// Locks the results directory while the caller decides whether to resume or start a soak. Dropping the file
+    /// releases the lock.
     ///
-    /// Without it, two processes that start at the same time would both find no soak to resume, and run the same one.
+    /// Without the lock, two processes starting together would both find nothing to resume and would run the same soak
+    /// twice.
     ///
     /// # Errors
     ///
-    /// Returns an error if the directory of the results cannot be locked.
+    /// Returns an error if the results directory cannot be locked.
     #[cfg(unix)]
     pub fn lock_choice(&self) -> Result<std::fs::File, StoreError> {
         let locked = std::fs::File::open(&self.root).and_then(|folder| folder.lock().map(|()| folder));
@@ -40,7 +42,7 @@ impl Store {
         Ok(folder)
     }
 
-    /// Opens the newest soak with the same text of `soak.json` that has not ended.
+    /// Opens the newest unfinished soak whose `soak.json` matches `config`.
     ///
     /// # Errors
     ///
@@ -53,12 +55,12 @@ impl Store {
         Ok(folder)
     }
 
-    /// Downloads a soak with this configuration that has not ended, so that it can be resumed. Does nothing if there is
-    /// none, or its directory exists already.
+    /// Downloads an unfinished soak with this configuration so that it can be resumed. Does nothing if there is none or
+    /// it already exists locally.
     ///
     /// # Errors
     ///
-    /// Returns an error if the remote store refuses or the directory cannot be written.
+    /// Returns an error if a request fails or the directory cannot be written.
     pub fn download_soak(&self, remote: &RemoteStore, config: &str) -> Result<(), RemoteError> {
         if let Some(name) = remote.unfinished(config)?.filter(|name| !self.root.join(name).exists()) {
             remote.download(&name, &self.root)?;
@@ -66,7 +68,7 @@ impl Store {
         Ok(())
     }
 
-    /// Returns a path below the results that a merged soak can use, because it does not exist yet.
+    /// Returns an unused path in the results directory for a merged soak.
     ///
     /// # Errors
     ///

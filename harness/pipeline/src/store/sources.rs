@@ -8,13 +8,13 @@ use super::error::StoreError;
 use super::files::{create_folder, files_below};
 use super::unfinished::{Unfinished, parent};
 
-/// The deepest level of modules that is read.
+/// The maximum directory depth at which source files are read.
 const DEPTH_MAX: usize = 16;
 
-/// The texts of files, by their relative paths.
+/// File contents, keyed by relative path.
 pub type SourceFiles = BTreeMap<PathBuf, String>;
 
-/// Reads the manifest of a package, and all files in its directory `src`.
+/// Reads a package's manifest and all files under `src`.
 pub fn read_sources(package: &Path) -> Result<SourceFiles, StoreError> {
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).map_err(StoreError::refused("read", &path))?;
@@ -27,7 +27,7 @@ pub fn read_sources(package: &Path) -> Result<SourceFiles, StoreError> {
         .collect()
 }
 
-/// Writes files to a directory, which appears when it is complete. Does nothing if the directory exists.
+/// Atomically creates a directory containing `files`. Does nothing if the directory exists.
 pub fn write_sources(folder: &Path, files: &SourceFiles) -> Result<(), StoreError> {
     if folder.is_dir() {
         return Ok(());

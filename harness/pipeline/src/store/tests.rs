@@ -200,7 +200,7 @@ fn a_failed_write_leaves_nothing_behind() {
 fn only_the_leftovers_of_ended_processes_are_removed() {
     let root = tempfile::tempdir().expect("a directory");
     let unfinished = Unfinished::folder(&root.path().join("run")).expect("writable");
-    // A process in another container had the same number and was killed.
+    // A process in another container had the same PID and was killed.
     let left = root.path().join(format!(".unfinished-left-{}", std::process::id()));
     fs::create_dir(&left).expect("made");
     Store::open(root.path()).expect("writable");

@@ -1,7 +1,8 @@
-//! Files and directories that are hidden until they are complete, and the removal of those whose process was killed.
+//! Stages files and directories under hidden names until they are complete, and cleans up those left by killed
+//! processes.
 //!
-//! Their names end with the number of their process. The process also locks them, because a process in another container
-//! may have the same number; the operating system releases the lock when the process ends.
+//! Staging names end with the owner's PID. The owner also holds a file lock, because a process in another container may
+//! have the same PID. The OS releases the lock when the process exits.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -13,17 +14,17 @@ use super::error::StoreError;
 use super::files::file_name;
 use super::{NAMES_MAX, numbered};
 
-/// The beginning of the names of hidden files and directories.
+/// The name prefix of staging files and directories.
 const PREFIX: &str = ".unfinished-";
 
-/// Held while this process creates and removes hidden entries, so that no thread removes one that is not locked yet.
+/// Held while creating or cleaning up staging entries, so that no thread removes an entry that is not locked yet.
 static CREATION: Mutex<()> = Mutex::new(());
 
-/// A file or directory under a hidden name. It is deleted when this value is dropped before [`Unfinished::finish`].
+/// A staging file or directory with a hidden name. It is deleted on drop unless [`Unfinished::finish`] was called.
 #[derive(Debug)]
 pub(super) struct Unfinished {
     path: PathBuf,
-    /// The open file or directory with its lock. Some platforms cannot open directories.
+    /// The open handle that holds the lock. `None` for a directory on platforms that cannot open directories.
     file: Option<File>,
 }
 
@@ -50,7 +51,7 @@ impl Unfinished {
         let created =
             created.ok_or_else(|| StoreError::NamesTaken { path: target.to_owned(), tried: NAMES_MAX })?;
         let (path, file) = created.map_err(StoreError::refused("write", target))?;
-        // Without a lock, as on some network disks, the number of the process protects alone.
+        // Where locking is unsupported, as on some network file systems, the PID is the only protection.
         let _ = file.as_ref().map(File::try_lock);
         Ok(Self { path, file })
     }
@@ -60,22 +61,24 @@ impl Unfinished {
         &self.path
     }
 
-    /// Writes the contents of a hidden file and waits until they are durable.
+    /// Writes and fsyncs the contents of a staging file.
     pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let file = self.file.as_mut().expect("a hidden file is open");
         file.write_all(bytes)?;
         file.sync_all()
     }
 
-    /// Moves the file or directory to its final path. A file replaces an existing one; a directory only an empty one.
+    /// Renames the entry to its final path. A file replaces an existing file, but a directory replaces only an empty
+    /// directory.
     pub(super) fn finish(mut self, target: &Path) -> Result<(), StoreError> {
         fs::rename(&self.path, target).map_err(StoreError::refused("write", target))?;
-        // The hidden name is free for others now, so nothing may be deleted there.
+        // The staging name can now be reused, so `drop` must not delete it.
         self.path.clear();
         Ok(())
     }
 
-    /// Moves the directory to its final path and deletes the directory that is there. One of the two is always there.
+    /// Replaces the directory at `target` with this one, atomically if the file system supports it, and deletes the old
+    /// one.
     #[cfg(feature = "soaks")]
     pub(super) fn replace(self, target: &Path) -> Result<(), StoreError> {
         #[cfg(target_os = "linux")]
@@ -105,7 +108,7 @@ impl Drop for Unfinished {
     }
 }
 
-/// Creates a link to `to`, or replaces an existing one. The link to a new result has a hidden name like no other.
+/// Atomically creates or replaces a symlink to `to`. The staging name is derived from `to`, which makes it unique.
 #[cfg(unix)]
 pub(super) fn replace_link(link: &Path, to: &Path) -> io::Result<()> {
     let _creation = CREATION.lock().expect("no panic while it is held");
@@ -114,18 +117,18 @@ pub(super) fn replace_link(link: &Path, to: &Path) -> io::Result<()> {
     replaced.inspect_err(|_| remove(&path))
 }
 
-/// Returns the hidden path beside `target` that only this process uses.
+/// Returns a staging path next to `target` that is unique to this process.
 fn hidden(target: &Path) -> PathBuf {
     target.with_file_name(format!("{PREFIX}{}-{}", file_name(target), process::id()))
 }
 
-/// Returns the directory of a path.
+/// Returns a path's parent directory, or `.` if it has none.
 pub(super) fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Removes the hidden files and directories of processes that have ended from a directory. Whatever cannot be removed stays: it is
-/// never taken for a result.
+/// Removes the staging entries of exited processes from a directory. Errors are ignored, because a leftover is never
+/// mistaken for a result.
 pub(super) fn remove_leftovers(folder: &Path) {
     let _creation = CREATION.lock().expect("no panic while it is held");
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();

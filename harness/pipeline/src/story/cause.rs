@@ -1,6 +1,6 @@
-//! Finds the act that explains a violation, and the server or client that did it.
+//! Finds the action that caused a violation, and the server or client responsible for it.
 //!
-//! The rules are tried in order. Each one is a contradiction that the record shows, so that none of them guesses.
+//! The rules are tried in order. Each matches a contradiction that is visible in the trace, so none of them guesses.
 
 use squall_checker::Violation;
 use squall_model::breach::breach_name;
@@ -13,24 +13,24 @@ use super::record::{Answer, Ending, RecordedOperation, RecordedRun};
 use super::{MissedWrite, named_operations};
 use std::borrow::Cow;
 
-/// The number of elections after which a cluster that does not recover is described by them.
+/// The minimum number of elections for a failure to recover to be attributed to repeated elections.
 const ELECTIONS_MIN: usize = 3;
-/// The number of steps of the last elections that the explanation shows.
+/// How many of the most recent election steps the explanation shows.
 const SHOWN_ELECTION_STEPS: usize = 5;
 
-/// The act that explains a violation.
+/// The action that caused a violation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cause {
-    /// The name of the rule that found the act, by which failures are grouped; empty if no rule explains it.
+    /// The name of the matching rule, used to group failures. Empty if no rule matched.
     pub(super) name: Cow<'static, str>,
-    /// The server or client that acted: `n2`, `client 5`.
+    /// The responsible server or client, such as `n2` or `client 5`.
     pub(super) party: String,
-    /// The act in words; empty if no rule explains it.
+    /// A description of the action. Empty if no rule matched.
     pub(super) text: String,
     pub(super) at_us: u64,
-    /// The events that show the act.
+    /// The events that are evidence of the action.
     pub(super) evidence: Vec<StoryStep>,
-    /// The losses of bytes that held the write which is missing.
+    /// The data loss events that destroyed the missing write.
     pub(super) losses: Vec<StoryStep>,
 }
 
@@ -39,21 +39,21 @@ impl Cause {
         Self { name: "".into(), party, text, at_us, evidence: Vec::new(), losses: Vec::new() }
     }
 
-    /// Adds an event that shows the act.
+    /// Adds an event as evidence.
     pub(super) fn shown_by(mut self, at_us: u64, text: String) -> Self {
         self.evidence.push(StoryStep { at_us, text });
         self
     }
 }
 
-/// Returns the act that explains a violation, if a rule finds one.
+/// Returns the cause of a violation, if any rule matches.
 pub(super) fn find_cause(
     run: &RecordedRun<'_>,
     violation: &Violation,
     missed: Option<MissedWrite>,
 ) -> Option<Cause> {
     if violation.check == "panic" {
-        return panicking_server(run, if violation.kind == "exit" { "ends its process" } else { "panics" });
+        return panicking_server(run, if violation.kind == "exit" { "exits" } else { "panics" });
     }
     let names_no_operation = violation.operations.is_empty() && violation.check != "monitor";
     let named = named_operations(run, violation).into_iter().map(|id| &run.operations[id]);
@@ -79,7 +79,8 @@ pub(super) fn find_cause(
         })
 }
 
-/// The server that has panicked, with its last restart and its last message. The run ends in the millisecond of the panic.
+/// Blames the server that panicked, citing its last restart and last message. The run ends in the same millisecond as
+/// the panic.
 fn panicking_server(run: &RecordedRun<'_>, act: &str) -> Option<Cause> {
     let outcome = run.outcome;
     let index = outcome.findings.panicking_server()?;
@@ -99,10 +100,10 @@ fn panicking_server(run: &RecordedRun<'_>, act: &str) -> Option<Cause> {
     )
 }
 
-/// A rule that finds the mistake of a client in one of its operations.
+/// A rule that detects a client-side bug in one operation.
 type ClientRule = fn(&RecordedRun<'_>, &RecordedOperation) -> Option<Cause>;
 
-/// The rules about clients, with their names.
+/// The rules for client-side bugs, with their names.
 const CLIENT_RULES: [(&str, ClientRule); 4] = [
     ("answer-of-another-request", foreign_answer),
     ("request-number-reused", reused_number),
@@ -110,7 +111,7 @@ const CLIENT_RULES: [(&str, ClientRule); 4] = [
     ("effect-reported-as-failure", denied_effect),
 ];
 
-/// The client took the answer to another request for the answer to this one.
+/// Detects a client that accepted the response to a different request.
 fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
     let Answer { request, server, .. } = operation.answer.as_ref()?;
     if operation.requests.is_empty() || operation.requests.contains(request.as_ref()?) {
@@ -118,15 +119,15 @@ fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<
     }
     let party = format!("client {}", operation.client);
     let text = format!(
-        "{party} took the answer of {server} to another request for the answer to {}",
+        "{party} mistook {server}'s response to another request for the response to {}",
         operation.call
     );
     let (at_us, taken) =
-        (operation.ended_us?, format!("{party} takes this answer for the answer to {}", operation.call));
+        (operation.ended_us?, format!("{party} accepts this as the response to {}", operation.call));
     Some(Cause::new(party, text, at_us).shown_by(at_us, taken))
 }
 
-/// The client gave two operations the same number, so that servers take the second one for a repetition of the first.
+/// Detects a client that reused a request number, so that servers treated the second operation as a retry of the first.
 fn reused_number(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
     let owner = |request| run.owner(request).filter(|owner| owner.invoked_us < operation.invoked_us);
     let earlier = operation.requests.iter().find_map(|request| owner(*request))?;
@@ -137,17 +138,17 @@ fn reused_number(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option
     Some(Cause::new(party, text, at_us).shown_by(earlier.invoked_us, earlier_begins).shown_by(at_us, begins))
 }
 
-/// The client repeated an operation under a new number, so that servers took it for another one.
+/// Detects a client that retried an operation with a new request number, so that servers treated it as a new operation.
 fn sent_anew(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
     let executed = |request: &&TransactionId| !run.executions(**request).is_empty();
     let mut executed = operation.requests.iter().filter(executed);
-    // An operation may need several requests, but then its client waits for the answer to each one.
+    // An operation may legitimately need several requests, but the client then waits for each response.
     let first = executed.find(|request| !run.is_answered(**request))?;
     let (first_server, first_us) = run.executions(*first).first()?;
     let (server, at_us) = run.executions(*executed.next()?).first()?;
     let party = format!("client {}", operation.client);
     let text = format!(
-        "{party} repeated {} under a new number, so that {server} took it for another operation",
+        "{party} retried {} with a new request number, so {server} treated it as a new operation",
         operation.call
     );
     let executes = |server| format!("{server} executes {} of {party}", operation.call);
@@ -156,7 +157,7 @@ fn sent_anew(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cau
     Some(evidence.into_iter().fold(cause, |cause, (at_us, text)| cause.shown_by(at_us, text)))
 }
 
-/// The client reported that an operation had failed, although a server executed it.
+/// Detects a client that reported an operation as failed although a server executed it.
 fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
     if operation.ending != Ending::Failed {
         return None;
@@ -171,7 +172,7 @@ fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option
     Some(Cause::new(party, text, at_us).shown_by(*executed_us, executes).shown_by(at_us, reports))
 }
 
-/// A server broke an invariant of its protocol, before the last answer that the violation is about.
+/// Detects a server that violated a protocol invariant before the last response involved in the violation.
 fn broken_invariant(run: &RecordedRun<'_>, concerned: &[&RecordedOperation]) -> Option<Cause> {
     let (position, breach) = run.breach()?;
     let answers = concerned.iter().filter_map(|operation| operation.answer.as_ref());
@@ -184,7 +185,7 @@ fn broken_invariant(run: &RecordedRun<'_>, concerned: &[&RecordedOperation]) -> 
     Some(Cause { name: breach_name(&breach.kind).map_or_else(|| breach.kind.clone(), Cow::from), ..cause })
 }
 
-/// The data of a server differs from that of the others, and came from another server.
+/// Detects a server whose state diverged because of data that it received from another server.
 fn foreign_data(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option<Cause> {
     let is_takeover = |entry: &TraceEvent| {
         entry.node == breach.node && entry.is_one_of(&["snapshot-installed", "state-installed"])
@@ -194,11 +195,12 @@ fn foreign_data(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> 
     if !has_other_state(&run.outcome.trace[..position], &breach.node) || !run.outcome.nodes.contains(sender) {
         return None;
     }
-    let text = format!("{sender} sent data to {} that differs: {}", breach.node, breach.detail);
+    let text = format!("{sender} sent diverging data to {}: {}", breach.node, breach.detail);
     Some(Cause::new(sender.clone(), text, breach.time))
 }
 
-/// Returns true if the last event of a trace gave this server another state than a server had at the same place before.
+/// Returns true if the last trace event left `server` in a state that differs from an earlier state at the same log
+/// position.
 fn has_other_state(trace: &[TraceEvent], server: &str) -> bool {
     let Some((last, earlier)) = trace.split_last().filter(|(last, _)| last.node == server) else {
         return false;
@@ -210,7 +212,8 @@ fn has_other_state(trace: &[TraceEvent], server: &str) -> bool {
         .any(|(other_place, other)| other_place == place && other != digest)
 }
 
-/// A server broke an invariant by following a message. The sender had the wrong data, decision or acknowledgement.
+/// Detects an invariant violation caused by a received message, and blames the sender for the wrong data, decision or
+/// acknowledgement.
 fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option<Cause> {
     let (earlier, node) = (&run.outcome.trace[..position], &breach.node);
     let last = |what: TraceStep, kind: &str, end: usize| {
@@ -225,7 +228,7 @@ fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option
         "shard-changed-in-transfer" => {
             (last(TraceStep::Receive, "shard-transfer", position)?, "the copy of the shard")
         }
-        // After an acknowledgement, a coordinator rightly forgets a commit.
+        // Once a commit is acknowledged, the coordinator is allowed to forget it.
         "decision-not-followed" if last(TraceStep::Send, "transaction-finished", position).is_none() => {
             let at = last(TraceStep::Receive, "transaction-decision", position)?;
             (
@@ -234,7 +237,7 @@ fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option
             )
         }
         "view-changed-too-early" => {
-            // The last announcement is the one that breaks the invariant.
+            // The last announcement is the one that violates the invariant.
             let announced =
                 last(TraceStep::Event, "view-chosen", last(TraceStep::Event, "view-chosen", position)?)?;
             let acknowledged = last(TraceStep::Event, "view-acked", position).filter(|at| *at > announced)?;
@@ -251,7 +254,7 @@ fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option
     Some(Cause::new(sender.clone(), text, breach.time).shown_by(earlier[at].time, arrival))
 }
 
-/// A server committed its part of a transaction that only writes, but executed nothing of it.
+/// Detects a server that committed its part of a write-only transaction without executing it.
 fn commit_without_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
     let is_write = operation.ending == Ending::Answered && operation.result.is_none();
     let request = *operation.requests.last().filter(|_| is_write)?;
@@ -267,7 +270,8 @@ fn commit_without_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -
     Some(Cause { name: "missed-write".into(), ..cause })
 }
 
-/// A member of the last view restarted. The view was acknowledged, so another one could have followed, but none did.
+/// Detects a missing view change: a member of the latest view restarted, but no new view followed although the current
+/// one was acknowledged.
 fn outdated_view(run: &RecordedRun<'_>) -> Option<Cause> {
     let trace = &run.outcome.trace;
     let since = &trace[trace.iter().rposition(|entry| entry.kind == "view-chosen")?..];
@@ -281,7 +285,7 @@ fn outdated_view(run: &RecordedRun<'_>) -> Option<Cause> {
     Some(cause.shown_by(restart.time, run.in_words(restart)))
 }
 
-/// A server executed a request again because another server had sent it again.
+/// Detects a request that was executed twice because another server resent it.
 fn sent_twice(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option<Cause> {
     let message = run.received_before(&breach.node, position)?;
     let sender = message.peer.as_ref().filter(|peer| run.outcome.nodes.contains(peer))?;
@@ -295,7 +299,7 @@ fn sent_twice(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Op
     Some(Cause::new(sender.clone(), text, breach.time))
 }
 
-/// A server answered without a write that was complete.
+/// Explains a response that did not reflect a completed write.
 fn answer_without_write(run: &RecordedRun<'_>, missed: MissedWrite) -> Option<Cause> {
     let (write, reader) = (run.operations.get(missed.write)?, run.operations.get(missed.reader)?);
     let Answer { at_us, server, .. } = reader.answer.as_ref()?;
@@ -330,13 +334,14 @@ fn answer_without_write(run: &RecordedRun<'_>, missed: MissedWrite) -> Option<Ca
     Some(Cause { name: "missed-write".into(), ..Cause::new(server.clone(), text, *at_us) })
 }
 
-/// The server that gave the last answer. No rule explains it, so the cause has no text.
+/// Fallback that blames the server that sent the last response. No rule matched, so the cause has no description.
 fn answerer(operation: &RecordedOperation) -> Option<Cause> {
     let Answer { at_us, server, .. } = operation.answer.as_ref()?;
     Some(Cause::new(server.clone(), String::new(), *at_us))
 }
 
-/// An operation got no answer: its client asked a server that did not lead, or the leader was silent.
+/// Explains an operation that got no response: either the client never contacted the leader, or the leader did not
+/// respond.
 fn silent_server(run: &RecordedRun<'_>) -> Option<Cause> {
     let waiting = run.unanswered()?;
     let trace = &run.outcome.trace;
@@ -355,14 +360,14 @@ fn silent_server(run: &RecordedRun<'_>) -> Option<Cause> {
     {
         let (party, since_ms) = (format!("client {client}"), leader.time / 1_000);
         let text =
-            format!("{party} never asked {} for {call}, although it led since {since_ms} ms", leader.node);
+            format!("{party} never sent {call} to {}, which had been leader since {since_ms} ms", leader.node);
         return Some(Cause::new(party, text, asked.time));
     }
-    let text = format!("{server} gave no answer to {call} of client {client}");
+    let text = format!("{server} never responded to {call} of client {client}");
     Some(Cause::new(server, text, asked.time))
 }
 
-/// After all faults had ended, servers stood for election again and again.
+/// Detects repeated leader elections after all faults have ended.
 fn elections(run: &RecordedRun<'_>) -> Option<Cause> {
     let healed = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
     let healed_us = healed.map(|(_, at_us)| *at_us)?;

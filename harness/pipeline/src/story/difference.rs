@@ -1,6 +1,6 @@
-//! Compares the events of two runs. Two events are the same if their times, words and contents are.
+//! Diffs the events of two runs. Two events are equal if their time, description and content match.
 //!
-//! Randomness is keyed, so runs of two similar plans share most of their events, also after the first different one.
+//! Randomness is keyed, so runs of similar plans share most of their events even after they first diverge.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use squall_engine::trial::{DifferentEvent, RunDifference};
 
 use super::events::{EventType, RunEvent};
 
-/// Returns the difference between two runs, with at most `events_max` of the different events.
+/// Diffs two runs, keeping at most `events_max` differing events.
 pub fn difference(first: &[RunEvent], second: &[RunEvent], events_max: usize) -> RunDifference {
     let (removed, added) = (only_in(first, second), only_in(second, first));
     let words = |events: &[&RunEvent]| -> BTreeSet<(u64, String)> {
@@ -19,7 +19,7 @@ pub fn difference(first: &[RunEvent], second: &[RunEvent], events_max: usize) ->
     all.extend(added.iter().map(|event| (true, *event)));
     all.sort_by_key(|(_, event)| event.at_us);
     let describe = |(is_added, event): &(bool, &RunEvent)| {
-        // Two messages with the same words differ in their content.
+        // If two messages have the same description, they must differ in content.
         let is_alike = alike.contains(&(event.at_us, event.text.clone()));
         DifferentEvent {
             is_added: *is_added,
@@ -37,9 +37,9 @@ pub fn difference(first: &[RunEvent], second: &[RunEvent], events_max: usize) ->
     }
 }
 
-/// Returns the events of a run that another one lacks.
+/// Returns the events in `run` that are not in `other`.
 fn only_in<'a>(run: &'a [RunEvent], other: &'a [RunEvent]) -> Vec<&'a RunEvent> {
-    // The words of a fault say how long it lasts, which makes no difference at its beginning.
+    // Ignore a fault's description, because it includes the duration, which is irrelevant when the fault starts.
     let words = |event: &'a RunEvent| (event.event_type != EventType::Fault).then_some(&event.text);
     let identity = |event: &'a RunEvent| (event.at_us, words(event), &event.content);
     let mut counts = BTreeMap::new();

@@ -1,7 +1,7 @@
-//! The events of a recorded run as one list with one clock: operations, faults, messages and the steps of servers.
+//! Merges a recorded run's operations, faults, messages and server steps into a single timeline.
 //!
-//! Each event has its words and names the operations that it carries. The picture of a report, the difference between two runs
-//! and the export are made from this list.
+//! Each event has a description and lists the operations that it involves. The report's sequence diagram, run diffs and
+//! exports are all built from this timeline.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -18,65 +18,65 @@ use super::record::{Ending, RecordedRun, is_execution};
 pub enum EventType {
     /// A fault begins.
     Fault,
-    /// A client begins an operation.
+    /// A client invokes an operation.
     Invoke,
-    /// An operation ends for its client.
+    /// An operation completes, from the client's point of view.
     Complete,
     /// A node sends a message.
     Send,
     /// A message arrives.
     Receive,
-    /// A fault loses a message that was under way.
+    /// A fault drops an in-flight message.
     Drop,
-    /// A server does something by itself, or something happens to it.
+    /// A local event on a server, such as a protocol step or a crash.
     #[default]
     Step,
-    /// A server breaks an invariant.
+    /// A server violates an invariant.
     Breach,
 }
 
-/// An event of a run.
+/// An event in a run's timeline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunEvent {
-    /// The position of the event among all events of the run.
+    /// The event's index in the timeline.
     pub id: usize,
     /// The time of the event, in microseconds.
     pub at_us: u64,
     /// The type of the event.
     #[serde(rename = "type")]
     pub event_type: EventType,
-    /// The server or client that has the event, such as `n2` or `client 0`; empty for a fault.
+    /// The server or client on which the event occurred, such as `n2` or `client 0`. Empty for a fault.
     pub node: String,
     /// The node at the other end of a message.
     pub peer: Option<String>,
     /// The kind of the message or step, such as `accept` or `crash`.
     pub kind: String,
-    /// The event in words, beginning with its node.
+    /// A human-readable description that starts with the node name.
     pub text: String,
-    /// The full content of a sent message, or a fault in the words of a plan.
+    /// The full content of a sent message, or a fault in plan syntax.
     pub content: String,
-    /// The ids of the operations that the event carries or is about.
+    /// The ids of the operations that the event involves.
     pub operations: Vec<usize>,
-    /// The times at which a sent message is due, in microseconds; empty if it is lost at once.
+    /// The scheduled delivery times of a sent message, in microseconds. Empty if it was dropped immediately.
     pub arrivals: Vec<u64>,
-    /// The id of the event that sent this message, if it arrives or is dropped.
+    /// For a received or dropped message, the id of the corresponding send event.
     pub sent_by: Option<usize>,
-    /// The ids of the faults that lost, delayed, doubled or damaged the message.
+    /// The ids of the faults that dropped, delayed, duplicated or corrupted the message.
     pub faults: Vec<u32>,
-    /// A part of the server's state that the event changes, and its new value.
+    /// The name of the server state field that the event changes, and its new value.
     pub shows: Option<(String, String)>,
 }
 
-/// The most characters that are shown of a loss.
+/// The maximum length of a data loss description, in characters.
 const LOSS_CHARS_MAX: usize = 180;
 
-/// The part of a server's state that holds the last write which it executed.
+/// The name of the server state field that holds the last executed write.
 pub(crate) const LAST_WRITE: &str = "last write";
 
-/// Returns all events of a run in the order of time. A run without a trace has no messages.
+/// Returns all events of a run in chronological order. Messages are included only if the run was traced.
 pub fn run_events(config: &RunSettings, outcome: &RunResult) -> Vec<RunEvent> {
     let run = RecordedRun::new(outcome, u64::from(config.clients));
-    // Within a millisecond, the parts keep this order: the sort is stable.
+    // The sort is stable, so events within a millisecond keep the order in which they are added here.
     let begun = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
     let mut events: Vec<RunEvent> = begun
         .map(|fault| RunEvent {
@@ -94,7 +94,8 @@ pub fn run_events(config: &RunSettings, outcome: &RunResult) -> Vec<RunEvent> {
     placed.sort_by_cached_key(|(position, _)| *position);
     events.extend(placed.into_iter().filter_map(|(_, event)| event));
     events.extend((0..run.operations.len()).flat_map(|id| of_operation(&run, id)));
-    // A client gets an answer, ends its operation, begins the next one, and then sends. A message takes at least a millisecond.
+    // A client receives a response, completes its operation, invokes the next one and only then sends. Delivery takes
+    // at least 1 ms.
     let is_sent_by_client =
         |event: &RunEvent| event.event_type == EventType::Send && !outcome.nodes.contains(&event.node);
     events.sort_by_cached_key(|event| (event.at_us, is_sent_by_client(event)));
@@ -102,13 +103,13 @@ pub fn run_events(config: &RunSettings, outcome: &RunResult) -> Vec<RunEvent> {
     events
 }
 
-/// Returns the log of a run: one line with the simulated time for each event that is not a message.
+/// Formats a run's log: one line per event other than a message, prefixed with the simulated time.
 pub fn run_log(config: &RunSettings, outcome: &RunResult) -> String {
     let line = |RunEvent { at_us, text, .. }| format!("{:>7} ms  {text}\n", at_us / 1_000);
     run_events(config, outcome).into_iter().filter(|event| event.peer.is_none()).map(line).collect()
 }
 
-/// Gives every event its id, and every arrival the id of its sending.
+/// Assigns event ids, and links each delivery to its send event.
 fn number_and_link(events: &mut [RunEvent]) {
     let mut under_way: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
     for (id, event) in events.iter_mut().enumerate() {
@@ -122,7 +123,7 @@ fn number_and_link(events: &mut [RunEvent]) {
             }
             continue;
         }
-        // The first copy that is due. On a connection it may have waited for an earlier message.
+        // Match the first copy that is due. On a connection, it may have been queued behind an earlier message.
         let first = (peer, event.node.clone(), event.kind.clone(), std::mem::take(&mut event.content), 0);
         let mut exact = first.clone();
         exact.4 = event.at_us;
@@ -131,7 +132,7 @@ fn number_and_link(events: &mut [RunEvent]) {
     }
 }
 
-/// Returns the words of an event. Those of a loss end with all text in the lost bytes, of which this leaves the beginning.
+/// Returns an event's description. A data loss description includes the lost bytes, so it is truncated.
 pub(crate) fn shown_detail(event: &ServerEvent) -> String {
     let detail = event.what.detail();
     match detail.char_indices().nth(LOSS_CHARS_MAX).filter(|_| event.what.is_loss()) {
@@ -140,14 +141,14 @@ pub(crate) fn shown_detail(event: &ServerEvent) -> String {
     }
 }
 
-/// Describes an event of a server. Returns `None` for one that the trace has, too.
+/// Converts a server event to a timeline event. Returns `None` if the trace already contains it.
 fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
     let (node, detail) = (outcome.nodes.get(event.server)?.clone(), shown_detail(event));
     let text = match &event.what {
         Happening::Boot { .. } => format!("{node} is started"),
         Happening::Crash { .. } => format!("{node} crashes"),
-        Happening::Pause => format!("{node} stands still"),
-        Happening::Resume => format!("{node} continues"),
+        Happening::Pause => format!("{node} is paused"),
+        Happening::Resume => format!("{node} resumes"),
         Happening::StoppedByDisk { .. } => format!("{node} stops, because its disk failed"),
         Happening::RestartAfterFailedSync => format!("{node} is started again {detail}"),
         Happening::Lost(_) | Happening::LostChange { .. } => format!("{node} loses {detail}"),
@@ -229,7 +230,7 @@ fn of_operation(run: &RecordedRun<'_>, id: usize) -> Vec<RunEvent> {
     let result = match operation.ending {
         Ending::Answered => operation.result.as_deref().unwrap_or("done"),
         Ending::Failed => "failed",
-        Ending::Unknown => "no answer",
+        Ending::Unknown => "no response",
     };
     let invocation = event(EventType::Invoke, operation.invoked_us, format!("{node} begins {call}"));
     let completion = |at_us| event(EventType::Complete, at_us, format!("{node} ends {call}: {result}"));

@@ -1,4 +1,4 @@
-//! Describes a fault in plain English: `n5 stands still for 207 ms`.
+//! Describes a fault in plain English: `n5 is paused for 207 ms`.
 
 use squall_engine::nemesis::{
     ClientSide, ClusterFault, DiskFault, DiskLoss, Disturbance, Fault, LinkFault, Links, PartitionFault,
@@ -8,7 +8,7 @@ use squall_engine::trial::FaultEpisode;
 
 use super::words::duration;
 
-/// Describes a fault that has begun. `servers` has the names of the servers.
+/// Describes an injected fault. `servers` lists the server names.
 pub fn fault_in_words(episode: &FaultEpisode, servers: &[String]) -> String {
     let lasted = episode.end_us.map(|end_us| duration(end_us.saturating_sub(episode.start_us).max(1_000)));
     let time = lasted.map_or("until the end of the run".into(), |lasted| format!("for {lasted}"));
@@ -25,14 +25,14 @@ pub fn fault_in_words(episode: &FaultEpisode, servers: &[String]) -> String {
     own.unwrap_or_else(|| {
         let line =
             episode.fault.as_ref().map_or(episode.description.clone(), |fault| words.as_in_plans(fault));
-        format!("the fault \"{line}\" acts {}", words.time)
+        format!("the fault \"{line}\" is active {}", words.time)
     })
 }
 
-/// The parts that the sentences about all faults share.
+/// The context shared by all fault descriptions: server names and the fault's duration.
 struct FaultWords<'a> {
     servers: &'a [String],
-    /// The length of the fault: `for 207 ms`.
+    /// The formatted duration of the fault: `for 207 ms`.
     time: String,
 }
 
@@ -42,7 +42,7 @@ impl FaultWords<'_> {
         name.cloned().unwrap_or_else(|| target.to_string())
     }
 
-    /// Writes a fault as a plan does, but with the names that its servers have in the run.
+    /// Formats a fault in plan syntax, using the run's actual server names.
     fn as_in_plans(&self, fault: &Disturbance) -> String {
         squall_engine::nemesis::ServerNames(self.servers.to_vec()).in_fault(&fault.to_string())
     }
@@ -69,16 +69,16 @@ impl FaultWords<'_> {
                 format!("{} receives nothing from the other servers {time}", self.name(*target))
             }
             PartitionFault::Split { left, right, .. } => {
-                format!("no message passes between {} and {} {time}", self.side(left), self.side(right))
+                format!("partition {time}: {} and {} cannot reach each other", self.side(left), self.side(right))
             }
             PartitionFault::Flapping { target, .. } => {
-                format!("{} is cut off from the other servers again and again {time}", self.name(*target))
+                format!("{} is repeatedly isolated from the other servers {time}", self.name(*target))
             }
             PartitionFault::Ring { .. } => {
-                format!("each server reaches only its neighbours in a ring {time}")
+                format!("partition {time}: each server reaches only its neighbours in a ring")
             }
             PartitionFault::Bridge { over, .. } => format!(
-                "two halves of the servers reach only {}, and not each other, {time}",
+                "partition {time}: two halves of the cluster cannot reach each other, but both reach {}",
                 self.name(*over)
             ),
             PartitionFault::ClientCut { clients, server } => {
@@ -105,7 +105,7 @@ impl FaultWords<'_> {
                 format!("{} of the {} are lost {time}", percent(ppm), self.messages(*links, kinds))
             }
             LinkFault::Reordering { links, ppm, kinds } => {
-                format!("{} of the {} overtake others {time}", percent(ppm), self.messages(*links, kinds))
+                format!("{} of the {} are reordered {time}", percent(ppm), self.messages(*links, kinds))
             }
             LinkFault::Swizzle { cut, restore, .. } => {
                 let plain = LinkFault::Swizzle {
@@ -113,13 +113,13 @@ impl FaultWords<'_> {
                     restore: restore.clone(),
                     clients: ClientSide::Follow,
                 };
-                format!("the fault \"{}\" acts {time}", Disturbance::from(plain))
+                format!("the fault \"{}\" is active {time}", Disturbance::from(plain))
             }
             LinkFault::Corruption { .. } | LinkFault::Filter { .. } => return None,
         })
     }
 
-    /// Names the messages on which a fault acts: `messages to n2 (accept)`.
+    /// Describes the messages that a fault affects: `messages to n2 (accept)`.
     fn messages(&self, links: Links, kinds: &[String]) -> String {
         let links = match links {
             Links::All => "messages".into(),
@@ -136,27 +136,27 @@ impl FaultWords<'_> {
     fn process(&self, fault: &ProcessFault) -> String {
         let time = &self.time;
         match *fault {
-            ProcessFault::Pause { target } => format!("{} stands still {time}", self.name(target)),
+            ProcessFault::Pause { target } => format!("{} is paused {time}", self.name(target)),
             ProcessFault::Crash { target, loss: DiskLoss::Nothing } => {
                 format!("{} crashes, and is down {time}", self.name(target))
             }
             ProcessFault::Crash { target, .. } => {
-                format!("{} crashes without its unsynced writes, and is down {time}", self.name(target))
+                format!("{} crashes, loses its unsynced writes, and is down {time}", self.name(target))
             }
             ProcessFault::CrashAll { loss: DiskLoss::Nothing } => {
                 format!("all servers crash, and are down {time}")
             }
             ProcessFault::CrashAll { .. } => {
-                format!("all servers crash without their unsynced writes, and are down {time}")
+                format!("all servers crash, lose their unsynced writes, and are down {time}")
             }
             ProcessFault::RollingRestart { loss: DiskLoss::Nothing, .. } => {
-                format!("one server after the other crashes and restarts {time}")
+                format!("the servers crash and restart one after another {time}")
             }
             ProcessFault::RollingRestart { .. } => {
-                format!("one server after the other restarts without its unsynced writes {time}")
+                format!("the servers restart one after another {time}, losing their unsynced writes")
             }
             ProcessFault::CrashLoop { target, .. } => {
-                format!("{} crashes again and again {time}", self.name(target))
+                format!("{} crashes repeatedly {time}", self.name(target))
             }
             ProcessFault::Slow { target, .. } => format!("{} runs slowly {time}", self.name(target)),
             ProcessFault::ClientCrash { client } => format!("client {client} crashes"),
@@ -177,7 +177,7 @@ impl FaultWords<'_> {
                 self.name(target)
             ),
             DiskFault::SlowSync { target, .. } => format!("{} has slow fsyncs {time}", self.name(target)),
-            DiskFault::FailedSync { target } => format!("an fsync of {} may fail {time}", self.name(target)),
+            DiskFault::FailedSync { target } => format!("an fsync on {} may fail {time}", self.name(target)),
             DiskFault::LyingSync { .. } | DiskFault::Truncate { .. } => return None,
         })
     }

@@ -1,4 +1,4 @@
-//! Chooses the few lines of the programs' logs that belong to a failure: those of a kind that a run without it lacks.
+//! Selects the few log lines that are relevant to a failure: kinds of lines that a passing run does not produce.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use squall_engine::trial::{Story, StoryStep};
 
 use super::machines::{LOCAL_CAUSES, has_server_ended};
 
-/// The most lines, and the most characters of one.
+/// The maximum number of log lines to show, and the maximum length of each in characters.
 const LINES_MAX: usize = 3;
 const LINE_CHARS_MAX: usize = 200;
-/// The words that make a line more telling, the most telling first.
+/// Keywords that mark a log line as relevant, most significant first.
 const TELLING: [&str; 14] = [
     "panic",
     "fatal",
@@ -33,7 +33,7 @@ const TELLING: [&str; 14] = [
     "error",
 ];
 
-/// Returns the text of an event, if it is a line that a server has written. Of a line of JSON, that is its message and its error.
+/// Returns the log line if the event is server output. For a JSON line, returns its message and error fields.
 pub(super) fn line(event: &ServerEvent) -> Option<String> {
     let Happening::Output { is_of_server: true, line: text, .. } = &event.what else { return None };
     let fields: Value = serde_json::from_str(text).unwrap_or_default();
@@ -42,12 +42,13 @@ pub(super) fn line(event: &ServerEvent) -> Option<String> {
     Some(if parts.is_empty() { without_colours(text).into() } else { parts.join(": ") })
 }
 
-/// Returns the step in which a server logs a line.
+/// Formats a server's log line as an explanation step.
 pub(super) fn in_words(server: &str, line: &str) -> String {
     format!("{server} logs: {}", line.chars().take(LINE_CHARS_MAX).collect::<String>())
 }
 
-/// Returns the lines among these events. A traceback of Python becomes one line, with its exception and its innermost place.
+/// Extracts the log lines from `events`. A Python traceback is collapsed into one line with the exception and the
+/// innermost frame.
 fn lines<'a>(events: impl Iterator<Item = &'a ServerEvent>) -> Vec<(&'a ServerEvent, String)> {
     let (mut lines, mut places) = (Vec::new(), BTreeMap::new());
     for (event, text) in events.filter_map(|event| Some((event, line(event)?))) {
@@ -68,11 +69,11 @@ fn lines<'a>(events: impl Iterator<Item = &'a ServerEvent>) -> Vec<(&'a ServerEv
     lines
 }
 
-/// Puts lines of the failing run into its explanation. They are of kinds that a passing run lacks or, without
-/// one, the time before the first fault.
+/// Adds relevant log lines to an explanation: kinds of lines that do not occur in the passing run or, without one,
+/// before the first fault.
 pub(super) fn add_telling_lines(story: &mut Story, failing: &RunResult, passing: Option<&RunResult>) {
     let (Some(first), Some(last)) = (story.steps.first(), story.steps.last()) else { return };
-    // The headline of an exit has the last words of its server. Only the log says why a server hangs.
+    // The headline for an exit already includes the server's last log lines. For a hang, the log is the only clue.
     let kind = failing.first_violation().map(|violation| violation.kind.as_str());
     if failing.first_violation().is_some_and(has_server_ended)
         || kind != Some("hang") && LOCAL_CAUSES.contains(&story.name.as_str())
@@ -83,13 +84,14 @@ pub(super) fn add_telling_lines(story: &mut Story, failing: &RunResult, passing:
     let calm = failing.node_events.iter().filter(|event| event.time_us < calm_us);
     let usual = calm.chain(passing.iter().flat_map(|run| &run.node_events));
     let mut known: BTreeSet<String> = lines(usual).iter().map(|(_, text)| line_shape(text)).collect();
-    // The last step is the wrong answer, unless there is none: that has its reason at any later time.
+    // The last step is normally the incorrect response. A hang has none, and its reason may be logged at any later
+    // time.
     let is_hang = kind == Some("hang");
     let times = first.at_us..=if is_hang { u64::MAX } else { last.at_us };
     let during = failing.node_events.iter().filter(|event| times.contains(&event.time_us));
     let rank = |text: &str| TELLING.iter().position(|word| text.to_lowercase().contains(word));
     let new = lines(during).into_iter().filter(|(_, text)| known.insert(line_shape(text)));
-    // Without a passing run, most new lines only follow from the faults.
+    // Without a passing run to compare with, most new lines are just side effects of the faults.
     let mut ranked: Vec<_> = new
         .map(|(event, text)| (rank(&text), event, text))
         .filter(|(rank, ..)| rank.is_some() || passing.is_some())

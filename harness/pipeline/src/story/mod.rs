@@ -1,8 +1,9 @@
-//! Finds the explanation of a failure in its recorded run: what clients saw, who acted wrongly, and what led there.
+//! Builds a failure explanation from a recorded run: what clients observed, which node misbehaved, and the events that
+//! led there.
 //!
-//! Most rules hold for every protocol: they know requests, answers, restarts, leaders and faults. Three more know views, moving
-//! shards and two-phase commit.
-//! Every sentence says only what the record shows; where a rule finds nothing, its sentence is left out.
+//! Most rules apply to any protocol and rely only on requests, responses, restarts, leaders and faults. Three more
+//! cover view changes, shard moves and two-phase commit. Each sentence states only what the trace shows, and is omitted
+//! if its rule finds nothing.
 
 mod cause;
 mod difference;
@@ -38,10 +39,10 @@ pub use machines::{OPEN_CAUSE, PROOF_FILE, prove, undone};
 pub use crate::compat::runs::{events, log_text, tell};
 pub use words::{capitalized, duration, own_operation, with_clients, with_clients_named};
 
-/// The largest number of operations that the steps and the picture show.
+/// The maximum number of operations shown in the explanation steps and the sequence diagram.
 const OPERATIONS_MAX: usize = 4;
 
-/// An operation that did not observe an earlier write: the positions of both.
+/// The history indexes of a write and of a later operation that failed to observe it.
 #[derive(Clone, Copy, Debug)]
 struct MissedWrite {
     write: usize,
@@ -49,7 +50,8 @@ struct MissedWrite {
 }
 
 impl MissedWrite {
-    /// Returns the write that was complete before the operation began which did not observe it, if that is the violation.
+    /// Returns the missed write if the violation is an operation that did not observe a write completed before it
+    /// started.
     fn from_violation(violation: &Violation) -> Option<Self> {
         let misses = |kind| matches!(kind, EdgeKind::MustPrecede | EdgeKind::ReadWrite);
         let missed = violation.edges.iter().find(|edge| {
@@ -63,11 +65,11 @@ impl MissedWrite {
     }
 }
 
-/// Returns the ids of the operations that a violation names. The one that cannot be right is the last.
+/// Returns the ids of a violation's operations, with the offending operation last.
 fn named_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> {
     let mut ids: Vec<usize> =
         violation.operations.iter().map(|id| id.index()).filter(|id| *id < run.operations.len()).collect();
-    // The longest legal order leaves some operations out. The first of them to end is the one that does not fit.
+    // Among the operations missing from the longest legal order, the first to complete is the offending one.
     let order: BTreeSet<usize> = violation.longest_order.iter().map(|step| step.operation.index()).collect();
     let left = ids.iter().copied().filter(|id| !order.is_empty() && !order.contains(id));
     let answered = left.filter(|id| run.operations[*id].ending == Ending::Answered);
@@ -76,13 +78,14 @@ fn named_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
     ids
 }
 
-/// Returns the ids of the operations that the steps and the picture show. The one that cannot be right is the last.
+/// Returns the ids of the operations to show in the steps and the sequence diagram, with the offending operation last.
 fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> {
     if let Some(MissedWrite { write, reader }) = MissedWrite::from_violation(violation) {
         return vec![write, reader];
     }
     let mut ids = named_operations(run, violation);
-    // A wrong sum names only its read. In a short run, there is room for everything that began before the read ended.
+    // A wrong total references only the read. In a short run, also show the updates that started before the read
+    // completed.
     if let [read] = ids[..]
         && ["convergence", "bank"].contains(&violation.check.as_str())
     {
@@ -101,7 +104,7 @@ pub fn find_story(config: &RunSettings, outcome: &RunResult) -> Option<Story> {
     find_story_against(config, outcome, None)
 }
 
-/// Does the same as [`find_story`], and shows lines of the logs that a similar run without the failure lacks.
+/// Like [`find_story`], but also includes log lines that do not occur in a similar passing run.
 pub(crate) fn find_story_against(
     config: &RunSettings,
     outcome: &RunResult,
@@ -123,7 +126,7 @@ pub(crate) fn find_story_against(
     let name =
         if name.is_empty() { name_of_violation(&violation.check, &violation.kind) } else { name.into() };
     let text = words::sentence_about(&outcome.nodes, &text);
-    // A broken invariant is its own explanation.
+    // An invariant violation is self-explanatory, so do not repeat the headline.
     let text = Some(text).filter(|text| !text.is_empty() && *text != headline);
     let text = text.into_iter().chain(certainty).reduce(|text, certainty| format!("{text} {certainty}"));
     let party = Some(party).filter(|party| !party.is_empty());
@@ -139,7 +142,7 @@ pub(crate) fn find_story_against(
     Some(story)
 }
 
-/// Returns the first moment from which every future that was tried has failed.
+/// Returns a step that marks the point of no return: the first checkpoint from which every tried continuation failed.
 fn step_of_no_return(all: &[Futures]) -> Option<StoryStep> {
     let first = all.iter().position(|futures| futures.failing == futures.runs)?;
     let Futures { from_ms, runs, .. } = all[first];
@@ -147,12 +150,14 @@ fn step_of_no_return(all: &[Futures]) -> Option<StoryStep> {
         .last()
         .map(|last| format!("; from {} ms, {} of {}", last.from_ms, last.failing, last.runs));
     let text = format!(
-        "no return: {runs} of {runs} runs fail that go on from here with new timing and no further fault"
+        "point of no return: {runs} of {runs} runs fail when resumed from here with new timing and no \
+         further faults"
     );
     Some(StoryStep { at_us: from_ms.saturating_mul(1_000), text: text + &before.unwrap_or_default() })
 }
 
-/// Returns the name of a cause of which only the violation is known. Anomalies that the same mistake causes by chance have one name.
+/// Returns the fallback cause name for a violation that no rule explains. Anomalies that the same bug can produce,
+/// depending on timing, share a name.
 pub fn name_of_violation(check: &str, kind: &str) -> String {
     match (check, kind) {
         ("monitor", _) => breach_name(kind).unwrap_or(kind),
@@ -163,16 +168,16 @@ pub fn name_of_violation(check: &str, kind: &str) -> String {
     .into()
 }
 
-/// The servers with which the client of an operation spoke.
+/// The servers that a client contacted for one operation.
 #[derive(Clone, Debug)]
 pub(crate) struct Attempts {
-    /// The servers that the client asked, in order.
+    /// The servers that the client contacted, in order.
     pub asked: Vec<String>,
-    /// The server whose answer the client took.
+    /// The server whose response the client accepted.
     pub(crate) answered: Option<String>,
 }
 
-/// Returns the attempts of each operation, as far as the trace shows them.
+/// Returns the servers contacted for each operation, as far as the trace shows.
 pub(crate) fn attempts(config: &RunSettings, outcome: &RunResult) -> Vec<Attempts> {
     if outcome.trace.is_empty() {
         return Vec::new();
@@ -183,7 +188,7 @@ pub(crate) fn attempts(config: &RunSettings, outcome: &RunResult) -> Vec<Attempt
         .collect()
 }
 
-/// Returns the ids of the operations that the first violation is about. The one that cannot be right is the last.
+/// Returns the ids of the operations involved in the first violation, with the offending operation last.
 pub(crate) fn main_operations(config: &RunSettings, outcome: &RunResult) -> Vec<usize> {
     let Some(violation) = outcome.first_violation() else { return Vec::new() };
     let run = RecordedRun::new(outcome, u64::from(config.clients));
@@ -198,7 +203,7 @@ pub(crate) fn main_operations(config: &RunSettings, outcome: &RunResult) -> Vec<
     ids
 }
 
-/// Returns the operations that each client invoked in a run, in words and in order.
+/// Returns each client's invoked operations as strings, in order.
 pub(crate) fn calls_of_clients(config: &RunSettings, outcome: &RunResult) -> Vec<Vec<String>> {
     let mut calls = vec![Vec::new(); config.clients as usize];
     for operation in record::operations(&outcome.lines, u64::from(config.clients.max(1))) {
@@ -208,7 +213,7 @@ pub(crate) fn calls_of_clients(config: &RunSettings, outcome: &RunResult) -> Vec
     calls
 }
 
-/// Says what is wrong, in one sentence.
+/// Summarizes a violation in one sentence.
 fn headline(run: &RecordedRun<'_>, violation: &Violation, missed: Option<MissedWrite>) -> String {
     if let Some(MissedWrite { write, reader }) = missed
         && let (Some(write), Some(reader)) = (run.operations.get(write), run.operations.get(reader))
@@ -229,7 +234,7 @@ fn headline(run: &RecordedRun<'_>, violation: &Violation, missed: Option<MissedW
             let RecordedOperation { call, client, result, .. } = &run.operations[*id];
             let result = result.as_deref().unwrap_or("done");
             capitalized(&format!(
-                "{call} by client {client} got the answer \"{result}\", which no order of the operations explains"
+                "{call} by client {client} returned \"{result}\", which no order of the operations explains"
             ))
         }
         None => capitalized(&with_clients(&violation.message, run.clients)),

@@ -1,4 +1,5 @@
-//! The record of a run, indexed for the rules of an explanation: operations with their requests and answers, executions, restarts.
+//! Indexes a recorded run for the explanation rules: operations with their requests and responses, executions and
+//! restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,52 +12,52 @@ use squall_engine::trial::{Actor, HistoryLine, RunPhase};
 
 use super::words::{Access, accesses, call, result, written};
 
-/// The way in which an operation ended for its client.
+/// The outcome of an operation, as seen by its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
-    /// The system answered.
+    /// The system responded.
     Answered,
-    /// The client reported that the operation had no effect, without an answer.
+    /// The client reported that the operation had no effect, without having received a response.
     Failed,
     /// The outcome is unknown.
     Unknown,
 }
 
-/// The answer that a client took for the answer to an operation.
+/// The response that a client accepted for an operation.
 #[derive(Clone, Debug)]
 pub(super) struct Answer {
-    /// The time at which the server sent it.
+    /// The time at which the server sent the response.
     pub(super) at_us: u64,
-    /// The position of the sending in the trace.
+    /// The trace index of the send event.
     pub(super) position: usize,
     pub(super) server: String,
-    /// The request that the server answered; `None` for bytes on a socket.
+    /// The request that the server responded to, or `None` for raw socket data.
     pub(super) request: Option<TransactionId>,
 }
 
-/// An operation of the history, with its requests and its answer in the trace.
+/// An operation from the history, linked to its requests and response in the trace.
 #[derive(Clone, Debug)]
 pub(super) struct RecordedOperation {
     pub(super) client: u64,
-    /// The operation in words: `append k0 23`.
+    /// The formatted operation: `append k0 23`.
     pub(super) call: String,
-    /// The key and the new value, if the operation writes a single one.
+    /// The key and new value, if the operation writes exactly one key.
     pub(super) written: Option<(String, String)>,
     /// The result, if the operation returned one.
     pub(super) result: Option<String>,
-    /// The position of its completion among the lines of the history, if it has succeeded.
+    /// The history index of the operation's completion, if it succeeded.
     success: Option<usize>,
     pub(super) invoked_us: u64,
     pub(super) ended_us: Option<u64>,
     pub(super) ending: Ending,
     /// The requests that the client sent for the operation, in order.
     pub(super) requests: Vec<TransactionId>,
-    /// The servers that the client asked, in order. Repetitions in a row count once.
+    /// The servers that the client contacted, in order, with consecutive duplicates removed.
     pub(super) asked: Vec<String>,
     pub(super) answer: Option<Answer>,
 }
 
-/// The replies of servers with their positions in the trace, by server, client and request.
+/// Server replies and their trace indexes, keyed by server, client and request.
 type SentReplies<'a> = BTreeMap<(&'a str, &'a str, TransactionId), Vec<(usize, &'a TraceEvent)>>;
 
 /// A recorded run, indexed by requests.
@@ -64,11 +65,11 @@ pub(super) struct RecordedRun<'a> {
     pub(super) outcome: &'a RunResult,
     pub(super) clients: u64,
     pub(super) operations: Vec<RecordedOperation>,
-    /// The operation for which each request was sent first.
+    /// Maps each request to the operation that first sent it.
     owners: BTreeMap<TransactionId, usize>,
     /// The executions of each request: the server and the time.
     executions: BTreeMap<TransactionId, Vec<(&'a str, u64)>>,
-    /// The requests whose answers their clients took.
+    /// The requests whose responses were accepted by their clients.
     answered: BTreeSet<TransactionId>,
 }
 
@@ -87,7 +88,7 @@ impl<'a> RecordedRun<'a> {
         run
     }
 
-    /// Assigns the requests of clients to their operations.
+    /// Assigns each client request to its operation.
     fn add_requests(&mut self) {
         let mut of_client: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (index, operation) in self.operations.iter().enumerate() {
@@ -96,12 +97,12 @@ impl<'a> RecordedRun<'a> {
         let sent = |entry: &&TraceEvent| entry.what == TraceStep::Send && entry.kind == "request";
         for entry in self.outcome.trace.iter().filter(sent) {
             let Some(own) = of_client.get(&entry.node) else { continue };
-            // A client has one operation at a time: the last one that it has begun.
+            // A client runs one operation at a time, so the request belongs to its most recently invoked one.
             let begun = own.partition_point(|index| self.operations[*index].invoked_us <= entry.time);
             let Some(index) = begun.checked_sub(1).map(|last| own[last]) else { continue };
             for request in &entry.requests {
                 let owner = *self.owners.entry(*request).or_insert(index);
-                // At the time at which an operation ends, the client may still repeat its request.
+                // The client may still retry a request at the very timestamp at which its operation completes.
                 let is_repetition =
                     self.operations[owner].ended_us.is_none_or(|ended_us| entry.time <= ended_us);
                 let index = if is_repetition { owner } else { index };
@@ -114,7 +115,7 @@ impl<'a> RecordedRun<'a> {
         }
     }
 
-    /// Finds the answer with which each operation ended.
+    /// Finds the response that completed each operation.
     fn add_answers(&mut self) {
         let mut ended: BTreeMap<(String, u64), usize> = BTreeMap::new();
         for (index, operation) in self.operations.iter().enumerate() {
@@ -123,7 +124,7 @@ impl<'a> RecordedRun<'a> {
             }
         }
         let mut sent: SentReplies<'_> = BTreeMap::new();
-        // The position and time of the last sending, by sender, receiver and content.
+        // The trace index and time of the latest send, keyed by sender, receiver and content.
         let mut sent_data: BTreeMap<(&str, &str, &str), (usize, u64)> = BTreeMap::new();
         let is_data = |entry: &TraceEvent| entry.is_one_of(&["tcp-data", "udp"]);
         let mut received: BTreeMap<&str, &TraceEvent> = BTreeMap::new();
@@ -135,7 +136,7 @@ impl<'a> RecordedRun<'a> {
                 (TraceStep::Send, Some(peer), None) if is_data(entry) => {
                     sent_data.insert((&entry.node, peer, &entry.detail), (position, entry.time));
                 }
-                // On sockets, the answer is the data at whose arrival the operation ends.
+                // On sockets, the response is the data whose arrival completes the operation.
                 (TraceStep::Receive, Some(server), None) if is_data(entry) => {
                     let index = ended.get(&(entry.node.clone(), entry.time));
                     let sending = sent_data.get(&(server, entry.node.as_str(), entry.detail.as_str()));
@@ -167,32 +168,33 @@ impl<'a> RecordedRun<'a> {
         }
     }
 
-    /// Returns the keys that a successful operation has read, with the results.
+    /// Returns the keys and values that a successful operation read.
     pub(super) fn reads(&self, operation: &RecordedOperation) -> Vec<(String, &'a Value)> {
         operation.success.map(|at| accesses(&self.outcome.lines[at], Access::Read)).unwrap_or_default()
     }
 
-    /// Returns the keys to which a successful operation has written or added a value, with the values.
+    /// Returns the keys and values that a successful operation wrote or appended.
     pub(super) fn writes(&self, operation: &RecordedOperation) -> Vec<(String, &'a Value)> {
         operation.success.map(|at| accesses(&self.outcome.lines[at], Access::Write)).unwrap_or_default()
     }
 
-    /// Returns the first event that broke an invariant inside the system, with its position in the trace.
+    /// Returns the first event that violated an internal invariant, with its trace index.
     pub(super) fn breach(&self) -> Option<(usize, &'a TraceEvent)> {
         self.outcome.trace.iter().enumerate().find(|(_, entry)| entry.what == TraceStep::Breach)
     }
 
-    /// Returns the operation for which a request was sent first.
+    /// Returns the operation that first sent a request.
     pub(super) fn owner(&self, request: TransactionId) -> Option<&RecordedOperation> {
         self.owner_id(request).map(|id| &self.operations[id])
     }
 
-    /// Returns the id of the operation for which a request was sent first.
+    /// Returns the id of the operation that first sent a request.
     pub(super) fn owner_id(&self, request: TransactionId) -> Option<usize> {
         self.owners.get(&request).copied()
     }
 
-    /// Returns the name of a node as people read it: `client 7` for `c7`. The client behind the last one changes configurations.
+    /// Returns a node's display name, such as `client 7` for `c7`. The extra client that changes the cluster
+    /// configuration is shown as `admin`.
     pub(super) fn name(&self, node: &str) -> String {
         let is_server = self.outcome.nodes.iter().any(|server| server == node);
         match node.strip_prefix('c').and_then(|number| number.parse::<u64>().ok()).filter(|_| !is_server) {
@@ -202,7 +204,7 @@ impl<'a> RecordedRun<'a> {
         }
     }
 
-    /// Describes an event of a server, with the operation that it is about.
+    /// Describes a server event, including the operation that it concerns.
     pub(super) fn in_words(&self, entry: &TraceEvent) -> String {
         let mut words = entry.words.clone();
         if let Some(operation) = entry.requests.first().and_then(|request| self.owner(*request)) {
@@ -217,7 +219,7 @@ impl<'a> RecordedRun<'a> {
         self.executions.get(&request).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns true if the client took the answer to a request.
+    /// Returns true if the client accepted a response to the request.
     pub(super) fn is_answered(&self, request: TransactionId) -> bool {
         self.answered.contains(&request)
     }
@@ -235,8 +237,8 @@ impl<'a> RecordedRun<'a> {
         self.outcome.trace.iter().filter(is_start).map(|entry| entry.time).next_back().unwrap_or(0)
     }
 
-    /// Returns the first operation after the end of all faults that never got an answer. If the run ended before, returns the
-    /// first one that never got an answer at all.
+    /// Returns the first operation without a response after all faults ended or, if the run stopped before then, the
+    /// first one overall.
     pub(super) fn unanswered(&self) -> Option<&RecordedOperation> {
         let healed = self.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
         let healed_us = healed.map_or(0, |(_, at_us)| *at_us);
@@ -250,8 +252,8 @@ impl<'a> RecordedRun<'a> {
         earlier.into_iter().find(|entry| entry.what == TraceStep::Receive && entry.node == node)
     }
 
-    /// Returns true if a server has taken over data from another one or from its disk. Its executions then do not show
-    /// everything that it knows.
+    /// Returns true if a server loaded state from another server or from disk, in which case its execution events do
+    /// not account for all of its data.
     pub(super) fn has_taken_over_data(&self, server: &str) -> bool {
         let takes_over = |entry: &TraceEvent| {
             entry.node == server
@@ -263,12 +265,12 @@ impl<'a> RecordedRun<'a> {
     }
 }
 
-/// Returns true if an entry says that a server executed a request.
+/// Returns true if a trace entry records the execution of a request.
 pub(super) fn is_execution(entry: &TraceEvent) -> bool {
     entry.what == TraceStep::Event && entry.is_one_of(&["executed", "shard-executed"])
 }
 
-/// Pairs the lines of a history up to operations, in the order of their invocations.
+/// Pairs invocations with completions to form operations, in invocation order.
 pub(super) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOperation> {
     let mut operations: Vec<RecordedOperation> = Vec::new();
     let mut open: BTreeMap<u64, (usize, &HistoryLine)> = BTreeMap::new();

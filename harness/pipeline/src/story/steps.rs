@@ -1,4 +1,4 @@
-//! Chooses the steps of an explanation: at most six events and the writes that a power loss took, each with its time.
+//! Selects the timestamped steps of an explanation: at most six events, plus any writes discarded by a power loss.
 
 use std::collections::BTreeSet;
 
@@ -15,18 +15,18 @@ use super::record::{Answer, Ending, RecordedOperation, RecordedRun, is_execution
 
 use super::{MissedWrite, fault_in_words, shown_operations};
 
-/// The maximum number of steps.
+/// The maximum number of steps in an explanation.
 const STEPS_MAX: usize = 6;
-/// The maximum number of earlier events that the steps show because they are about the same thing as a broken invariant.
+/// The maximum number of earlier, related events shown for an invariant violation.
 const RELATED_MAX: usize = 2;
-/// The maximum number of faults that the steps show.
+/// The maximum number of faults shown in an explanation.
 const FAULTS_MAX: usize = 2;
-/// The maximum number of files whose losses the steps show.
+/// The maximum number of files for which lost data is shown.
 const LOSSES_MAX: usize = 4;
-/// The maximum number of places at which the steps show waiting threads.
+/// The maximum number of code locations shown for threads blocked on a lock.
 const LOCK_WAITS_MAX: usize = 4;
 
-/// An event that an explanation may show, with its position in the trace. Events of the same millisecond keep their order.
+/// A candidate explanation step. Its trace index orders events within the same millisecond.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Event {
     at_us: u64,
@@ -34,7 +34,7 @@ struct Event {
     text: String,
 }
 
-/// Returns the steps of an explanation in the order of time.
+/// Returns the steps of an explanation in chronological order.
 pub(super) fn find_steps(
     run: &RecordedRun<'_>,
     violation: &Violation,
@@ -45,12 +45,12 @@ pub(super) fn find_steps(
     let placed =
         |position| move |step: &StoryStep| Event { at_us: step.at_us, position, text: step.text.clone() };
     let mut events: Vec<Event> = cause.iter().flat_map(|cause| &cause.evidence).map(placed(1)).collect();
-    // A loss follows the last answer of its millisecond.
+    // Data loss is ordered after the last response in the same millisecond.
     events.extend(cause.iter().flat_map(|cause| &cause.losses).map(placed(usize::MAX)));
-    // The syncs, stalls and losses of programs must leave room for the operations and a fault.
+    // For programs, leave room for the operations and a fault after the fsyncs, stalls and losses.
     let has_spans = run.outcome.node_events.iter().any(|event| matches!(event.what, Happening::Wait(_)));
     let steps_max = if has_spans { STEPS_MAX.max(events.len() + 3) } else { STEPS_MAX };
-    // The headline of a cycle of transactions calls them by their numbers.
+    // The headline for a transaction cycle refers to transactions by number.
     let has_numbers = violation.check == transactions::NAME && missed.is_none();
     for id in shown_operations(run, violation).into_iter().rev() {
         let number = if has_numbers { format!(" (T{id})") } else { String::new() };
@@ -85,11 +85,12 @@ pub(super) fn find_steps(
     events.extend(restart_without_reboot(run, to_us));
     events.extend(change_of_leader(run, from_us, to_us));
     events.extend(cause.and_then(|cause| new_configuration(run, &cause.party, from_us, to_us)));
-    // An answer may be both the end of an operation and the broken invariant.
+    // Deduplicate, because one response can both complete an operation and violate an invariant.
     let mut chosen: Vec<Event> = Vec::new();
     for event in events {
         let is_known = |known: &Event| {
-            // `client 0 begins read k3, which gets no answer` says no more than a known beginning that is part of the cause.
+            // `client 0 begins read k3, which gets no response` adds nothing if the cause already includes that
+            // invocation.
             let rest = event.text.strip_prefix(&known.text);
             let is_same =
                 known.text.starts_with(&event.text) || rest.is_some_and(|rest| rest.starts_with(','));
@@ -106,22 +107,22 @@ pub(super) fn find_steps(
     chosen.into_iter().map(|Event { at_us, text, .. }| StoryStep { at_us, text }).collect()
 }
 
-/// The answer of a server to an operation.
+/// Returns the step for the server's response to an operation.
 fn answer(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Event> {
     let result = operation.result.as_deref().unwrap_or("done");
     let Some(Answer { at_us, position, server, request }) = &operation.answer else {
-        // The trace does not show which server answered.
+        // The trace does not show which server responded.
         let at_us = operation.ended_us.filter(|_| operation.ending == Ending::Answered)?;
-        let text = format!("client {} gets the answer to {}: {result}", operation.client, operation.call);
+        let text = format!("client {} gets the response to {}: {result}", operation.client, operation.call);
         return Some(Event { at_us, position: usize::MAX, text });
     };
-    // The client may have taken the answer to another request.
+    // The client may have accepted the response to a different request.
     let operation = request.and_then(|request| run.owner(request)).unwrap_or(operation);
     let text = format!("{server} answers {} of client {}: {result}", operation.call, operation.client);
     Some(Event { at_us: *at_us, position: *position, text })
 }
 
-/// The execution of a write that comes after the answer which lacks it.
+/// Returns the step in which a server executes a write only after sending the response that missed it.
 fn late_execution(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Option<Event> {
     let executions = write.requests.iter().flat_map(|request| run.executions(*request));
     let mut later = executions.filter(|(server, at_us)| *server == cause.party && *at_us >= cause.at_us);
@@ -130,7 +131,7 @@ fn late_execution(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Caus
     Some(Event { at_us: *at_us, position: usize::MAX, text })
 }
 
-/// Returns the roles in which one server acknowledged a write, and another one answered without it.
+/// Returns the latest role changes of the server that acknowledged a write and of the server whose response missed it.
 fn roles(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Vec<Event> {
     let Some(writer) = write.answer.as_ref().filter(|answer| answer.server != cause.party) else {
         return Vec::new();
@@ -146,7 +147,8 @@ fn roles(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Vec
     role(&cause.party, cause.at_us).into_iter().chain(role(&writer.server, writer.at_us)).collect()
 }
 
-/// Returns the departure and the arrival of a write's shard, if it left its group between the write and the answer without it.
+/// Returns the freeze and install events of a write's shard, if it moved between the write and the response that missed
+/// it.
 fn move_of_shard(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Vec<Event> {
     let shard_of = |entry: &TraceEvent| {
         if let Some(Content::Shard { number }) = entry.content { Some(number) } else { None }
@@ -164,13 +166,13 @@ fn move_of_shard(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause
     departure.into_iter().chain(arrival).collect()
 }
 
-/// Returns the last event of the trace that matches.
+/// Returns the last trace event that satisfies `matches`.
 fn last_event(run: &RecordedRun<'_>, matches: impl Fn(&TraceEvent) -> bool) -> Option<Event> {
     let position = run.outcome.trace.iter().rposition(matches)?;
     Some(event(run, position, &run.outcome.trace[position]))
 }
 
-/// Returns the places at which threads wait for locks that they never get.
+/// Returns the steps for threads blocked on locks that they never acquire.
 fn lock_waits(run: &RecordedRun<'_>) -> Vec<Event> {
     let waits =
         run.outcome.node_events.iter().filter(|event| matches!(event.what, Happening::LockWait { .. }));
@@ -182,23 +184,23 @@ fn lock_waits(run: &RecordedRun<'_>) -> Vec<Event> {
     waits.take(LOCK_WAITS_MAX).map(event).collect()
 }
 
-/// The first operation after the end of all faults that never got an answer.
+/// Returns the step for the first operation that got no response after all faults ended.
 fn unanswered(run: &RecordedRun<'_>) -> Option<Event> {
     let waiting = run.unanswered()?;
-    let text = format!("client {} begins {}, which gets no answer", waiting.client, waiting.call);
+    let text = format!("client {} begins {}, which gets no response", waiting.client, waiting.call);
     Some(Event { at_us: waiting.invoked_us, position: 0, text })
 }
 
-/// An event of a server, with the operation that it is about.
+/// Converts a server's trace event into a step, including the operation that it concerns.
 fn event(run: &RecordedRun<'_>, position: usize, entry: &TraceEvent) -> Event {
     Event { at_us: entry.time, position, text: run.in_words(entry) }
 }
 
-/// Returns the last faults that were active between these times.
+/// Returns the most recent faults that were active within a time range.
 fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
     let is_active = |fault: &&FaultEpisode| {
         fault.withheld.is_none()
-            // Beside a proved cause, a fault without a known effect only misleads.
+            // If the cause is confirmed, a fault with no known effect would only mislead.
             && (fault.effective > 0 || run.outcome.proof.is_none())
             && fault.start_us <= to_us
             && fault.end_us.is_none_or(|end_us| end_us >= from_us)
@@ -212,7 +214,7 @@ fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
     active.rev().take(FAULTS_MAX).map(event).collect()
 }
 
-/// Returns the last time that a server has started again with pages that were never written.
+/// Returns the last restart without a reboot, after which a server sees cached pages that never reached the disk.
 fn restart_without_reboot(run: &RecordedRun<'_>, to_us: u64) -> Option<Event> {
     let mut earlier = run.outcome.node_events.iter().filter(|event| event.time_us <= to_us);
     let restart = earlier.rfind(|event| event.what == Happening::RestartAfterFailedSync)?;
@@ -220,7 +222,8 @@ fn restart_without_reboot(run: &RecordedRun<'_>, to_us: u64) -> Option<Event> {
     Some(Event { at_us: restart.time_us, position: usize::MAX, text })
 }
 
-/// Returns the changes of files that one power loss between these times has undone: the first such loss, or the last.
+/// Returns the file changes discarded by one power loss within a time range: the first power loss if `is_first` is set,
+/// otherwise the last.
 fn lost_changes(
     run: &RecordedRun<'_>,
     violation: &Violation,
@@ -229,9 +232,9 @@ fn lost_changes(
     is_first: bool,
 ) -> Vec<Event> {
     let all = run.outcome.node_events.iter().filter(|event| event.what.is_loss());
-    // A loss has the time of the step at whose end the power fails.
+    // A loss is timestamped with the simulation step at whose end the power fails.
     let during = all.clone().filter(|event| (from_us.saturating_sub(1_000)..=to_us).contains(&event.time_us));
-    // If the program that has failed has lost something, the losses of the others only mislead.
+    // If the failing program lost data itself, other servers' losses would only mislead.
     let is_own =
         |event: &ServerEvent| cause.is_none_or(|cause| cause.party == run.outcome.nodes[event.server]);
     let shows_own = violation.kind == "exit"
@@ -242,7 +245,7 @@ fn lost_changes(
     let mut own: Vec<_> = (2..)
         .zip(all.filter(|event| (event.time_us, event.server) == (chosen.time_us, chosen.server)))
         .collect();
-    // The last words of a server may name the file that it misses.
+    // The server's last log lines may mention the missing file.
     let is_named = |path: &str| names_file(&violation.message, path);
     own.sort_by_key(
         |(_, event)| !matches!(&event.what, Happening::Lost(loss) if loss.name().is_some_and(is_named)),
@@ -257,21 +260,21 @@ fn lost_changes(
         .collect()
 }
 
-/// Returns the last change of the leader between these times.
+/// Returns the last leader change within a time range.
 fn change_of_leader(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Option<Event> {
     last_event(run, |entry| {
         entry.is_one_of(&["leader-elected", "view-acknowledged"]) && (from_us..=to_us).contains(&entry.time)
     })
 }
 
-/// Returns the last configuration of shards that a server took up between these times.
+/// Returns the last shard configuration that a server adopted within a time range.
 fn new_configuration(run: &RecordedRun<'_>, server: &str, from_us: u64, to_us: u64) -> Option<Event> {
     last_event(run, |entry| {
         entry.kind == "configured" && entry.node == server && (from_us..=to_us).contains(&entry.time)
     })
 }
 
-/// Returns earlier events that are about the same things as a broken invariant: the same request, slot or ballot.
+/// Returns earlier events that concern the same request, slot or ballot as an invariant violation.
 fn related_events(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Vec<Event> {
     let things = things_in(&breach.detail);
     let relation = |entry: &TraceEvent| {
@@ -280,7 +283,7 @@ fn related_events(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -
             entry.requests.iter().any(|request| breach.requests.contains(request)) && is_execution(entry);
         shared + usize::from(is_executed)
     };
-    // The event just before the breach is the one that breaks the invariant.
+    // Skip the immediately preceding event, which is the one that violates the invariant.
     let earlier = run.outcome.trace.iter().enumerate().take(position.saturating_sub(1)).rev();
     let events = earlier.filter(|(_, entry)| entry.what == TraceStep::Event);
     let related = events.map(|(at, entry)| (relation(entry), entry.node == breach.node, at, entry));
@@ -291,7 +294,7 @@ fn related_events(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -
     related.into_iter().take(RELATED_MAX).map(|(_, _, at, entry)| event(run, at, entry)).collect()
 }
 
-/// Returns the things that a text names by numbers: `slot 3`, `2.n1`. Names of nodes do not count.
+/// Extracts numbered identifiers such as `slot 3` or `2.n1` from a string, ignoring node names.
 fn things_in(text: &str) -> BTreeSet<String> {
     let mut things = BTreeSet::new();
     let mut last = "";

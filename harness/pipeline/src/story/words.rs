@@ -1,10 +1,10 @@
-//! Operations, values and times of an explanation in plain English.
+//! Formats operations, values and durations for explanations.
 
 use serde_json::Value;
 
 use squall_engine::trial::HistoryLine;
 
-/// The number of characters of a value that an explanation shows.
+/// The maximum length of a value in an explanation, in characters.
 const VALUE_CHARS_MAX: usize = 60;
 
 /// Formats an operation: `append k0 23`, `cas k0 23 -> 33`.
@@ -33,20 +33,20 @@ pub(super) fn call(line: &HistoryLine) -> String {
     [Some(line.f.clone()), line.key.clone(), argument].into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the key of an operation that writes one value, and that value.
+/// Returns the key and value of an operation that writes a single value.
 pub(super) fn written(line: &HistoryLine) -> Option<(String, String)> {
     let new = if line.f == "cas" { line.value.get(1)? } else { &line.value };
     (!new.is_null()).then_some((line.key.clone()?, value(new)))
 }
 
-/// The way in which an operation or a step uses its key.
+/// Whether an operation or transaction step reads or writes its key.
 #[derive(Clone, Copy)]
 pub(super) enum Access {
     Read,
     Write,
 }
 
-/// Returns the keys that a line reads or writes, each with its value.
+/// Returns the keys and values that a history entry reads or writes, depending on `access`.
 pub(super) fn accesses(line: &HistoryLine, access: Access) -> Vec<(String, &Value)> {
     let names: &[&str] = match access {
         Access::Read => &["r", "read"],
@@ -60,12 +60,12 @@ pub(super) fn accesses(line: &HistoryLine, access: Access) -> Vec<(String, &Valu
     own.map(|step| (whole_value(&step[1]), &step[2])).collect()
 }
 
-/// Formats an operation that has the default encoding of workloads.
+/// Formats a custom operation that uses the default workload encoding.
 pub fn own_operation(line: &HistoryLine) -> Option<String> {
     (line.f == "operation" && line.key.is_none()).then(|| as_variant(&line.value))
 }
 
-/// Formats the JSON of an enum as `Debug` formats the enum: `Claim`, `Add(5)`, `Put { key: "a" }`.
+/// Formats a JSON-encoded enum in `Debug` style: `Claim`, `Add(5)`, `Put { key: "a" }`.
 fn as_variant(json: &Value) -> String {
     let variant = json.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next());
     match variant {
@@ -82,7 +82,7 @@ fn as_variant(json: &Value) -> String {
     }
 }
 
-/// Returns the steps of an operation on several keys, each with its name, its key and its value.
+/// Returns the steps of a transaction, each as a function name, key and value.
 fn steps_of(line: &HistoryLine) -> Option<Vec<&[Value]>> {
     let steps = line.value.as_array().filter(|_| line.f == "txn")?;
     steps.iter().map(|step| step.as_array().map(Vec::as_slice).filter(|step| step.len() == 3)).collect()
@@ -97,7 +97,7 @@ pub(super) fn result(line: &HistoryLine) -> Option<String> {
     Some(reads.join(", ")).filter(|text| !text.is_empty())
 }
 
-/// Formats a value. The middle of a long one is left out.
+/// Formats a value, eliding the middle if it is long.
 pub(super) fn value(value: &Value) -> String {
     let text = whole_value(value);
     let count = text.chars().count();
@@ -128,7 +128,7 @@ pub fn duration(us: u64) -> String {
     }
 }
 
-/// Like [`capitalized`], for a text that may begin with one of these names.
+/// Like [`capitalized`], but preserves the case if the string starts with one of `names`.
 pub(super) fn sentence_about(names: &[String], text: &str) -> String {
     let first = text.split(' ').next().unwrap_or("");
     if names.iter().any(|name| name == first) {
@@ -138,7 +138,7 @@ pub(super) fn sentence_about(names: &[String], text: &str) -> String {
     }
 }
 
-/// Makes a sentence of a text: the first letter becomes a capital, and a full stop ends it. A name of a node stays as it is.
+/// Turns a string into a sentence by capitalizing it and adding a period. A leading node name keeps its case.
 pub fn capitalized(text: &str) -> String {
     let first = text.split(' ').next().unwrap_or("");
     let is_name = first.chars().any(|letter| letter.is_ascii_digit());
@@ -149,7 +149,7 @@ pub fn capitalized(text: &str) -> String {
     format!("{start}{}{end}", letters.as_str())
 }
 
-/// Replaces the numbers of processes in a message by those of their clients.
+/// Replaces process numbers in a message with the corresponding client numbers.
 pub fn with_clients(message: &str, clients: u64) -> String {
     let mut parts = message.split("process ");
     let mut text = parts.next().unwrap_or("").to_owned();
@@ -163,7 +163,7 @@ pub fn with_clients(message: &str, clients: u64) -> String {
     text
 }
 
-/// Replaces the short names of clients: `c7` becomes `client 7`.
+/// Expands short client names: `c7` becomes `client 7`.
 pub fn with_clients_named(text: &str) -> String {
     let is_number = |text: &str| text.trim_end_matches(',').parse::<u32>().is_ok();
     let named = |word: &str| match word.strip_prefix('c').filter(|number| is_number(number)) {

@@ -29,14 +29,14 @@ use squall_pipeline::workers::{in_parallel, processors};
 use super::progress::{Stage, with_progress};
 use super::{Trial, environment};
 
-/// The most static variables that the message of a failure names.
+/// The maximum number of static variables listed in a failure message.
 const STATICS_MAX: usize = 3;
 
-/// The findings in the runs of several seeds.
+/// The combined results of running several seeds.
 struct SeedFindings {
     /// The first seed that failed, with its run.
     failure: Option<(u64, ConfirmedRun)>,
-    /// The seeds whose runs showed too little.
+    /// The seeds whose runs were vacuous.
     vacuous: BTreeSet<u64>,
 }
 
@@ -45,13 +45,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// # Panics
     ///
-    /// At the first run that is invalid or that the checker cannot decide. The message explains the violation and
-    /// names the report and the command that repeats the run. Also panics if two runs of one seed differ, and if more than
-    /// a tenth of the runs, rounded up, are vacuous: too little happened in them to show anything.
+    /// Panics on the first run that is invalid or that the checker cannot decide. The message explains the violation
+    /// and includes the report path and the replay command. Also panics if two runs of the same seed differ, or if more
+    /// than a tenth of the runs (rounded up) are vacuous, meaning that too little happened in them to check.
     #[track_caller]
     pub fn assert_valid(&self) {
         if Assignment::of_this_process().is_some() {
-            // This process is a node of a later trial of the test.
+            // This process was spawned as a node for a later trial in the same test.
             return;
         }
         let (system, statics) = (self.tested_system(), StaticVariables::now());
@@ -59,7 +59,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         let seeds = environment::seeds().unwrap_or_else(|| self.seeds.clone());
         let mut stopped = None;
         if !system.traits().is_in_squall && !system.has_programs() {
-            // Some libraries draw random numbers once per process. They do so now, in this trial as in its replays.
+            // Some libraries consume random numbers once per process. This warm-up run triggers that, both here and in
+            // replays.
             let first = with_progress(&self.rules.activity, |stage| {
                 stage.set("the first run is in progress".into());
                 self.run_once(&self.spec(self.seeds.start), &self.options.into())
@@ -73,7 +74,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             if let Err(reason) = squall_libc_shim::self_check() {
                 let _ = writeln!(std::io::stderr(), "warning: two runs of one seed may differ: {reason}");
             }
-            // A second run would wait for the same bound. It may also miss an escape that happens once per process.
+            // A rerun would wait for the same timeout, and might miss an escape that happens only once per process.
             stopped = Some(first)
                 .filter(|first| first.verdict() == Verdict::Unknown && seeds.start == self.seeds.start);
         }
@@ -94,7 +95,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         }
     }
 
-    /// Runs the seeds. Returns the message of the panic, if they do not pass.
+    /// Runs the seeds, and returns the panic message if they do not pass.
     fn find_failure(&self, system: &TestedSystem, seeds: &Range<u64>, stage: &Stage) -> Option<String> {
         let SeedFindings { failure, vacuous } = self.run_seeds(seeds, stage);
         if let Some((seed, run)) = failure {
@@ -106,13 +107,14 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             .filter(|_| thin_seeds::are_too_many(vacuous.len() as u64, total, thin_seeds::PERCENT_MAX))?;
         let first = self.report(system, seed, self.run_plan(&self.spec(seed), false), stage);
         Some(format!(
-            "vacuous: {} of {total} seeds had too little activity to judge; the first:\n{first}\nMore .clients(…) and a longer .duration_ms(…) \
-             give more operations. A fault counts only if it meets something: one of the disk needs a server with files.",
+            "vacuous: {} of {total} seeds had too little activity to check; the first:\n{first}\nMore \
+             .clients(…) and a longer .duration_ms(…) produce more operations. A fault counts only if \
+             it has an effect: a disk fault needs a server with files.",
             vacuous.len()
         ))
     }
 
-    /// Runs a plan and prints its log, if `SQUALL_LOG` asks for it.
+    /// Runs a plan and prints its log if `SQUALL_LOG` is set.
     fn print_log(&self, plan: &RunSpec<W::Step>) {
         if environment::wants_log() {
             let outcome = self.run_once(plan, &self.options.traced().into());
@@ -120,7 +122,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         }
     }
 
-    /// Runs a plan; a second time if it fails or `is_repeated`.
+    /// Runs a plan, and reruns it if it fails or `is_repeated` is set.
     fn run_plan(&self, plan: &RunSpec<W::Step>, is_repeated: bool) -> ConfirmedRun {
         let run = |context: &RunContext| self.run_once(plan, context);
         let first = run(&self.options.into());
@@ -133,7 +135,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Runs the seeds on all cores, up to the first failure.
     fn run_seeds(&self, seeds: &Range<u64>, stage: &Stage) -> SeedFindings {
         let (position, has_failed) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
-        // Seeds begin in order and are finished, so the first failure is the same for any number of threads.
+        // Seeds start in order and always run to completion, so the first failure does not depend on the thread count.
         let next = || {
             let seed = position.fetch_add(1, Ordering::Relaxed);
             (seeds.contains(&seed) && !has_failed.load(Ordering::Relaxed)).then_some(seed)
@@ -165,7 +167,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         findings
     }
 
-    /// Stores and shrinks the run of a seed. Returns the message of the panic.
+    /// Stores and shrinks a seed's failing run, and returns the panic message.
     fn report(&self, system: &TestedSystem, seed: u64, run: ConfirmedRun, stage: &Stage) -> String {
         stage.set(format!("seed {seed:#x} has failed, and is being shrunk and explained"));
         let mut run = FinishedRun::new(system, self.spec(seed).with_json_steps(), run, 0);
@@ -197,7 +199,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     fn replay(&self, system: &TestedSystem, path: &Path) {
         let stored = replay::read_files(path);
         let (path, mut stored, record) = stored.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {error}"));
-        // Plans of schema 1 do not have the rules of the system.
+        // Schema 1 plans do not include the system's rules.
         stored.config.rules = stored.config.rules.or(self.settings.config.rules);
         let (config, own) = (&stored.config, &self.settings.config);
         assert!(
@@ -227,12 +229,12 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             Comparison::NothingStored => format!("digest {}", outcome.digest),
         };
         assert!(outcome.verdict() == Verdict::Valid, "{summary}\n  {comparison}");
-        // Unlike the text of `eprintln!`, this is shown although the test passes.
+        // Unlike `eprintln!`, this bypasses output capturing, so it is shown even if the test passes.
         let _ = writeln!(std::io::stderr(), "{summary}\n  {comparison}");
     }
 }
 
-/// Names the user's static variables that have changed since the trial began, in a line that follows a failure.
+/// Returns a hint for the failure message that lists the user's static variables modified since the trial started.
 fn advice_on_statics<S>(before: &StaticVariables) -> String {
     let crates = environment::own_crates::<S>();
     let mut changed = before.changed(&crates.iter().map(String::as_str).collect::<Vec<_>>());
@@ -246,7 +248,7 @@ fn advice_on_statics<S>(before: &StaticVariables) -> String {
     )
 }
 
-/// Stores a run in the directory `results`, and shrinks it for at most this CPU time. Returns the message about it.
+/// Stores a run in `results`, shrinks it for at most `time` of CPU time, and returns the failure message.
 fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     let difference = run.difference.as_ref().map(ToString::to_string);
     run.outcome.findings.add_remarks(difference.clone());
@@ -272,7 +274,7 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     }
 }
 
-/// Executes a command of squall on the system of a trial.
+/// Runs a `squall` subcommand against the trial's system.
 #[cfg(feature = "cli")]
 fn execute_command(system: &TestedSystem, command: &str) {
     let words = std::iter::once("squall").chain(command.split_whitespace());
@@ -283,6 +285,7 @@ fn execute_command(system: &TestedSystem, command: &str) {
 #[cfg(not(feature = "cli"))]
 fn execute_command(_system: &TestedSystem, command: &str) {
     panic!(
-        "SQUALL_COMMAND={command:?} needs the commands of squall, which this build leaves out: add --features squall/cli to `cargo test`"
+        "SQUALL_COMMAND={command:?} needs the squall CLI, which this build does not include: add \
+         --features squall/cli to `cargo test`"
     );
 }

@@ -1,4 +1,4 @@
-//! The environment variables that change a trial, and the command that runs its test again.
+//! Reads the environment variables that configure a trial, and builds the command that reruns its test.
 
 use std::env;
 use std::ops::Range;
@@ -12,13 +12,13 @@ use squall_pipeline::seed_text::{parse_seed, parse_seeds};
 pub(super) fn test_command() -> String {
     let program = if env::var_os(PATCHED_VARIABLE).is_some() { "squall" } else { "cargo" };
     match std::thread::current().name() {
-        // Each test has a thread with its name.
+        // The test harness names each thread after its test.
         Some(name) if name != "main" => format!("{program} test {} -- --exact", shell_quote(name)),
         _ => env::args().map(|word| shell_quote(&word)).collect::<Vec<_>>().join(" "),
     }
 }
 
-/// Returns the words that start this program so that it runs only the current test.
+/// Returns the command line that re-executes this binary with only the current test.
 #[cfg(feature = "programs")]
 pub(super) fn own_command() -> Vec<String> {
     let program = env::current_exe().expect("a program knows its file").to_string_lossy().into();
@@ -31,7 +31,7 @@ pub(super) fn own_command() -> Vec<String> {
     [program].into_iter().chain(arguments).collect()
 }
 
-/// Returns the crates that are the user's: that of a type, the package under test, and the program of the test.
+/// Returns the names of the user's crates: the crate that defines `T`, the package under test and the test binary.
 pub(super) fn own_crates<T>() -> Vec<String> {
     let of_type = std::any::type_name::<T>().split(':').next().map(Into::into);
     let program = env::current_exe()
@@ -59,7 +59,7 @@ pub(super) fn results() -> PathBuf {
     env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from)
 }
 
-/// Returns true if `SQUALL_LOG` asks for the log of a run.
+/// Returns true if `SQUALL_LOG` is set to request a run's log.
 pub(super) fn wants_log() -> bool {
     let Ok(level) = env::var("SQUALL_LOG") else { return false };
     let is_level = level.parse::<tracing::level_filters::LevelFilter>().is_ok();

@@ -1,9 +1,10 @@
-//! The builder for tests: runs a system under many seeds and panics at the first failure.
+//! The test builder, which runs a system with many seeds and panics on the first failure.
 //!
-//! The environment variables `SQUALL_SEED`, `SQUALL_SEEDS` and `SQUALL_RESULTS` override the seeds and the directory
-//! for reports. With `SQUALL_REPLAY`, the path of a stored run, a trial runs only the plan of this run. With
-//! `SQUALL_COMMAND`, such as `soak --budget 30m`, it executes a command of squall on the system. With `SQUALL_LOG`, such as
-//! `debug`, it prints the log of its first seed or of the stored run.
+//! Environment variables change what a trial does:
+//! - `SQUALL_SEED` and `SQUALL_SEEDS` override the seeds, and `SQUALL_RESULTS` overrides the results directory.
+//! - `SQUALL_REPLAY`, set to the path of a stored run, replays only that run.
+//! - `SQUALL_COMMAND`, such as `soak --budget 30m`, runs a `squall` subcommand against the system.
+//! - `SQUALL_LOG`, such as `debug`, prints the log of the first seed or of the replayed run.
 
 mod assert_valid;
 mod environment;
@@ -29,7 +30,7 @@ use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules, l
 use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem, TrialSubject};
 use squall_pipeline::invocation::Invocation;
 
-/// The number of seeds that a trial runs twice, to see that runs can be repeated.
+/// The number of seeds that a trial runs twice to check for determinism.
 const REPEATED_SEEDS: u64 = 2;
 
 /// The default time for shrinking a failure.
@@ -38,11 +39,11 @@ const SHRINK_S: u64 = 20;
 /// The default CPU time for checking one history of a user's system.
 const CHECK_S: u64 = 20;
 
-/// Begins a trial of a system under a workload.
+/// Creates a trial that tests a system with a workload.
 ///
-/// `system` is the built-in cluster, such as [`paxos(3)`](crate::paxos), or a closure that returns a new instance
-/// of your [`System`](crate::System) for each run. Without further settings a trial has 64 seeds, 10 clients and
-/// the faults of [`all`](Trial::nemesis) for 10 simulated seconds.
+/// `system` is the built-in cluster, such as [`paxos(3)`](crate::paxos), or a closure that returns a new instance of
+/// your [`System`](crate::System) for each run. By default, a trial runs 64 seeds with 10 clients and
+/// [`all`](Trial::nemesis) faults for 10 simulated seconds.
 ///
 /// ```
 /// squall::trial(squall::paxos(3), squall::workloads::register(2))
@@ -91,7 +92,7 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
     }
 }
 
-/// The settings of a trial, which [`trial`] creates.
+/// A builder for a simulation test, created by [`trial`].
 ///
 /// [`assert_valid`](Self::assert_valid) runs all seeds; [`run`](Self::run) runs one and returns its outcome.
 #[derive(Clone, Debug)]
@@ -102,7 +103,7 @@ pub struct Trial<S, W> {
     options: RunOptions,
     rules: TrialRules,
     seeds: Range<u64>,
-    /// True if the test has selected the simulator.
+    /// True if the test selected a simulator explicitly.
     has_simulator: bool,
     repeated_seeds: u64,
     shrink_s: u64,
@@ -113,12 +114,12 @@ pub struct Trial<S, W> {
 impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Selects the faults: `all`, `none`, or a list of families and faults such as `partition,crash`.
     ///
-    /// `squall list faults` prints the names. `all` has every fault that the system must survive. Damage to synced data is
-    /// among them only if your system [`survives`](Self::survives) it.
+    /// `squall list faults` prints the names. `all` includes every fault that the system must survive. It includes
+    /// corruption of synced data only if you declare that your system [`survives`](Self::survives) it.
     ///
     /// # Panics
     ///
-    /// If a name is unknown. Runs panic if none of the faults can happen to the system.
+    /// Panics if a name is unknown. Running the trial panics if none of the faults applies to the system.
     #[must_use]
     pub fn nemesis(mut self, selection: &str) -> Self {
         self.settings.nemesis = selection.parse().unwrap_or_else(|error: SelectionError| panic!("{error}"));
@@ -126,10 +127,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Declares that your system survives damage to the disks of a minority of its servers, so that `all` and `disk` include
-    /// these faults. `faults` lists some of `lying-sync`, `bit-flip` and `wipe`.
+    /// Declares that your system survives disk corruption on a minority of its servers, so that `all` and `disk`
+    /// include these faults. `faults` lists any of `lying-sync`, `bit-flip` and `wipe`.
     ///
-    /// A damaged server of a [`System`](crate::System) may repair its data from the others. It may also end, and then stays down.
+    /// A corrupted server in a [`System`](crate::System) may repair its data from its peers. It may also exit, in which
+    /// case it stays down.
     ///
     /// # Panics
     ///
@@ -143,7 +145,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Sets the seeds. Each seed gives one run, with its own operations, faults and delays.
+    /// Sets the seeds. Each seed produces one run, with its own operations, faults and delays.
     #[must_use]
     pub fn seeds(mut self, seeds: Range<u64>) -> Self {
         assert!(!seeds.is_empty(), "a trial needs at least one seed");
@@ -157,15 +159,15 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self.seeds(seed..seed + 1)
     }
 
-    /// Sets the number of seeds that run twice, to check that a failure could be repeated; 2 by default. Set 0 if your system
-    /// cannot be deterministic.
+    /// Sets how many seeds run twice to check for determinism; 2 by default. Use 0 if your system cannot be
+    /// deterministic.
     #[must_use]
     pub fn repeated_seeds(mut self, seeds: u64) -> Self {
         self.repeated_seeds = seeds;
         self
     }
 
-    /// Sets the number of clients that work at the same time.
+    /// Sets the number of concurrent clients.
     #[must_use]
     pub fn clients(mut self, clients: u32) -> Self {
         assert!(clients > 0, "a trial needs clients, unless its workload is workloads::none()");
@@ -173,15 +175,15 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Sets the time in which clients work and faults occur, in simulated milliseconds.
+    /// Sets how long clients issue operations and faults are injected, in simulated milliseconds.
     #[must_use]
     pub fn duration_ms(mut self, duration_ms: u64) -> Self {
-        assert!(duration_ms > 0, "a run needs time");
+        assert!(duration_ms > 0, "duration_ms must be greater than 0");
         self.settings.config.duration_ms = duration_ms;
         self
     }
 
-    /// Sets the number of operations per client. By default a client works for the whole duration.
+    /// Sets the number of operations per client. By default, clients issue operations for the whole duration.
     #[must_use]
     pub fn operations_per_client(mut self, operations: u32) -> Self {
         self.settings.steps_per_client = Some(operations);
@@ -191,85 +193,89 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Sets the time after which a client gives up on an operation, in simulated milliseconds.
     #[must_use]
     pub fn timeout_ms(mut self, timeout_ms: u64) -> Self {
-        assert!(timeout_ms > 0, "an operation needs time");
+        assert!(timeout_ms > 0, "timeout_ms must be greater than 0");
         self.settings.config.timeout_ms = timeout_ms;
         self
     }
 
-    /// Sets the time in which operations must succeed again after faults have ended, in simulated milliseconds; 2,000 by
-    /// default. Allow for several elections: the last fault of `all` takes the leader away for about half of this time.
+    /// Sets how soon operations must succeed again after the faults end, in simulated milliseconds; 2,000 by default.
+    /// Allow for several elections: the final fault under `all` makes the leader unavailable for about half of this
+    /// time.
     #[must_use]
     pub fn recovery_ms(mut self, recovery_ms: u64) -> Self {
         self.settings.config.recovery_ms = recovery_ms;
         self
     }
 
-    /// Sets the time in which the system must answer for the first time, in simulated milliseconds; 10,000 by default.
+    /// Sets the deadline for the system's first response, in simulated milliseconds; 10,000 by default.
     #[must_use]
     pub fn start_ms(mut self, start_ms: u64) -> Self {
         self.settings.config.rules.start_ms = Some(start_ms.min(limits::DURATION_MS_MAX));
         self
     }
 
-    /// Sets the time in which the reads at the end of a run must succeed, in simulated milliseconds; 20,000 by default.
+    /// Sets the time limit for a run's final reads, in simulated milliseconds; 20,000 by default.
     #[must_use]
     pub fn final_reads_ms(mut self, final_reads_ms: u64) -> Self {
         self.settings.config.rules.final_reads_ms = Some(final_reads_ms.min(limits::DURATION_MS_MAX));
         self
     }
 
-    /// Sets the CPU time that the checker has for the history of one run, in seconds; 20 by default. The run is then unknown.
+    /// Sets the checker's CPU time limit per run, in seconds; 20 by default. If it is exceeded, the verdict is unknown.
     #[must_use]
     pub fn check_s(mut self, seconds: u64) -> Self {
         self.rules.check_max = Some(Duration::from_secs(seconds));
         self
     }
 
-    /// Sets the wall time for which software may keep simulated time from passing, in seconds; 20 by default. The run is then
-    /// unknown, and names the node and the place. Only Linux has this bound.
+    /// Sets how long your code may run without letting simulated time advance, in wall-clock seconds; 20 by default. If
+    /// the limit is exceeded, the verdict is unknown and the node and code location are reported. Linux only.
     #[must_use]
     pub fn stall_s(mut self, seconds: u64) -> Self {
-        assert!(seconds > 0, "a step needs time");
+        assert!(seconds > 0, "stall_s must be greater than 0");
         self.rules.stall_max = Duration::from_secs(seconds);
         self
     }
 
-    /// Lets nodes leave the simulation in one way, which otherwise makes a run unknown. No fault acts on what they do there.
+    /// Allows nodes to use one kind of resource outside the simulation, which would otherwise make the verdict unknown.
+    /// Faults do not affect that resource.
     ///
     /// | `name` | allows |
     /// |---|---|
     /// | a path, such as `logs` | a real file, or a real directory with everything in it |
-    /// | `thread` | threads that do not take turns, such as those that the constructor of a system starts |
-    /// | `thread-local` | thread-local variables of your crate, if `probe` and `settled` do not read them |
-    /// | `socket` | real sockets that were opened before, or are of a kind that is not simulated |
-    /// | `process` | starting programs, and writing to pipes |
+    /// | `thread` | threads outside the simulated scheduler, such as those spawned by the system's constructor |
+    /// | `thread-local` | thread-local variables in your crate, if `probe` and `settled` do not read them |
+    /// | `socket` | real sockets that were opened earlier, or whose type is not simulated |
+    /// | `process` | spawning processes and writing to pipes |
     /// | `system-calls` | io_uring, timerfd and inotify; and running without seccomp |
     #[must_use]
     pub fn allow_escape(mut self, name: impl AsRef<std::path::Path>) -> Self {
         let name = name.as_ref().to_string_lossy();
-        assert!(!name.is_empty(), "an escape has a name");
+        assert!(!name.is_empty(), "the name passed to allow_escape must not be empty");
         self.rules.allowed_escapes.push(name.into());
         self
     }
 
-    /// Lets a power loss keep only what POSIX promises, and not what ext4 does in addition. A new or renamed file then needs an
-    /// fsync of its directory.
+    /// Makes a power loss preserve only what POSIX guarantees, rather than everything that ext4 does. A new or renamed
+    /// file then needs an fsync of its directory.
     #[must_use]
     pub fn strict_disks(mut self) -> Self {
         self.settings.config.rules.strict_disks = true;
         self
     }
 
-    /// Lists the bugs that you have planted in your own system with [`has_bug`](crate::has_bug). They are all off.
+    /// Declares the bugs that you have planted in your system with [`has_bug`](crate::has_bug). All are disabled by
+    /// default.
     ///
-    /// `SQUALL_COMMAND=mutants` measures how soon the trial finds each of them.
+    /// `SQUALL_COMMAND=mutants` measures how quickly the trial finds each of them.
     #[must_use]
     pub fn mutants(mut self, names: &[&str]) -> Self {
         self.mutants.extend(names.iter().map(ToString::to_string));
         self
     }
 
-    /// Switches on a planted bug: one of your [`mutants`](Self::mutants), or one of the built-in cluster (`squall list bugs`).
+    /// Enables a planted bug: one of your [`mutants`](Self::mutants), or a bug in the built-in cluster
+    /// (`squall list bugs`).
     ///
     /// # Panics
     ///
@@ -289,11 +295,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 
     /// Selects the simulator.
     ///
-    /// The built-in cluster and [sans-IO nodes](crate::driven()) run in the event loop, or under turmoil, which gives
-    /// the same runs more slowly. A user's own system runs on Squall's hosts, [`Simulator::Tokio`]. If it uses the sockets of
-    /// turmoil, it runs under [`Simulator::Turmoil`], which has only partitions, delays and crashes.
+    /// The built-in cluster and [sans-IO nodes](crate::driven()) run in the event loop or under turmoil, which produces
+    /// the same runs more slowly. Other systems run on Squall's simulated hosts, [`Simulator::Tokio`]. A system that
+    /// uses turmoil's sockets runs under [`Simulator::Turmoil`], which supports only partitions, delays and crashes.
     ///
-    /// Runs panic if the system cannot run in the simulator.
+    /// Running the trial panics if the system does not support the simulator.
     #[must_use]
     pub fn simulator(mut self, simulator: Simulator) -> Self {
         (self.options.simulator, self.has_simulator) = (simulator, true);
@@ -304,7 +310,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Sets the CPU time for shrinking a failure to a few operations and faults, in seconds; 20 by default. 0 switches it off.
+    /// Sets the CPU time budget for shrinking a failure, in seconds; 20 by default. 0 disables shrinking.
     #[must_use]
     pub fn shrink_s(mut self, seconds: u64) -> Self {
         self.shrink_s = seconds;
@@ -322,7 +328,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// # Panics
     ///
-    /// If none of the selected faults can happen to the system in its simulator.
+    /// Panics if none of the selected faults applies to the system in its simulator.
     pub fn plan(&self, seed: u64) -> Plan<W::Step> {
         self.spec(seed).into()
     }
@@ -351,7 +357,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         )
     }
 
-    /// Returns this trial with other settings, if a run has shown that the software needs them: turmoil, or one thread for all.
+    /// Returns an adjusted trial if a run showed that the system needs turmoil, or needs all nodes on a single thread.
     fn adapted_to(&self, outcome: &RunResult) -> Option<Self> {
         let needs_turmoil = outcome.findings.has_gap_of(GapCause::NeedsTurmoil) && !self.has_simulator;
         let needs_one_thread =
@@ -367,9 +373,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         })
     }
 
-    /// Returns the system and the workload as the pipeline and the commands know them.
+    /// Wraps the system and workload for use by the pipeline and the CLI.
     fn tested_system(&self) -> TestedSystem {
-        // The command finds the built-in cluster and its workloads by their names, without this test.
+        // The CLI can look up the built-in cluster and its workloads by name, so it does not need this test.
         #[cfg(feature = "built-in")]
         if self.system.is_built_in()
             && squall_pipeline::experiment::find_workload(self.workload.name(), 1).is_ok()

@@ -1,4 +1,4 @@
-//! The trial of a system whose nodes are processes of their own.
+//! Trials that run each node in a separate process.
 
 use std::cell::Cell;
 use std::io::Write;
@@ -13,24 +13,25 @@ use squall_workloads::Workload;
 use super::{Trial, environment};
 
 thread_local! {
-    /// The number of trials with processes that the test of this thread has had.
+    /// The number of multi-process trials that the current test has created so far.
     static TRIALS: Cell<u32> = const { Cell::new(0) };
 }
 
 impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + Clone + Send> Trial<S, W> {
-    /// Runs each node of your [`System`](crate::System) in a process of its own, as Squall runs servers. It needs Linux, and the
-    /// feature `programs`.
+    /// Runs each node of your [`System`](crate::System) in its own process, the way Squall runs servers. Requires Linux
+    /// and the `programs` feature.
     ///
-    /// Each node then has its own static variables, and a restart renews them. So libraries with a global thread, pool or logger
-    /// work. Runs take longer, and nodes and clients share nothing but the network: `probe`, `settled`, `contents` and `role` are
-    /// not called.
+    /// Each node then has its own static variables, which a restart resets, so libraries with a global thread, pool or
+    /// logger work. Runs are slower, and nodes and clients share nothing but the network: `probe`, `settled`,
+    /// `contents` and `role` are not called.
     ///
-    /// Each process runs the test again, up to this call. Do no more work before it than a node should do at its start.
+    /// Each process re-executes the test up to this call, so do no more work before it than a node should do at
+    /// startup.
     ///
     /// # Panics
     ///
-    /// If the system is no [`System`](crate::System). Runs panic if it has more than 9 nodes, or if this machine cannot simulate
-    /// servers.
+    /// Panics if the system is not a [`System`](crate::System). Running the trial panics if it has more than 9 nodes,
+    /// or if this machine cannot simulate servers.
     #[must_use]
     pub fn as_processes(self) -> Trial<impl SystemUnderTest<W> + use<S, W>, W> {
         let trial = TRIALS.replace(TRIALS.get() + 1);

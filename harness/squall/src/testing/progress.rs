@@ -1,4 +1,4 @@
-//! Prints a line every ten seconds while a trial works, so that a long one is not mistaken for a hang.
+//! Prints a progress line every ten seconds, so that a long trial is not mistaken for a hang.
 
 use std::io::Write;
 use std::sync::atomic::Ordering::Relaxed;
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use squall_engine::trial::Activity;
 
-/// The wall time between two lines.
+/// The wall time between progress lines.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// The work that a trial does now, in words.
+/// A description of what the trial is currently doing.
 #[derive(Default)]
 pub(super) struct Stage(Mutex<String>);
 
@@ -34,7 +34,7 @@ impl Stage {
     }
 }
 
-/// Calls `work`, and reports the stages that it sets on standard error. The test harness does not hide these lines.
+/// Calls `work` and periodically prints its current stage to stderr, bypassing the test harness's output capturing.
 pub(super) fn with_progress<R>(activity: &Activity, work: impl FnOnce(&Stage) -> R) -> R {
     let (stage, test) = (&Stage::default(), thread::current().name().unwrap_or("trial").to_owned());
     thread::scope(|scope| {

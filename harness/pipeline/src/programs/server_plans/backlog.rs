@@ -1,10 +1,11 @@
-//! Draws the seeds in which a server misses hundreds or thousands of operations.
+//! The backlog seed profile, in which a server misses hundreds or thousands of operations.
 //!
-//! A server that lags a little gets the missing entries in one message. Batches, snapshots and full copies come only beyond a
-//! threshold, which is 5,000 entries in etcd. Faults then strike at the calls with which the server catches up.
+//! A slightly lagging server receives the missing entries in one message. Batching, snapshots and full resyncs only
+//! occur beyond a threshold, which is 5,000 entries in etcd. Faults are then injected at the syscalls that the server
+//! makes while catching up.
 //!
-//! A backlog is too expensive to spend on one call. So in most of these seeds, the server crashes after each call that is new to it,
-//! and gets one step further with every start.
+//! Building a backlog is too expensive to test only one crash point. In most of these seeds, the server therefore
+//! crashes after each new crash point and gets one step further with every restart.
 
 use squall_engine::nemesis::{AFTER_NEW_CALL, Cue, DiskLoss, Selection};
 use squall_engine::trial::{RunSpec, SeedSettings};
@@ -13,31 +14,32 @@ use squall_workloads::Decide;
 use super::rare_work::{crash, draw_fault_at_call};
 use super::{ServerPlans, add_fault, lot, with_lean_minima};
 
-/// The share of these seeds, in parts per million. One of them may cost as much as twenty others.
+/// The fraction of seeds with a backlog, in parts per million. Each can cost as much as twenty other seeds.
 const BACKLOG_PPM: u32 = 30_000;
-/// The numbers of operations. In most workloads, a little more than half of them write.
+/// The backlog sizes to choose from, in operations. In most workloads, slightly more than half are writes.
 const OPERATIONS: [u32; 4] = [1_000, 1_000, 3_000, 10_000];
-/// The time that is planned for one operation of a client, in milliseconds. Slower servers get a smaller backlog.
+/// The time budgeted per client operation, in milliseconds. Slower servers accumulate a smaller backlog.
 const OPERATION_MS: u64 = 25;
-/// The longest absence, in milliseconds.
+/// The maximum time that the lagging server is unavailable, in milliseconds.
 const AWAY_MS_MAX: u64 = 60_000;
-/// The time before the server leaves, and the time in which it catches up, in milliseconds.
+/// The time before the server's outage, and the time it gets to catch up afterwards, in milliseconds.
 const CALM_MS: u64 = 300;
 const RETURN_MS: u64 = 5_000;
-/// The share of these seeds with a crash after each new call, the most such crashes, and the length of each in milliseconds.
+/// The fraction of backlog seeds that crash after each new crash point, the maximum number of such crashes, and the
+/// downtime per crash in milliseconds.
 const STEPWISE_PPM: u32 = 750_000;
 const STEPWISE_CRASHES: u32 = 12;
 const DOWN_MS: u64 = 20;
-/// The number of operations that each client keeps for the time of the return.
+/// The number of operations that each client saves until the server rejoins.
 const LATE_STEPS: usize = 50;
 
 impl ServerPlans {
-    /// Returns the plan of a seed with a backlog; `None` for other seeds.
+    /// Returns a backlog plan, or `None` if the seed has a different profile.
     pub(super) fn backlog_plan(&self, settings: &SeedSettings, seed: u64) -> Option<RunSpec> {
         let is_open = settings.open.duration
             && settings.steps_per_client.is_none()
             && settings.nemesis == Selection::All;
-        // Fewer than three servers seldom take writes while one is away.
+        // Clusters of fewer than three servers rarely accept writes while one server is down.
         let mut draw = lot(&Decide::new(seed), "servers.backlog", BACKLOG_PPM)
             .filter(|_| is_open && self.servers > 2)?;
         let steps = draw.pick(&OPERATIONS).div_ceil(settings.config.clients);

@@ -1,7 +1,7 @@
-//! Draws the seeds in which all clients crowd on young keys, without a fault.
+//! The contention seed profile, in which all clients compete for newly created keys and no faults are injected.
 //!
-//! The first write to a key takes another path through a server than all later ones. A client's statements take no simulated time,
-//! so its transactions overlap with others only if it stalls between them.
+//! The first write to a key takes a different code path than later writes. A client's statements take no simulated
+//! time, so its transactions overlap with others only if it stalls between statements.
 
 use std::num::NonZeroU8;
 
@@ -11,13 +11,13 @@ use squall_workloads::decide::Draw;
 
 use super::ServerPlans;
 
-/// The length of the run in milliseconds, and the most operations of a client in it.
+/// The run duration in milliseconds, and the maximum number of operations per client.
 const DURATION_MS: u64 = 1_500;
 const STEPS: u32 = 100;
 const KEYS_PER_SECOND: [u8; 3] = [25, 50, 75];
 
 impl ServerPlans {
-    /// Returns the plan of such a seed; `None` if the workload counts time.
+    /// Returns a contention plan, or `None` if the workload depends on timing.
     pub(super) fn contention_plan(
         &self,
         settings: &SeedSettings,

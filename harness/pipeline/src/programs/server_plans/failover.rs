@@ -1,6 +1,7 @@
-//! Measures how long servers take to replace their leader, in runs that cut it off.
+//! Measures the cluster's failover time in calibration runs that isolate the leader.
 //!
-//! These runs are the same for every seed, so a seed still gives one plan. Each is made once, when a seed first needs it.
+//! These runs are the same for every seed, so a seed still determines its plan. Each run is performed lazily, at most
+//! once.
 
 use std::sync::OnceLock;
 
@@ -9,41 +10,42 @@ use squall_engine::trial::{Actor, OpenSizes, RunResult, RunSettings, RunSpec, Se
 
 use super::{ServerPlans, add_fault, cut_leader, scripts};
 
-/// The time before the cut, in which the traffic shows the leader, in milliseconds. A long cut waits for one of so many parts of its
-/// length, because slow servers may take seconds before a follower can take over.
+/// The time before the partition, used to identify the leader from the traffic, in milliseconds. A long partition waits
+/// its length divided by `CUT_PER_CALM`, because slow servers may need seconds before a follower can take over.
 const CALM_MS: u64 = 400;
 const CUT_PER_CALM: u64 = 10;
-/// The lengths of the cuts. A longer one is tried only if the one before has shown no failover.
+/// The partition durations to try. A longer one is used only if the previous one caused no failover.
 const CUTS_MS: [u64; 3] = [2_500, 15_000, 90_000];
-/// The number of operations of a client in each run, and the time after which it gives one up.
+/// The number of operations per client in each run, and the client timeout.
 const STEPS: u32 = 30;
 const TIMEOUT_MS: u64 = 200;
-/// The time after the cut in which a write may still succeed because it was in flight, in microseconds.
+/// How long after the partition starts an in-flight write may still succeed, in microseconds.
 const IN_FLIGHT_US: u64 = 50_000;
 
-/// The result of each cut, once it is known: the time until the other servers took writes, or `None` if they did not.
+/// The cached result for each partition duration: the time until other servers accepted writes, or `None` if they never
+/// did.
 #[derive(Debug, Default)]
 pub(in crate::programs) struct Failover([OnceLock<Option<u64>>; CUTS_MS.len()]);
 
 impl Failover {
-    /// Returns a failover that takes so many milliseconds, and needs no run.
+    /// Creates a known failover time, which needs no calibration run.
     pub(in crate::programs) fn known(time_ms: u64) -> Self {
         Self(CUTS_MS.map(|cut_ms| (time_ms <= cut_ms).then_some(time_ms).into()))
     }
 }
 
 impl ServerPlans {
-    /// Returns the time of a failover in milliseconds, or the length of the shortest cut if it takes longer.
+    /// Returns the failover time in milliseconds, capped at the shortest partition duration.
     pub(super) fn capped_failover_ms(&self, settings: &SeedSettings) -> u64 {
         self.result_of_cut(0, settings).unwrap_or(CUTS_MS[0])
     }
 
-    /// Returns true if the shortest cut shows no failover.
+    /// Returns true if no failover occurs during the shortest partition.
     pub(super) fn is_slow(&self, settings: &SeedSettings) -> bool {
         self.result_of_cut(0, settings).is_none()
     }
 
-    /// Returns the time of a failover in milliseconds; `None` if not even the longest cut shows one.
+    /// Returns the failover time in milliseconds, or `None` if even the longest partition causes no failover.
     pub(super) fn failover_ms(&self, settings: &SeedSettings) -> Option<u64> {
         (0..CUTS_MS.len()).find_map(|nth| self.result_of_cut(nth, settings))
     }
@@ -59,7 +61,7 @@ impl ServerPlans {
             clients: config.nodes,
             duration_ms: calm_ms + cut_ms,
             timeout_ms: TIMEOUT_MS.max(cut_ms / 15).min(config.timeout_ms),
-            // Nothing after the cut counts, so the run need not wait for the servers.
+            // Nothing after the partition is measured, so the run need not wait for recovery.
             recovery_ms: CALM_MS,
             ..config.clone()
         };
@@ -77,11 +79,12 @@ impl ServerPlans {
     }
 }
 
-/// Returns the time from the cut of a run until servers on its other side take writes, in milliseconds. A new leader may take none
-/// without the old one, and its election then counts. `None` if neither happens while the cut lasts.
+/// Returns the milliseconds from the start of the partition until the other side accepts a write. If the new leader
+/// cannot accept writes without the old one, its election is used instead. Returns `None` if neither happens during the
+/// partition.
 fn failover_in(outcome: &RunResult) -> Option<u64> {
     let cut = outcome.faults.iter().find(|fault| fault.withheld.is_none())?;
-    // A server without a leader may go on to serve reads, and a leader without its followers may take writes.
+    // A server without a leader may keep serving reads, and an isolated leader may keep accepting writes.
     let is_write = |f: &str| !f.starts_with("read") && f != "poll";
     let writes = outcome.lines.iter().filter(|line| {
         let is_elsewhere = line.node.as_ref().is_some_and(|node| !cut.targets.contains(node));

@@ -1,4 +1,4 @@
-//! Draws the seeds in which a fault strikes a server while it creates its first files.
+//! The first-boot seed profile, which injects a fault while a server creates its initial files.
 
 use squall_engine::nemesis::{Cue, Target};
 use squall_engine::trial::limits::{DURATION_MS_MAX, WAIT_MS_MAX};
@@ -13,7 +13,7 @@ use super::{LEAN_MS_MIN, ServerPlans, add_fault};
 const FAULT_MS: u64 = 200;
 
 impl ServerPlans {
-    /// Returns the plan of such a seed; `None` if no server may be struck, or none writes a file.
+    /// Returns a first-boot plan, or `None` if no server may be targeted or none writes a file.
     pub(super) fn first_boot_plan(
         &self,
         settings: &SeedSettings,
@@ -24,12 +24,12 @@ impl ServerPlans {
         let (any, fault) = draw_fault_at_call(settings, draw).filter(|_| !targets.is_empty())?;
         let survey = self.survey(settings);
         let cue = survey.aim(&Occasion::Boot, &Cue { of: Some(*draw.pick(&targets)), ..any }, draw)?;
-        // The boot may begin again just before its end.
+        // The boot may have to restart just before it would have finished.
         let boot_ms = (2 * survey.boot_ms + FAULT_MS).min(DURATION_MS_MAX - LEAN_MS_MIN);
         let mut plan = self.usual_plan(&self.with_few_clients(settings, LEAN_MS_MIN), seed);
         plan.config.rules.from_boot = true;
         plan.config.duration_ms += boot_ms;
-        // A cluster that must form again gets the usual time for that.
+        // A cluster that must bootstrap again gets the normal startup timeout.
         plan.config.recovery_ms = WAIT_MS_MAX;
         for first in plan.script.iter_mut().filter_map(|script| script.steps.first_mut()) {
             first.pause_ms += u32::try_from(boot_ms).expect("a part of the duration");

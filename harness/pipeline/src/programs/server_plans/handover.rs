@@ -1,4 +1,5 @@
-//! Draws the seeds in which a weakened server gets the chance to lead. While it only follows, the others hide what it lacks.
+//! Seed profiles that let a lagging or corrupted server become leader. While it is a follower, the other servers mask
+//! its missing data.
 
 use squall_engine::nemesis::{AFTER_RARE_CALL, Cue, DiskFault, DiskLoss, Disturbance, Target};
 use squall_engine::trial::limits::WAIT_MS_MAX;
@@ -9,24 +10,25 @@ use super::rare_work::crash;
 use super::survey::Occasion;
 use super::{LEAN_CALM_MS, LONG_STEPS_MAX, ServerPlans, add_fault, cut_leader, is_selected, scripts};
 
-/// The least and the most time that counts as that of a failover, in milliseconds.
+/// The bounds to which the measured failover time is clamped, in milliseconds.
 const UNIT_MS_MIN: u64 = 700;
 const UNIT_MS_MAX: u64 = 30_000;
-/// The time for which the weakened server is down after each blow, in milliseconds.
+/// How long the affected server stays down after each fault, in milliseconds.
 const DOWN_MS: u64 = 100;
-/// The numbers of bits that flip. Most files of a server hold nothing that clients have written.
+/// The bit flip counts to choose from. Several are needed, because most server files contain no client data.
 const FLIPS: [u64; 3] = [2, 4, 8];
 
 impl ServerPlans {
-    /// Returns a plan in which one server misses writes. When it returns, half of the others are down. It crashes while it catches up,
-    /// and the other half crashes with it. The next majority consists of it and the first half.
+    /// Returns a quorum-handover plan. One server misses writes and rejoins while half of the others are down. It
+    /// crashes while catching up, together with the other half. The next majority consists of this server and the first
+    /// half.
     pub(super) fn relay_plan(&self, settings: &SeedSettings, seed: u64, draw: &mut Draw) -> Option<RunSpec> {
         let unit_ms = self.unit_ms(settings)?;
         let first = u32::try_from(draw.below(self.servers.into())).expect("few servers");
         let server = |nth: u32| Target::Server((first + nth) % self.servers);
         let any = Cue { of: Some(server(0)), ..Cue::first(AFTER_RARE_CALL) };
         let cue = Cue { nth: 1, ..self.survey(settings).aim(&Occasion::Restart, &any, draw)? };
-        // The times at which the first half leaves, the server returns, and that half returns.
+        // The times at which the first half goes down, the lagging server rejoins, and the first half rejoins.
         let [left_ms, back_ms, joined_ms, end_ms] = [2, 3, 5, 7].map(|units| LEAN_CALM_MS + units * unit_ms);
         let mut plan = self.idle_plan(settings, seed, (end_ms, unit_ms));
         add_fault(
@@ -47,8 +49,8 @@ impl ServerPlans {
         Some(plan)
     }
 
-    /// Returns a plan in which the disk of one server is damaged, and two elections follow. `None` if the servers promise to survive
-    /// no damage.
+    /// Returns a plan that corrupts one server's disk and then forces two elections. Returns `None` if the servers do
+    /// not guarantee to survive corruption.
     pub(super) fn damage_plan(&self, settings: &SeedSettings, seed: u64, draw: &mut Draw) -> Option<RunSpec> {
         let target = self.any_server(draw);
         let kinds = [
@@ -73,7 +75,7 @@ impl ServerPlans {
         Some(plan)
     }
 
-    /// Returns the time of a failover; `None` if there are too few servers for one.
+    /// Returns the clamped failover time, or `None` if there are too few servers to fail over.
     fn unit_ms(&self, settings: &SeedSettings) -> Option<u64> {
         (self.servers > 2).then(|| self.failover_ms(settings).unwrap_or(0).clamp(UNIT_MS_MIN, UNIT_MS_MAX))
     }

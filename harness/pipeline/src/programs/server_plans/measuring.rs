@@ -1,4 +1,5 @@
-//! Makes the runs that measure servers for their seeds: from the boot of the first seeds, and only once for all commands.
+//! Performs the calibration runs used to generate server plans. They share the first seeds' boot, and their results are
+//! cached across commands.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -10,7 +11,7 @@ use crate::store::measurements::Measurement;
 use crate::store::spec_text;
 
 impl ServerPlans {
-    /// Returns what `read` finds in the run of a plan.
+    /// Runs a calibration plan and returns the measurement that `read` extracts from the result.
     pub(super) fn measure<T: Serialize + DeserializeOwned>(
         &self,
         plan: RunSpec,
@@ -23,7 +24,7 @@ impl ServerPlans {
             let outcome =
                 self.usual.run(&plan, &RunContext { snapshots: SnapshotUse::Boot, ..options.into() });
             let result = read(&outcome);
-            // A run without a verdict may lack a file, which the user is about to install.
+            // Do not cache an unknown verdict: the cause may be a missing file that the user is about to install.
             if let Some(place) =
                 place.filter(|_| outcome.is_repeatable && outcome.verdict() != Verdict::Unknown)
             {

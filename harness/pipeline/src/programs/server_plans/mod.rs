@@ -1,18 +1,20 @@
-//! The plans of servers. A seed of servers costs seconds, so each is of one kind, and only heavy ones have the full load.
+//! Plan generation for servers. A server run takes seconds, so each seed follows one profile, and most profiles use a
+//! reduced load.
 //!
-//! | kind | clients | faults |
+//! | profile | clients | faults |
 //! |---|---|---|
-//! | heavy | all | those of every system, and those of [`heavy`] |
-//! | lean | one for each server, for a few failovers | those of every system |
-//! | rare work | the same | those of [`rare_work`] |
-//! | backlog | all, without pauses | a server is away, and must catch up: see [`backlog`] |
-//! | long | as many as in a lean seed, nearly idle | [`outages`] |
-//! | relay, damage | the same | [`handover`] |
-//! | first boot | as in a lean seed | one before the cluster has formed: see [`first_boot`] |
-//! | retry | the same, and then silent | maintenance fails, and runs again: see [`retry`] |
+//! | full-load | all | the generic faults, plus those in [`heavy`] |
+//! | light-load | one per server, for a few failover periods | the generic faults |
+//! | crash-point | as in light-load | see [`rare_work`] |
+//! | backlog | all, without pauses | a server falls behind and must catch up: see [`backlog`] |
+//! | long-outage | as in light-load, but nearly idle | see [`outages`] |
+//! | quorum-handover, corruption | as in long-outage | see [`handover`] |
+//! | first-boot | as in light-load | one fault before the cluster has formed: see [`first_boot`] |
+//! | retry | as in light-load, then idle | a maintenance task fails and is retried: see [`retry`] |
 //! | contention | all, without pauses | none: see [`contention`] |
 //!
-//! Any seed may also have other [`scripts`], and an action of the operator. If the user has set the duration, all seeds are heavy.
+//! Any seed may also have modified [`scripts`] and an operator action. If the user sets the duration, all seeds are
+//! full-load.
 
 mod backlog;
 mod contention;
@@ -48,75 +50,77 @@ use crate::experiment::{ExperimentError, Runner};
 pub(super) use failover::Failover;
 pub(super) use scripts::WRITE_ONCE_KEYS;
 
-/// The shares of heavy seeds among those whose faults need load, and among all others, in parts per million.
+/// The probability of the full-load profile when a seed's faults need load, and when they do not, in parts per million.
 const LOADED_HEAVY_PPM: u32 = 600_000;
 const HEAVY_PPM: u32 = 80_000;
-/// The share of long seeds among those that are not heavy.
+/// The probability of the long-outage profile for a seed that is not full-load.
 const LONG_PPM: u32 = 200_000;
-/// The share of the other seeds that are long, too, if no other kind outlasts a failover.
+/// An additional probability of the long-outage profile, used if failover is too slow for the other profiles.
 const FURTHER_LONG_PPM: u32 = 250_000;
-/// The shares of the kinds that are drawn one after the other among the seeds that are neither heavy nor long.
+/// The probabilities of the profiles that are tried in order for a seed that is neither full-load nor long-outage.
 const DAMAGE_PPM: u32 = 600_000;
 const RELAY_PPM: u32 = 250_000;
 const FIRST_BOOT_PPM: u32 = 70_000;
 const RETRY_PPM: u32 = 150_000;
 const CONTENTION_PPM: u32 = 60_000;
 const TRANSACTIONS_CONTENTION_PPM: u32 = 500_000;
-/// The share of the seeds in which no power loss takes the files of the boot. A server that loses these shows no other bug.
+/// The fraction of seeds in which files written during boot survive a power loss. Losing them would mask all other
+/// bugs.
 const DURABLE_BOOT_PPM: u32 = 500_000;
-/// The share of the seeds with stalls in which these come at calls of every kind.
+/// Among seeds with stalls, the fraction in which a stall can occur at any syscall.
 const ANYWHERE_PPM: u32 = 250_000;
-/// The shares of the remaining seeds that aim at rare work, without and with commands of maintenance.
+/// The probability of the crash-point profile for the remaining seeds, without and with maintenance commands.
 const RARE_WORK_PPM: u32 = 200_000;
 const MAINTAINED_PPM: u32 = 500_000;
-/// The shares of the seeds that have write-once keys, without and with aimed crashes, in parts per million.
+/// The fraction of seeds with write-once keys, without and with targeted crashes, in parts per million.
 const WRITE_ONCE_PPM: u32 = 200_000;
 const AIMED_WRITE_ONCE_PPM: u32 = 800_000;
-/// The shares of the seeds that have bursts, stretched faults, a late return and an action.
+/// The fractions of seeds with request bursts, lengthened faults, a late-rejoining server and an operator action.
 const BURSTS_PPM: u32 = 250_000;
 const STRETCHED_PPM: u32 = 400_000;
 const LATE_RETURN_PPM: u32 = 120_000;
 const ACTION_PPM: u32 = 400_000;
-/// The numbers of operations of a client in a burst.
+/// The burst sizes to choose from, in operations per client.
 const BURST_LENGTHS: [usize; 3] = [2, 4, 8];
-/// The fewest clients of a seed that is not heavy.
+/// The minimum number of clients in a seed that is not full-load.
 const CLIENTS_MIN: u32 = 3;
-/// The time for the faults of a lean seed: so many failovers, and at least so many milliseconds.
+/// The fault window of a light-load seed: a multiple of the failover time, with a minimum in milliseconds.
 const LEAN_FAILOVERS: u64 = 2;
 const LEAN_MS_MIN: u64 = 3_000;
-/// The time before its first fault, in which its few clients write something that can be lost, in milliseconds.
+/// The time before the first fault of a light-load seed, in milliseconds. It lets clients write data that can be lost.
 const LEAN_CALM_MS: u64 = 500;
-/// The most operations of a client in a long seed.
+/// The maximum number of operations per client in a long-outage seed.
 const LONG_STEPS_MAX: usize = 50;
-/// One in so many planned operations must succeed in a seed that is not heavy.
+/// In a seed that is not full-load, at least one in this many planned operations must succeed.
 const STEPS_PER_SUCCESS: u64 = 20;
 
-/// The number of seeds in a row that share a boot. They also share what the servers have drawn by then, such as their first leader.
+/// The number of consecutive seeds that share a boot. They also share the servers' random choices during boot, such as
+/// the first leader.
 const SEEDS_PER_BOOT: u64 = 32;
 
-/// Servers under a workload.
+/// Generates and runs plans for a server cluster and a workload.
 pub(super) struct ServerPlans {
     pub(super) usual: Arc<dyn Runner>,
-    /// The same servers with [`WRITE_ONCE_KEYS`] keys, if their workload overwrites values.
+    /// A runner for the same servers with [`WRITE_ONCE_KEYS`] keys, if the workload overwrites values.
     pub(super) write_once: Option<Arc<dyn Runner>>,
-    /// The functions of registers for which the clients have no request.
+    /// The register operations that the configured client does not support.
     pub(super) lacking: Vec<&'static str>,
-    /// The actions for which the operator has commands.
+    /// The operator actions that have a configured command.
     pub(super) actions: Vec<Action>,
-    /// The number of nodes that are no monitors.
+    /// The number of nodes, excluding monitor nodes.
     pub(super) servers: u32,
-    /// The tasks of maintenance for which the operator has commands.
+    /// The maintenance tasks that have a configured command.
     pub(super) tasks: Vec<String>,
-    /// True if the workload asks for times, which no server can keep under faults of its clock.
+    /// True if the workload checks timing guarantees, which no server can meet under clock faults.
     pub(super) needs_clocks: bool,
-    /// True if an operation is a transaction of several statements.
+    /// True if operations are multi-statement transactions.
     pub(super) has_transactions: bool,
-    /// The indexes of the servers that a fault may strike in their first boot.
+    /// The indexes of the servers that faults may target during their first boot.
     pub(super) boot_targets: Range<u32>,
-    /// The servers, if they can have snapshots, and true if seeds share their boots.
+    /// The server system, if it supports snapshots. `shares_boots` is true if seeds share boot snapshots.
     pub(super) with_snapshots: Option<ServerSystem>,
     pub(super) shares_boots: bool,
-    /// Everything besides plans and files that decides a run; `None` if measurements are not kept.
+    /// The cache key for measurements: everything that affects a run besides plans and files. `None` disables caching.
     pub(super) identity: Option<String>,
     pub(super) failover: Failover,
     pub(super) survey: OnceLock<survey::Survey>,
@@ -137,7 +141,7 @@ impl ServerPlans {
             .unwrap_or(&self.usual)
     }
 
-    /// Returns the plan that every system gets, with a write in place of each operation that the clients cannot issue.
+    /// Returns the generic plan for a seed, with unsupported operations replaced by writes.
     fn usual_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         let mut plan = self.usual.plan(settings, seed);
         for scripted in plan.script.iter_mut().flat_map(|script| &mut script.steps) {
@@ -148,7 +152,7 @@ impl ServerPlans {
         plan
     }
 
-    /// Lets a plan share its boot with the seeds around its own, and keep its clients, if the servers allow that.
+    /// Makes a plan share its boot with neighboring seeds and reuse its clients, if the servers support that.
     fn with_fewer_starts(&self, mut plan: RunSpec) -> RunSpec {
         let rules = &mut plan.config.rules;
         rules.shared_boot = (self.shares_boots && !rules.from_boot).then_some(plan.seed / SEEDS_PER_BOOT);
@@ -158,7 +162,7 @@ impl ServerPlans {
         plan
     }
 
-    /// Returns the plan of a seed with all that varies within its kind.
+    /// Returns a seed's plan, with random variations applied on top of its profile.
     fn varied_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         let ((mut plan, has_room), decide) = (self.plan_of_kind(settings, seed), Decide::new(seed));
         plan.config.rules.stalls_anywhere = plan.faults.iter().any(|planned| {
@@ -179,7 +183,7 @@ impl ServerPlans {
         if has_room && let Some(mut draw) = lot(&decide, "servers.bursts", BURSTS_PPM) {
             scripts::gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
         }
-        // A crash inside a step takes a single write.
+        // A crash within a protocol step loses only a single write.
         let is_aimed = plan.faults.iter().any(|planned| planned.on.is_some());
         let ppm = if is_aimed { AIMED_WRITE_ONCE_PPM } else { WRITE_ONCE_PPM };
         if self.write_once.is_some()
@@ -191,7 +195,7 @@ impl ServerPlans {
         plan
     }
 
-    /// Returns the plan of a seed with the faults of its kind, and true if these leave room for others.
+    /// Returns the plan for a seed's profile, and whether more faults may be added to it.
     fn plan_of_kind(&self, settings: &SeedSettings, seed: u64) -> (RunSpec, bool) {
         let (mut plan, decide) = (self.usual_plan(settings, seed), Decide::new(seed));
         let late_return = lot(&decide, "servers.late-return", LATE_RETURN_PPM)
@@ -210,7 +214,7 @@ impl ServerPlans {
             let staged = || Some((self.staged_plan(settings, seed)?, false));
             return long.or_else(staged).unwrap_or_else(|| (self.lean_plan(settings, seed), true));
         }
-        // Crashes after stalls need no election, and would only become fewer.
+        // Crashes after stalls need no election, so lengthening them would only reduce their number.
         if lot(&decide, "servers.stretched", STRETCHED_PPM).is_some() && !has_stalls {
             self.stretch_faults(&mut plan, settings, &decide);
         }
@@ -223,7 +227,7 @@ impl ServerPlans {
         (plan, true)
     }
 
-    /// Returns the plan of a seed that stages one situation; `None` for other seeds.
+    /// Returns the plan for a profile with a scripted scenario, or `None` if the seed has a different profile.
     fn staged_plan(&self, settings: &SeedSettings, seed: u64) -> Option<RunSpec> {
         type Kind = fn(&ServerPlans, &SeedSettings, u64, &mut Draw) -> Option<RunSpec>;
         if settings.nemesis != Selection::All || settings.steps_per_client.is_some() {
@@ -243,7 +247,7 @@ impl ServerPlans {
         kinds.into_iter().find_map(draw).map(with_lean_minima)
     }
 
-    /// Returns the plan of a seed that is long; `None` for other seeds.
+    /// Returns a long-outage plan, or `None` if the seed has a different profile.
     fn long_plan(&self, settings: &SeedSettings, seed: u64) -> Option<RunSpec> {
         let decide = Decide::new(seed);
         let is_very_slow = |_: &Draw| self.failover_ms(settings) > Some(settings.config.duration_ms);
@@ -259,7 +263,7 @@ impl ServerPlans {
     }
 
     fn lean_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        // Test commands have a number of their own, and take their own time.
+        // Test commands have a fixed count and determine their own duration.
         let faults_ms = match settings.steps_per_client {
             Some(_) => settings.config.duration_ms,
             None => (self.capped_failover_ms(settings) * LEAN_FAILOVERS).max(LEAN_MS_MIN),
@@ -279,7 +283,7 @@ impl ServerPlans {
         with_lean_minima(plan)
     }
 
-    /// Returns the settings of a seed that is not heavy. Each server keeps a client, which makes its final reads.
+    /// Returns reduced-load settings. Each server keeps one client, which performs its final reads.
     fn with_few_clients(&self, settings: &SeedSettings, duration_ms: u64) -> SeedSettings {
         let mut settings = settings.clone();
         settings.config.duration_ms = duration_ms;
@@ -293,7 +297,7 @@ impl ServerPlans {
         Target::Server(u32::try_from(draw.below(self.servers.into())).expect("few servers"))
     }
 
-    /// Adds one of these actions in the first half of the run. An upgrade goes from server to server.
+    /// Adds one of the operator `actions` in the first half of the run. An upgrade rolls through all servers.
     fn add_action(&self, plan: &mut RunSpec, actions: &[Action], draw: &mut Draw) {
         let (servers, half_ms) = (self.servers, plan.config.duration_ms / 2);
         if actions.is_empty() || half_ms < u64::from(servers) {
@@ -318,7 +322,7 @@ impl ServerPlans {
         }
     }
 
-    /// Adds what the operator does: whatever the selection names, and an action for some seeds under `all`.
+    /// Adds operator actions: those selected explicitly, plus a random action for some seeds under `--nemesis all`.
     fn add_operator(&self, plan: &mut RunSpec, settings: &SeedSettings, decide: &Decide) {
         let under_all = |site, ppm| lot(decide, site, ppm).filter(|_| settings.nemesis == Selection::All);
         if let Some(mut draw) = under_all("servers.action", ACTION_PPM) {
@@ -327,7 +331,7 @@ impl ServerPlans {
         let named = settings.nemesis.named_server_faults();
         let actions: Vec<Action> = named.iter().filter_map(ServerFault::action).collect();
         self.add_action(plan, &actions, &mut decide.at("servers.named-action", &[]));
-        // If all seeds are heavy, some of them have the maintenance.
+        // If all seeds are full-load, some of them must run the maintenance tasks.
         let is_maintained = named.iter().any(|fault| matches!(fault, ServerFault::Maintain { .. }))
             || !settings.open.duration && under_all("servers.maintained", MAINTAINED_PPM).is_some();
         if is_maintained && !self.tasks.is_empty() {
@@ -339,7 +343,8 @@ impl ServerPlans {
     }
 }
 
-/// Draws whether a seed has something that this share of the seeds has. If so, returns the source of its further decisions.
+/// Decides with probability `ppm` whether a seed gets a feature. If so, returns the RNG for the feature's other
+/// choices.
 fn lot(decide: &Decide, site: &'static str, ppm: u32) -> Option<Draw> {
     let mut draw = decide.at(site, &[]);
     draw.chance(ppm).then_some(draw)
@@ -349,14 +354,15 @@ fn is_selected(settings: &SeedSettings, fault: &Disturbance) -> bool {
     settings.nemesis.kinds(&settings.config.topology()).iter().any(|kind| kind.name == fault.name())
 }
 
-/// Adds a fault to a plan, with its beginning and its length in milliseconds.
+/// Adds a fault to a plan, with its start time and duration in milliseconds.
 fn add_fault(plan: &mut RunSpec, (at_ms, for_ms): (u64, u64), on: Option<Cue>, fault: Disturbance) {
     let id = plan.faults.iter().map(|planned| planned.id).max().unwrap_or(0) + 1;
     plan.faults.push(PlannedDisturbance { id, at_ms, for_ms, on, fault });
     plan.faults.sort_by_key(|planned| planned.at_ms);
 }
 
-/// Fits the minima to a plan with few clients. Their operations seldom overlap, and one election may take most of their time.
+/// Lowers the minimum activity required of a plan with few clients. Their operations rarely overlap, and one election
+/// may take up most of the run.
 fn with_lean_minima(mut plan: RunSpec) -> RunSpec {
     let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
     if let Some(minima) = &mut plan.minima {

@@ -1,6 +1,8 @@
-//! Draws the faults of long seeds: outages of one server, from far below the time of a failover to several times it.
+//! The long-outage seed profile: single-server outages lasting from a fraction of the failover time to several times
+//! that.
 //!
-//! Leases expire, and slow failovers happen, only if a fault lasts that long. Simulated time is cheap while clients are idle.
+//! Leases expire and slow failovers complete only if a fault lasts long enough. Simulated time is cheap while clients
+//! are idle.
 
 use squall_engine::nemesis::{
     ClientSide, DiskFault, DiskLoss, Disturbance, PartitionFault, ProcessFault, Target,
@@ -11,27 +13,28 @@ use squall_workloads::decide::Draw;
 
 use super::{ServerPlans, add_fault, is_selected};
 
-/// The least time that counts as that of a failover, in milliseconds. It is also that of servers which have none.
+/// The minimum assumed failover time, in milliseconds. Also used for clusters that never fail over.
 const UNIT_MS_MIN: u64 = 1_000;
-/// The lengths of the first outage, which outlasts a failover, and of the second one, in tenths of a failover.
+/// The possible durations of the first outage, which outlasts a failover, and of the second, in tenths of the failover
+/// time.
 const TENTHS: [&[u64]; 2] = [&[15, 25, 40, 60], &[1, 5, 9, 12, 20]];
 /// The longest outage, in milliseconds.
 const OUTAGE_MS_MAX: u64 = 150_000;
-/// The share of the outages that strike the leader, in parts per million.
+/// The fraction of outages that target the leader, in parts per million.
 const LEADER_PPM: u32 = 800_000;
 
 /// The outages of one seed.
 pub(super) struct Outages {
-    /// The beginning and the length of each, in milliseconds.
+    /// Each outage's start time and duration in milliseconds, and its fault.
     faults: Vec<((u64, u64), Disturbance)>,
-    /// The length of a run that holds them.
+    /// The run duration needed to fit all outages.
     pub(super) duration_ms: u64,
-    /// The time for which the servers may still be busy with an outage after its fault has ended.
+    /// How long the servers may remain affected after the faults have ended.
     aftermath_ms: u64,
 }
 
 impl ServerPlans {
-    /// Draws the outages of a seed. Returns `None` if none of their faults is selected.
+    /// Generates a seed's outages. Returns `None` if no outage fault is selected.
     pub(super) fn draw_outages(&self, settings: &SeedSettings, draw: &mut Draw) -> Option<Outages> {
         let selected = |target, length_ms| -> Vec<Disturbance> {
             outages_of(target, length_ms).into_iter().filter(|fault| is_selected(settings, fault)).collect()
@@ -47,7 +50,7 @@ impl ServerPlans {
             let is_of_leader = self.servers > 1 && draw.chance(LEADER_PPM);
             let target = if is_of_leader { Target::Leader } else { self.any_server(draw) };
             let fault = draw.pick(&selected(target, length_ms)).clone();
-            // A sync that has begun hangs for its whole time, also after its fault.
+            // An fsync that has started hangs for its full delay, even after the fault ends.
             let hangs = fault == hanging_syncs(target, length_ms);
             let for_ms = if hangs { length_ms.min(unit_ms) } else { length_ms };
             all.aftermath_ms += if hangs { length_ms } else { 0 };
@@ -59,7 +62,7 @@ impl ServerPlans {
 }
 
 impl Outages {
-    /// Makes these the faults of a plan.
+    /// Replaces the plan's faults with these outages.
     pub(super) fn replace_faults(self, plan: &mut RunSpec) {
         plan.faults.clear();
         plan.config.recovery_ms = (plan.config.recovery_ms + self.aftermath_ms).min(WAIT_MS_MAX);
@@ -69,7 +72,7 @@ impl Outages {
     }
 }
 
-/// Lists the ways in which a server can be away for a time.
+/// Lists the faults that make a server temporarily unavailable.
 fn outages_of(target: Target, length_ms: u64) -> [Disturbance; 5] {
     [
         PartitionFault::Isolate { target, clients: ClientSide::Follow }.into(),
@@ -80,7 +83,7 @@ fn outages_of(target: Target, length_ms: u64) -> [Disturbance; 5] {
     ]
 }
 
-/// Returns a fault whose syncs take so long, or as long as leaves the servers half of the longest time for their recovery.
+/// Returns a fault that delays fsyncs by `length_ms`, capped at half of the maximum recovery time.
 fn hanging_syncs(target: Target, length_ms: u64) -> Disturbance {
     DiskFault::SlowSync { target, sync_ms: length_ms.min(WAIT_MS_MAX / 2) }.into()
 }

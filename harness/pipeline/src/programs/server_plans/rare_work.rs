@@ -1,7 +1,8 @@
-//! Draws faults inside the rare work of a server: its maintenance, its recovery from a crash, and what it begins by itself.
+//! The crash-point seed profile, which injects faults during infrequent server activity: maintenance, crash recovery
+//! and background tasks.
 //!
-//! Such work takes milliseconds, so a fault at a random time does not meet it. Each round gives a server an occasion for it, and
-//! waits for one of its rare calls.
+//! Such activity takes milliseconds, so a randomly timed fault would miss it. Each round provokes the activity on a
+//! server and waits for one of its crash points.
 
 use squall_engine::nemesis::{
     AFTER_RARE_CALL, BEFORE_RARE_CALL, Cue, DiskFault, DiskLoss, Disturbance, ProcessFault, ServerFault,
@@ -13,24 +14,26 @@ use squall_workloads::decide::Draw;
 use super::survey::Occasion;
 use super::{ServerPlans, add_fault, is_selected};
 
-/// The share of the faults that wait for a call of a certain kind. The others may meet calls that the survey has not seen.
+/// The fraction of faults that wait for a specific kind of syscall. The rest can hit crash points that the survey run
+/// missed.
 const BY_KIND_PPM: u32 = 600_000;
 
-/// The number of rounds of a run. They follow a time without faults, which is half as long as one of them.
+/// The number of rounds per run. They follow a fault-free period of half a round.
 const ROUNDS: u64 = 3;
 /// The shortest round, in milliseconds.
 const ROUND_MS_MIN: u64 = 100;
-/// The numbers of the calls at which a fault begins. Most work has few such calls, and a defragmentation of etcd has about ten.
+/// Upper bounds on which crash point in sequence triggers the fault. Most activities have few; an etcd defragmentation
+/// has about ten.
 const NTH_MAX: [u64; 3] = [3, 6, 12];
-/// The share of the rounds that run maintenance if there is any, and the share of the others that restart a server, in parts per
-/// million.
+/// The fraction of rounds that run a maintenance task, if there is one, and the fraction of other rounds that restart a
+/// server, in parts per million.
 const MAINTENANCE_PPM: u32 = 800_000;
 const RESTART_PPM: u32 = 750_000;
-/// The share of the rounds whose fault comes when the work is over, and clients have built on it.
+/// The fraction of rounds whose fault fires after the activity has finished and clients have written more data.
 const AFTERWARDS_PPM: u32 = 200_000;
 
 impl ServerPlans {
-    /// Adds the rounds of a run. `tasks` are the commands of maintenance that it may use.
+    /// Adds the crash-point rounds to a plan. `tasks` lists the available maintenance commands.
     pub(super) fn add_rare_work(
         &self,
         plan: &mut RunSpec,
@@ -47,7 +50,7 @@ impl ServerPlans {
         for round in 0..ROUNDS {
             let (at_ms, target) = (round_ms / 2 + round * round_ms, self.any_server(draw));
             let restart = crash(target, *draw.pick(&[DiskLoss::Nothing, DiskLoss::Unsynced]));
-            // The first round has an occasion, so that something happens in every run.
+            // The first round always provokes some activity, so that every run exercises something.
             let is_first = round == 0;
             let mut occasion = None;
             if !tasks.is_empty() && (is_first || draw.chance(MAINTENANCE_PPM)) {
@@ -78,7 +81,7 @@ pub(super) fn crash(target: Target, loss: DiskLoss) -> Disturbance {
     ProcessFault::Crash { target, loss }.into()
 }
 
-/// Draws a fault of the server that makes a rare call. Returns `None` if no such fault is selected.
+/// Picks a random fault for the server that reaches a crash point. Returns `None` if no suitable fault is selected.
 pub(super) fn draw_fault_at_call(settings: &SeedSettings, draw: &mut Draw) -> Option<(Cue, Disturbance)> {
     let target = Target::Actor;
     let mut choices = vec![

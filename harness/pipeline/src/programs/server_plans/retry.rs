@@ -1,8 +1,8 @@
-//! Draws the seeds in which maintenance meets a disk error, and the operator tries again.
+//! The retry seed profile, in which a maintenance task hits a disk error and the operator retries it.
 //!
-//! A first run of the task stores the setup of the servers, so that the failing one has only the data of clients. The last one may
-//! succeed although that one has left damage. Clients are silent meanwhile, because their writes would go to the same pages,
-//! and repair them by chance. The fault ends with a power loss, like every error of a disk.
+//! A first run of the task persists the servers' initial state, so the failing run handles only client data. The retry
+//! may succeed even though the failed run left corruption. Clients stay idle meanwhile, because their writes would go
+//! to the same pages and could repair them by accident. Like every disk error, the fault ends with a power loss.
 
 use squall_engine::nemesis::{Cue, DiskFault, Disturbance, SYNC_BEGUN, ServerFault};
 use squall_engine::trial::{RunSpec, SeedSettings};
@@ -11,17 +11,17 @@ use squall_workloads::decide::Draw;
 use super::survey::Occasion;
 use super::{ServerPlans, add_fault, is_selected, scripts};
 
-/// The time in which clients work, the time that they get to finish, and the time of an attempt, in milliseconds.
+/// The durations of the client workload, the wait for clients to finish, and one maintenance attempt, in milliseconds.
 const WORK_MS: u64 = 1_000;
 const FINISH_MS: u64 = 1_000;
 const ATTEMPT_MS: u64 = 600;
-/// The most operations of a client.
+/// The maximum number of operations per client.
 const STEPS_MAX: usize = 20;
-/// The number of first syncs of a task among which the failing one is drawn.
+/// The failing fsync is chosen from this many of the task's first fsyncs.
 const SYNCS_MAX: u32 = 12;
 
 impl ServerPlans {
-    /// Returns the plan of such a seed; `None` without a task of maintenance that syncs files.
+    /// Returns a retry plan, or `None` if no maintenance task fsyncs files.
     pub(super) fn retry_plan(&self, settings: &SeedSettings, seed: u64, draw: &mut Draw) -> Option<RunSpec> {
         let target = self.any_server(draw);
         let error = Disturbance::from(DiskFault::FailedSync { target });

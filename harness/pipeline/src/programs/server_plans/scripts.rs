@@ -1,12 +1,12 @@
-//! Changes to the operations of a plan: bursts, keys that are written once, and long pauses.
+//! Transforms a plan's client scripts to use bursts, write-once keys or long pauses.
 
 use serde_json::json;
 use squall_engine::trial::RunSpec;
 
-/// The number of keys of a plan whose writes each get a key of their own. A slot has a new key every second.
+/// The number of key slots in a plan where every write uses a fresh key. Each slot gets a new key every second.
 pub(in crate::programs) const WRITE_ONCE_KEYS: u32 = 64;
 
-/// Lets every client issue its operations in bursts, which begin at about the same times for all.
+/// Groups each client's operations into bursts that start at about the same time on all clients.
 pub(super) fn gather_in_bursts(plan: &mut RunSpec, length: usize) {
     let steps = || plan.script.iter().flat_map(|script| &script.steps);
     let all_ms: usize = steps().map(|step| step.pause_ms as usize).sum();
@@ -16,7 +16,8 @@ pub(super) fn gather_in_bursts(plan: &mut RunSpec, length: usize) {
     }
 }
 
-/// Moves the writes to keys of their own. No later write then hides that one is lost. Compare-and-sets and reads stay on few keys.
+/// Gives each write its own key, so that a later write cannot mask its loss. Compare-and-sets and reads stay on a few
+/// shared keys.
 pub(super) fn write_once(plan: &mut RunSpec) {
     let (shared, clients) = (plan.config.keys, plan.config.clients);
     for (client, script) in (0..).zip(&mut plan.script) {
@@ -27,11 +28,11 @@ pub(super) fn write_once(plan: &mut RunSpec) {
     }
     plan.config.keys = WRITE_ONCE_KEYS;
     plan.config.workload_settings.write_once_from = Some(shared);
-    // Such a plan tests durability, and keeps its writes apart on purpose.
+    // This plan tests durability and deliberately avoids conflicting writes.
     plan.minima.iter_mut().for_each(|minima| minima.concurrent_percent = 0);
 }
 
-/// Keeps at most so many operations of each client, and spreads them over the whole run.
+/// Truncates each client's script to `steps_max` operations and spreads them over the whole run.
 pub(super) fn spread(plan: &mut RunSpec, steps_max: usize) {
     for script in &mut plan.script {
         script.steps.truncate(steps_max);

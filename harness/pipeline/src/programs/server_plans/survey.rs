@@ -1,7 +1,7 @@
-//! Finds the rare calls of the servers in one run: those of the first boot, of a restart, and of each task of maintenance.
+//! Discovers the servers' crash points in a survey run that covers the first boot, a restart and each maintenance task.
 //!
-//! Seeds then aim at calls by their kinds, so that one deep inside a recovery has the same chance as the first. The run is the same for
-//! every seed, and is made when one first needs it.
+//! Seeds then target crash points by kind, so one deep inside recovery is as likely to be hit as the first. The survey
+//! run is the same for every seed and is performed lazily.
 
 use std::collections::BTreeMap;
 
@@ -19,15 +19,16 @@ use super::{LEAN_CALM_MS, ServerPlans, add_fault, scripts};
 /// The time for which the server is down, and the time for each task, in milliseconds.
 const DOWN_MS: u64 = 1_000;
 const TASK_MS: u64 = 1_000;
-/// The number of operations of a client.
+/// The number of operations per client.
 const STEPS: usize = 20;
-/// The weight of a call that was seen once. One that renames or removes has three times as much, because it cannot be taken back.
+/// The sampling weight of a crash point that was seen once. Renames and removals count triple, because they are
+/// irreversible.
 const WEIGHT: u64 = 8;
 
-/// The work during which a call was seen.
+/// The server activity during which a crash point was observed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Occasion {
-    // These are keys in JSON, beside the names of tasks.
+    // These names are used as JSON keys alongside the task names.
     #[serde(rename = "(boot)")]
     Boot,
     #[serde(rename = "(restart)")]
@@ -36,12 +37,12 @@ pub(super) enum Occasion {
     Task(String),
 }
 
-/// The things that the run has shown.
+/// The results of the survey run.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::programs) struct Survey {
-    /// The time in which the cluster has formed, in milliseconds.
+    /// How long the cluster took to form, in milliseconds.
     pub(super) boot_ms: u64,
-    /// The calls of each occasion by their kinds. It is empty if the cluster has not formed.
+    /// The crash points of each activity, by kind. Empty if the cluster never formed.
     calls: BTreeMap<Occasion, BTreeMap<String, Seen>>,
 }
 
@@ -52,7 +53,8 @@ struct Seen {
 }
 
 impl Survey {
-    /// Reads the calls of a server. `occasions` has the time at which each one after the boot begins, in milliseconds.
+    /// Collects one server's crash points. `occasions` lists the start time of each activity after boot, in
+    /// milliseconds.
     fn of(outcome: &RunResult, server: u32, occasions: &[(u64, Occasion)]) -> Self {
         let Some((_, formed_us)) = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos) else {
             return Self::default();
@@ -71,14 +73,14 @@ impl Survey {
         survey
     }
 
-    /// Returns the number of rare syncs of an occasion.
+    /// Returns how many of an activity's crash points are fsyncs.
     pub(super) fn syncs(&self, occasion: &Occasion) -> u32 {
         let kinds = self.calls.get(occasion).into_iter().flat_map(BTreeMap::values);
         kinds.filter(|seen| seen.act == DiskAct::Sync).map(|seen| seen.count).sum()
     }
 
-    /// Draws one of the calls of an occasion, the rare ones more often. The cue keeps the server and the moment of `any`, which
-    /// waits for a call of any kind. Returns `None` if the occasion has no calls.
+    /// Returns a trigger for a random crash point of an activity, favoring rarer ones. The server and trigger phase are
+    /// copied from the wildcard trigger `any`. Returns `None` if the activity has no crash points.
     pub(super) fn aim(&self, occasion: &Occasion, any: &Cue, draw: &mut Draw) -> Option<Cue> {
         let weight = |seen: &Seen| {
             let is_final = matches!(seen.act, DiskAct::Rename { .. } | DiskAct::Remove);
@@ -102,7 +104,8 @@ impl ServerPlans {
         self.survey.get_or_init(|| {
             let (server, failover_ms) = (self.servers - 1, self.capped_failover_ms(settings));
             let target = Target::Server(server);
-            // The restart comes last. A slow recovery would run into the tasks, and its calls would count as theirs.
+            // Restart last. Otherwise a slow recovery would overlap the tasks, and its syscalls would be attributed to
+            // them.
             let (mut occasions, mut crash_ms) = (Vec::new(), LEAN_CALM_MS);
             for task in &self.tasks {
                 occasions.push((crash_ms, Occasion::Task(task.clone())));
@@ -128,7 +131,7 @@ impl ServerPlans {
                     );
                 }
             }
-            // Programs report their rare calls only if a fault waits for one. No call has this kind.
+            // Programs report crash points only while a fault is waiting for one, so add a trigger that never matches.
             let never = Cue {
                 event: CueEvent::Call { call: "^$".into(), after: true },
                 ..Cue::first(AFTER_RARE_CALL)

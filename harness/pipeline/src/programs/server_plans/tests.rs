@@ -1,4 +1,4 @@
-//! The kinds of seeds, with the built-in cluster in the place of servers.
+//! Tests of the seed profiles, with the built-in cluster standing in for real servers.
 
 use std::sync::Mutex;
 
@@ -8,7 +8,7 @@ use squall_engine::trial::{OpenSizes, RunSettings, SystemMode};
 use super::*;
 use crate::experiment::{Experiment, ExperimentConfig};
 
-/// The built-in cluster in the place of servers. It keeps the settings of the runs that measure it.
+/// The built-in cluster as a stand-in for servers. Records the settings of each calibration run.
 #[derive(Debug)]
 struct Measured(Experiment, Mutex<Vec<RunSettings>>);
 
@@ -90,7 +90,7 @@ fn servers(usual: Arc<dyn Runner>, failover: Failover) -> ServerPlans {
     }
 }
 
-/// Servers that are never run.
+/// A stub that generates plans but never runs them.
 #[derive(Debug)]
 struct Planned;
 
@@ -114,7 +114,7 @@ impl Runner for Planned {
 
 const OPEN: OpenSizes = OpenSizes { clients: true, duration: true };
 
-/// Returns the plans of a hundred seeds, each of which can run.
+/// Generates and validates the plans of 100 seeds.
 fn plans(nodes: u32, failover_ms: u64, selection: &str, open: OpenSizes) -> Vec<RunSpec> {
     let config =
         RunSettings { mode: SystemMode::Servers, nodes, recovery_ms: 10_000, ..RunSettings::default() };

@@ -9,7 +9,7 @@ use squall_engine::trial::run_summary::pluralize;
 use super::unknown_seeds;
 use super::{command, confidence_words, fault_words, seed_list};
 
-/// The largest number of annotations. GitHub shows no more per step.
+/// The maximum number of annotations that GitHub shows per step.
 const ANNOTATIONS_MAX: usize = 10;
 
 /// Returns one workflow command per cause of failure. GitHub shows them as annotations.
@@ -17,7 +17,7 @@ pub fn annotations(summary: &SoakSummary) -> String {
     annotations_for(&Invocation::default(), summary)
 }
 
-/// Does the same as [`annotations`], with the commands of this invocation.
+/// Like [`annotations`], but builds replay commands with `invocation`.
 pub fn annotations_for(invocation: &Invocation, summary: &SoakSummary) -> String {
     let mut text = String::new();
     for group in summary.groups.iter().take(ANNOTATIONS_MAX) {
@@ -54,12 +54,12 @@ fn escape_property(text: &str) -> String {
     escape_message(text).replace(':', "%3A").replace(',', "%2C")
 }
 
-/// Returns the summary of a soak in Markdown, which GitHub shows on the page of the workflow.
+/// Formats the soak summary as Markdown for the GitHub workflow run page.
 pub fn step_summary(summary: &SoakSummary) -> String {
     step_summary_for(&Invocation::default(), summary)
 }
 
-/// Does the same as [`step_summary`], with the commands of this invocation.
+/// Like [`step_summary`], but builds replay commands with `invocation`.
 pub fn step_summary_for(invocation: &Invocation, summary: &SoakSummary) -> String {
     let mut text = format!(
         "### squall soak: {} ({} seeds, {} simulated hours)\n\n",
@@ -114,7 +114,7 @@ pub fn step_summary_for(invocation: &Invocation, summary: &SoakSummary) -> Strin
     text
 }
 
-/// Replaces the characters that would end a row of a table, or that a terminal would execute.
+/// Replaces line breaks, which would end a table row, and terminal control characters.
 fn on_one_line(text: &str) -> String {
     let plain = |letter: char| match letter {
         '\n' | '\r' | '\t' => ' ',
@@ -124,7 +124,7 @@ fn on_one_line(text: &str) -> String {
     text.chars().map(plain).collect()
 }
 
-/// Escapes a text for a cell of a Markdown table, so that it has no markup, no image and no link.
+/// Escapes a string for a Markdown table cell, so that it cannot produce markup, images or links.
 fn escape_cell(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in on_one_line(text).chars() {
@@ -138,7 +138,7 @@ fn escape_cell(text: &str) -> String {
     escaped.replace("://", "\\://").replace("www.", "www\\.")
 }
 
-/// Formats a command as code in a cell of a Markdown table. Code is shown as it is; only the table has an escape.
+/// Formats a command as inline code in a Markdown table cell. Only the `|` character needs escaping.
 fn code_cell(command: &str) -> String {
     let longest = command.split(|letter| letter != '`').map(str::len).max().unwrap_or(0);
     let (fence, space) = ("`".repeat(longest + 1), if longest > 0 { " " } else { "" });

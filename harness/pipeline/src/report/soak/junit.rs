@@ -1,7 +1,8 @@
-//! Formats a soak as JUnit XML: a suite per mode, with a case per workload and one per cause of failure, and a suite for the soak.
+//! Formats a soak as JUnit XML. Each mode is a suite with one test case per workload and per failure cause. One more
+//! suite covers the soak as a whole.
 //!
-//! A case fails or has an error whenever the exit code is not 0. Names hold no numbers, because reporters track cases by name.
-//! Seeds are counted, not listed, because test reporters cannot show a million cases.
+//! Whenever the exit code is nonzero, at least one test case has a failure or error. Names contain no counts, because
+//! reporters track cases by name. Seeds are counted rather than listed, because reporters cannot show a million cases.
 
 use std::fmt::Write as _;
 
@@ -16,10 +17,10 @@ use super::{command, seed_list};
 
 const END: &str = "</testsuites>\n";
 
-/// A case with its name and its result.
+/// A JUnit test case: its name and result.
 struct Case(String, CaseResult);
 
-/// The result of a case, with its message.
+/// The result of a JUnit test case, with its message.
 enum CaseResult {
     Passed,
     Skipped(String),
@@ -38,7 +39,7 @@ pub fn junit(summary: &SoakSummary) -> String {
     junit_for(&Invocation::default(), summary)
 }
 
-/// Does the same as [`junit`], with the commands of this invocation.
+/// Like [`junit`], but builds replay commands with `invocation`.
 pub fn junit_for(invocation: &Invocation, summary: &SoakSummary) -> String {
     let mut modes: Vec<&str> = summary.configurations.iter().map(|line| line.mode.as_str()).collect();
     modes.dedup();
@@ -61,7 +62,7 @@ pub fn junit_for(invocation: &Invocation, summary: &SoakSummary) -> String {
     xml + &suite("soak", &soak_cases(summary), &results) + END
 }
 
-/// Adds the error by which a soak has ended to its `junit.xml`.
+/// Appends the error that aborted a soak to its `junit.xml`.
 pub fn junit_with_error(xml: &str, message: &str) -> String {
     let case = Case("runs to its end".into(), CaseResult::Error(message.into()));
     xml.trim_end_matches(END).to_owned() + &suite("command", &[case], message) + END
@@ -72,9 +73,9 @@ fn workload_case(line: &ConfigurationLine, summary: &SoakSummary) -> Case {
     let result = if verdicts.unknown > 0 {
         CaseResult::Error(unknown_seeds(verdicts.unknown, summary))
     } else if verdicts.invalid > 0 {
-        CaseResult::Skipped(format!("{verdicts}; each cause has a case of its own"))
+        CaseResult::Skipped(format!("{verdicts}; each cause has its own test case"))
     } else if verdicts.valid == 0 {
-        CaseResult::Skipped("too little happened to judge".into())
+        CaseResult::Skipped("too little happened to check".into())
     } else {
         CaseResult::Passed
     };
@@ -94,7 +95,7 @@ fn cause_case(invocation: &Invocation, group: &FailureGroup) -> Case {
     )
 }
 
-/// Returns the cases that concern all seeds together.
+/// Returns the test cases that apply to the soak as a whole.
 fn soak_cases(summary: &SoakSummary) -> Vec<Case> {
     let determinism = match &summary.not_deterministic[..] {
         [] => CaseResult::Passed,
@@ -104,7 +105,7 @@ fn soak_cases(summary: &SoakSummary) -> Vec<Case> {
         ),
     };
     let activity = match summary.verdict {
-        Verdict::Vacuous => CaseResult::Error(format!("too little happened to judge: {}", summary.verdicts)),
+        Verdict::Vacuous => CaseResult::Error(format!("too little happened to check: {}", summary.verdicts)),
         _ => CaseResult::Passed,
     };
     let assertion = |(name, missing): (&str, &str)| {
@@ -159,7 +160,7 @@ fn seconds(ms: u64) -> String {
     format!("{}.{:03}", ms / 1_000, ms % 1_000)
 }
 
-/// Escapes a text for XML. Characters that XML cannot hold become U+FFFD.
+/// Escapes a string for XML. Characters that are invalid in XML become U+FFFD.
 fn escaped(text: &str) -> String {
     let mut xml = String::with_capacity(text.len());
     for character in text.chars() {

@@ -1,7 +1,7 @@
 //! Formats the summary of a soak for browsers and for continuous integration.
 //!
-//! [`index`] returns an HTML page, [`junit()`] the file for test reporters, and [`annotations`] and [`step_summary`] the texts
-//! for GitHub Actions. All of them are pure functions of the summary.
+//! [`index`] returns an HTML page, [`junit()`] returns JUnit XML, and [`annotations`] and [`step_summary`] return
+//! GitHub Actions output. All are pure functions of the summary.
 
 mod github;
 mod junit;
@@ -48,8 +48,8 @@ pub fn two_digits(number: f64) -> String {
     format!("{number:.digits$}")
 }
 
-/// Returns the command that replays the smallest failure of a group, or that runs its first seed if none is stored. The dots stand for
-/// the flags of the soak.
+/// Returns the command that replays a group's smallest failure or, if none is stored, runs its first seed. An ellipsis
+/// is a placeholder for the soak's flags.
 fn command(invocation: &Invocation, group: &FailureGroup) -> String {
     match (&group.example, group.first_seeds.first()) {
         (Some(example), _) => {
@@ -64,9 +64,9 @@ fn command(invocation: &Invocation, group: &FailureGroup) -> String {
 #[cfg(test)]
 mod tests;
 
-/// Says that so many seeds of a soak have no verdict, and why.
+/// Formats a message that `count` seeds have an unknown verdict, and why.
 fn unknown_seeds(count: u64, summary: &SoakSummary) -> String {
     let common = summary.common_remarks.first().filter(|_| summary.verdicts.unknown == summary.seeds);
-    let reason = common.map_or("the notes of each in seeds.jsonl name the cause", String::as_str);
+    let reason = common.map_or("see each seed's notes in seeds.jsonl for the cause", String::as_str);
     format!("{}: {reason}", pluralize(count, "unknown seed"))
 }

@@ -1,7 +1,7 @@
-//! Renders the HTML page of a soak, in the style of the report of a run.
+//! Renders a soak's HTML page, in the same style as a run report.
 //!
-//! The page has no scripts. Its content security policy admits only the embedded style, and the template escapes all values.
-//! Links are relative to the directory of the soak.
+//! The page has no scripts. Its content security policy allows only the embedded style, and the template escapes all
+//! values. Links are relative to the soak directory.
 
 use askama::Template;
 use squall_checker::Verdict;
@@ -16,7 +16,7 @@ use squall_engine::trial::run_summary::pluralize;
 
 use super::{command, confidence_words, fault_words, seed_list, two_digits};
 
-/// The style sheet that the pages of soaks and of planted bugs have in addition to [`STYLE`].
+/// The stylesheet that the soak and planted bug pages add to [`STYLE`].
 pub(in crate::report) const SOAK_STYLE: &str = include_str!("../page/soak.css");
 
 #[derive(Template)]
@@ -31,15 +31,15 @@ struct SoakPage<'a> {
     facts: Vec<(&'static str, String)>,
     configurations: Vec<Vec<String>>,
     groups: Vec<FailureRow<'a>>,
-    /// The name of each family of faults, the number of its faults, and the share of effective ones in percent.
+    /// For each fault family: its name, its fault counts, and the percentage of faults that had an effect.
     families: Vec<(&'a str, FaultCounts, u64)>,
     coverage: Vec<CoverageSection>,
     not_deterministic: Vec<String>,
-    /// The assertions that no seed has met, each with what is missing.
+    /// The assertions that no seed met, each with the reason.
     unmet: Vec<(&'a str, &'a str)>,
 }
 
-/// A group of failures, with the texts that the page shows for it.
+/// A failure group, formatted for display.
 struct FailureRow<'a> {
     group: &'a FailureGroup,
     faults: String,
@@ -49,7 +49,7 @@ struct FailureRow<'a> {
     command: String,
 }
 
-/// The coverage table of one mode, with the texts that the page shows around it.
+/// One mode's coverage table, formatted for display.
 struct CoverageSection {
     mode: &'static str,
     headline: String,
@@ -64,7 +64,7 @@ pub fn index(summary: &SoakSummary) -> String {
     index_for(&Invocation::default(), summary)
 }
 
-/// Does the same as [`index`], with the commands of this invocation.
+/// Like [`index`], but builds replay commands with `invocation`.
 pub fn index_for(invocation: &Invocation, summary: &SoakSummary) -> String {
     let style = [STYLE, SOAK_STYLE].concat();
     let page = SoakPage {
@@ -99,7 +99,7 @@ fn headline(summary: &SoakSummary) -> String {
             format!("The checker could not decide {} of {} seeds", verdicts.unknown, summary.seeds)
         }
         Verdict::Vacuous => {
-            format!("Too little happened in {} of {} seeds to judge them", verdicts.vacuous, summary.seeds)
+            format!("Too little happened in {} of {} seeds to check them", verdicts.vacuous, summary.seeds)
         }
     }
 }
@@ -129,7 +129,7 @@ fn facts(summary: &SoakSummary) -> Vec<(&'static str, String)> {
     let family = |(name, line): (&String, &RecoveryLine)| format!("{name} {}", recovery(line.full_ms));
     let families: Vec<String> = summary.recovery.iter().map(family).collect();
     if !families.is_empty() {
-        facts.push(("recovery by family of faults (median / p95 / max)", families.join("; ")));
+        facts.push(("recovery by fault family (median / p95 / max)", families.join("; ")));
     }
     facts
 }

@@ -1,4 +1,4 @@
-//! Tests of the texts for people and test reporters. Markup in the messages of a run must stay text.
+//! Tests of the HTML, GitHub and JUnit output. Markup in a run's messages must be escaped.
 
 use std::collections::BTreeMap;
 
@@ -100,7 +100,7 @@ fn coverage() -> CoverageTable {
     table
 }
 
-/// Counts the occurrences of a text.
+/// Counts the occurrences of a substring.
 fn occurrences(text: &str, of: &str) -> usize {
     text.matches(of).count()
 }

@@ -1,5 +1,5 @@
-//! The facts around the crash or the error of a disk that comes before a failure: its trigger, and what its server did last.
-//! A disk that has hung is such a fact too.
+//! Adds context about the crash or disk error that preceded a failure: its trigger, the server's last actions, and any
+//! hung fsync.
 
 use std::cmp::Reverse;
 
@@ -13,20 +13,21 @@ use crate::story::cause::Cause;
 use crate::story::words::duration;
 use crate::story::{fault_in_words, logs};
 
-/// The time before a crash from which the acts of its server are shown, in microseconds.
+/// How far back before a crash the server's actions are shown, in microseconds.
 const RECENT_US: u64 = 1_000_000;
-/// The most crashes that are shown with what came before them.
+/// The maximum number of crashes shown with their preceding events.
 const BLOWS_MAX: usize = 4;
-/// The most crashes and partitions that are shown by themselves.
+/// The maximum number of crashes and partitions shown without context.
 const OUTAGES_MAX: usize = 4;
-/// The shortest sync that is worth a step by its length alone, in microseconds.
+/// The minimum duration for an fsync to be reported as hung, in microseconds.
 pub(super) const HANGING_US: u64 = 500_000;
-/// The most calls that are shown.
+/// The maximum number of syscalls shown before a crash.
 const CALLS_MAX: usize = 2;
-/// The time by which the record of a fault follows the crash that it causes, in microseconds.
+/// The delay between a crash and the recorded start of the fault that caused it, in microseconds.
 pub(super) const STEP_US: u64 = 1_000;
 
-/// Returns the crashes and the errors of a server's disk that belong to a failure: those since its writes, or else the last.
+/// Returns the server's crashes and disk errors that are relevant to a failure: those since the affected writes, or
+/// else the latest one.
 fn blows<'a>(failure: &Failure<'a>, server: &str, until_us: u64) -> Vec<&'a ServerEvent> {
     let is_blow = |event: &&ServerEvent| {
         name(failure.run, event) == server
@@ -36,23 +37,23 @@ fn blows<'a>(failure: &Failure<'a>, server: &str, until_us: u64) -> Vec<&'a Serv
     let written_us = failure.writes.iter().map(|write| write.invoked_us).min();
     let Some(written_us) = written_us.filter(|_| last.time_us < until_us) else { return vec![last] };
     let mut since: Vec<_> = events(failure.run, (written_us, until_us)).filter(is_blow).collect();
-    // The steps of an error have the crash that follows it.
+    // The steps for a disk error already include the crash that follows it.
     since.dedup_by(|_, earlier| !earlier.what.is_crash());
-    // Without a proof, nothing says which of them has done the harm.
+    // Without a counterfactual run, it is unknown which fault is responsible.
     since.truncate(if failure.run.outcome.proof.is_some() { 1 } else { BLOWS_MAX });
     since
 }
 
-/// A server has ended by itself after a crash or an error of its disk. The steps then show what that has taken.
+/// Detects a server that exited on its own after a crash or disk error. The explanation steps then show the lost data.
 pub(super) fn exit_after_fault(failure: &Failure<'_>) -> Option<Cause> {
     let (server, exit_us) = (failure.server()?, failure.at_us());
     let blow = blows(failure, server, exit_us).pop()?;
-    let what = if blow.what.is_crash() { "a crash" } else { "an error of its disk" };
-    let text = format!("{server} ended {} after {what}", duration((exit_us - blow.time_us).max(1_000)));
+    let what = if blow.what.is_crash() { "a crash" } else { "a disk error" };
+    let text = format!("{server} exited {} after {what}", duration((exit_us - blow.time_us).max(1_000)));
     Some(Cause::new(server.into(), text, blow.time_us))
 }
 
-/// Adds the facts about the server of a failure to its explanation. `until_us` is the time of the cause.
+/// Adds context about the failing server to an explanation. `until_us` is the time of the cause.
 pub(in crate::story) fn add_facts(story: &mut Story, failure: &Failure<'_>, until_us: u64) {
     add_outages(story, failure);
     if let Some(server) = story.party.clone().or(failure.server().map(str::to_owned)) {
@@ -63,11 +64,12 @@ pub(in crate::story) fn add_facts(story: &mut Story, failure: &Failure<'_>, unti
     add_hanging_sync(story, failure);
     add_line_of_answer(story, failure);
     if let Some(server) = failure.server().filter(|_| failure.is_exit()) {
-        story.steps.push(StoryStep { at_us: failure.at_us(), text: format!("{server} ends") });
+        story.steps.push(StoryStep { at_us: failure.at_us(), text: format!("{server} exits") });
     }
 }
 
-/// Adds the crashes and partitions during the steps of an explanation or, for a hang, before them. A proved loss or stall needs none.
+/// Adds the crashes and partitions that overlap the explanation's steps or, for a hang, precede them. Skipped if data
+/// loss or a stall is the confirmed cause.
 fn add_outages(story: &mut Story, failure: &Failure<'_>) {
     let outcome = failure.run.outcome;
     let is_local = matches!(outcome.proof, Some(Undoing::Loss { .. } | Undoing::Stall { .. }));
@@ -84,7 +86,7 @@ fn add_outages(story: &mut Story, failure: &Failure<'_>) {
     }
 }
 
-/// Adds what a server has logged last while it made its wrong answer, if no cause is proved.
+/// If no cause is confirmed, adds the last line that the server logged while producing the incorrect response.
 fn add_line_of_answer(story: &mut Story, failure: &Failure<'_>) {
     let Some(reader) =
         failure.reader.filter(|_| failure.missed.is_some() && failure.run.outcome.proof.is_none())
@@ -99,7 +101,7 @@ fn add_line_of_answer(story: &mut Story, failure: &Failure<'_>) {
     }
 }
 
-/// Adds the first sync that has hung during the steps of an explanation. Its fault may have ended long before them.
+/// Adds the first hung fsync that overlaps the explanation's steps. The fault behind it may have ended much earlier.
 fn add_hanging_sync(story: &mut Story, failure: &Failure<'_>) {
     let Some(from_us) = story.steps.first().map(|step| step.at_us) else { return };
     let hanging = events(failure.run, (0, failure.at_us())).find_map(|event| {
@@ -114,11 +116,11 @@ fn add_hanging_sync(story: &mut Story, failure: &Failure<'_>) {
     insert(story, event.time_us, format!("{server}: {wait}"));
     let is_crash = |other: &ServerEvent| other.server == event.server && other.what.is_crash();
     if end_us <= failure.at_us() && !events(failure.run, (event.time_us, end_us)).any(is_crash) {
-        insert(story, end_us, format!("that fsync of {server} ends, after {}", duration(length_us)));
+        insert(story, end_us, format!("that fsync on {server} completes after {}", duration(length_us)));
     }
 }
 
-/// Adds to an explanation what has struck a server, and what that server did last before it.
+/// Adds the fault that hit a server, and the server's last actions before it, to an explanation.
 fn add_last_acts(story: &mut Story, failure: &Failure<'_>, blow: &ServerEvent) {
     let (outcome, server) = (failure.run.outcome, name(failure.run, blow).to_owned());
     let from_us = blow.time_us.saturating_sub(RECENT_US);
@@ -132,7 +134,7 @@ fn add_last_acts(story: &mut Story, failure: &Failure<'_>, blow: &ServerEvent) {
     let maintenance = faults.clone().rfind(|fault| is_maintenance(fault));
     let last = faults.rfind(|fault| !is_maintenance(fault));
     let is_at_call = last.is_some_and(|fault| fault.cue.as_ref().is_some_and(CueEvent::is_rare_call));
-    // Each step becomes the first of its millisecond, so the latest one is added first.
+    // `insert` puts a step first within its millisecond, so add steps in reverse order.
     if let Happening::DiskError(error) = &blow.what {
         let mut later = events(failure.run, (blow.time_us, failure.at_us()));
         if let Some(crash) = later.find(|event| event.server == blow.server && event.what.is_crash()) {
@@ -151,9 +153,9 @@ fn add_last_acts(story: &mut Story, failure: &Failure<'_>, blow: &ServerEvent) {
     }
     let mut calls: Vec<_> =
         recent.iter().rev().filter_map(|event| Some((event, call(event, &server, is_at_call)?))).collect();
-    // A machine reports the waits of a millisecond first, but a thread has made its other calls before it waits.
+    // Within a millisecond, waits are reported first, although a thread makes its other syscalls before it waits.
     calls.sort_by_key(|(event, _)| Reverse((event.time_us, matches!(event.what, Happening::Wait(_)))));
-    // The end of a call stands for its beginning, too.
+    // If a syscall's return is shown, omit its entry.
     calls.dedup_by(|(earlier, _), (later, _)| match (&earlier.what, &later.what) {
         (Happening::RareCall(begun), Happening::RareCall(ended)) => {
             ended.has_returned && (&begun.act, &begun.file) == (&ended.act, &ended.file)
@@ -170,7 +172,8 @@ fn add_last_acts(story: &mut Story, failure: &Failure<'_>, blow: &ServerEvent) {
     }
 }
 
-/// Returns the time at which an explanation shows a loss. A power loss comes at the end of a step, and its fault has the next time.
+/// Returns the time at which an explanation shows lost data. Power fails at the end of a simulation step, but the fault
+/// is timestamped with the next step.
 pub(super) fn shown_us(loss: &ServerEvent) -> u64 {
     loss.time_us + STEP_US
 }
@@ -179,7 +182,8 @@ fn is_maintenance(fault: &FaultEpisode) -> bool {
     matches!(fault.fault, Some(Disturbance::Server(ServerFault::Maintain { .. })))
 }
 
-/// Describes a sync or a rare call. If `is_at_call`, a rare call has triggered the fault, and only such calls count.
+/// Describes an fsync or a crash point. If `is_at_call` is set, a crash point triggered the fault, and only crash
+/// points are described.
 fn call(event: &ServerEvent, server: &str, is_at_call: bool) -> Option<String> {
     match &event.what {
         Happening::RareCall(call) if is_at_call || call.act != DiskAct::Sync && !call.has_returned => {
@@ -192,7 +196,7 @@ fn call(event: &ServerEvent, server: &str, is_at_call: bool) -> Option<String> {
     }
 }
 
-/// Adds a step unless the explanation has it. It becomes the first of its millisecond.
+/// Inserts a step before the others with the same timestamp, unless the explanation already contains it.
 pub(super) fn insert(story: &mut Story, at_us: u64, text: String) {
     let step = StoryStep { at_us, text };
     if !story.steps.contains(&step) {

@@ -1,4 +1,4 @@
-//! The events on the machines of programs, as the rules look them up.
+//! Helpers that the explanation rules use to query server events.
 
 use squall_engine::facts::{Happening, ServerEvent, Wait, WaitReason};
 
@@ -9,9 +9,9 @@ pub(super) fn is_acknowledged(operation: &RecordedOperation) -> bool {
     operation.ending == Ending::Answered && operation.result.is_none() && operation.answer.is_some()
 }
 
-/// Returns true if a text has the key of a write, and its value soon behind it.
+/// Returns true if `text` contains the write's key, closely followed by its value.
 pub(super) fn holds(text: &str, write: &RecordedOperation) -> bool {
-    /// The most bytes between the two.
+    /// The maximum distance between the key and the value, in bytes.
     const DISTANCE_MAX: usize = 60;
     let Some((key, value)) = &write.written else { return false };
     let places = |word: &'_ str| -> Vec<usize> {
@@ -28,7 +28,7 @@ pub(super) fn holds(text: &str, write: &RecordedOperation) -> bool {
         .any(|at| values.iter().any(|own| (at + key.len()..=at + DISTANCE_MAX).contains(own)))
 }
 
-/// Returns the events of servers between two times.
+/// Returns the server events within a time range.
 pub(super) fn events<'a>(
     run: &RecordedRun<'a>,
     (from_us, to_us): (u64, u64),
@@ -36,7 +36,7 @@ pub(super) fn events<'a>(
     run.outcome.node_events.iter().filter(move |event| (from_us..=to_us).contains(&event.time_us))
 }
 
-/// A time for which a thread of a server waits.
+/// An interval during which a server thread is blocked in an fsync or a stall.
 #[derive(Clone, Copy)]
 pub(super) struct Span<'a> {
     pub(super) server: &'a str,
@@ -53,7 +53,7 @@ impl<'a> Span<'a> {
         matches!(self.wait.reason, WaitReason::Stall { .. })
     }
 
-    /// Returns the words for what the thread syncs; `None` for a stall.
+    /// Returns a description of what the thread is fsyncing, or `None` for a stall.
     pub(super) fn synced(self) -> Option<&'a str> {
         match &self.wait.reason {
             WaitReason::Sync { file: Some(file), .. } => Some(file),
@@ -74,7 +74,7 @@ impl<'a> Span<'a> {
     }
 }
 
-/// Returns the waits of a server's threads that begin between two times.
+/// Returns the thread waits on a server that start within a time range.
 pub(super) fn spans<'a>(run: &RecordedRun<'a>, server: &str, times: (u64, u64)) -> Vec<Span<'a>> {
     let span = |event: &'a ServerEvent| {
         let Happening::Wait(wait) = &event.what else { return None };

@@ -1,4 +1,4 @@
-//! A fault as the cause of a failure: a disk error that ends a server, the moment of a crash, or an fsync that hangs.
+//! Rules that attribute a failure to a fault: a fatal disk error, a precisely timed crash or a hung fsync.
 
 use squall_engine::facts::{Happening, ServerEvent};
 use squall_engine::nemesis::{CueEvent, DiskFault, Disturbance, Fault};
@@ -11,28 +11,29 @@ use crate::story::cause::Cause;
 use crate::story::record::Ending;
 use crate::story::words::duration;
 
-/// The time by which a crash is moved away from its call, in milliseconds. Most rare work is over by then.
+/// How long a counterfactual run delays a crash past its crash point, in milliseconds. Most maintenance and recovery
+/// work has finished by then.
 const LATER_MS: u64 = 300;
-/// The most crashes and errors that are tested.
+/// The maximum number of crashes and disk errors to test as suspects.
 const BLOWS_MAX: usize = 2;
 
 /// A fault that may have caused a failure.
 pub(super) struct FaultSuspect {
-    /// The undoing that tests it, and the cause if that passes.
+    /// The counterfactual that tests this suspect, and the cause to report if that run passes.
     pub(super) undoing: Undoing,
     pub(super) cause: Cause,
     /// The time at which the fault began, in milliseconds.
     pub(super) from_ms: u64,
 }
 
-/// Returns these causes in the order in which they are tested. There are none if the record names a mistake: a fault has then only
-/// made that visible.
+/// Returns the suspected faults in the order in which to test them. Returns none if the trace already identifies a bug,
+/// which a fault would merely have exposed.
 pub(super) fn suspects(failure: &Failure<'_>) -> Vec<FaultSuspect> {
     if failure.fact().is_some_and(|fact| !fact.name.is_empty()) {
         return Vec::new();
     }
     let from_us = failure.writes.iter().map(|write| write.invoked_us).min().unwrap_or(0);
-    // The last comes first, because a crash is moved with those that follow it.
+    // Test the latest crash first, because delaying a crash also delays those after it.
     let of_blows = events(failure.run, (from_us, failure.at_us())).rev().filter_map(|event| {
         let server = failure.server().filter(|server| *server == name(failure.run, event))?;
         if event.what.is_crash() {
@@ -54,7 +55,7 @@ impl FaultSuspect {
     }
 }
 
-/// Returns the faults that have struck a server until a time, the last one first.
+/// Returns the faults injected into a server up to `until_us`, latest first.
 fn faults_of<'a>(
     failure: &Failure<'a>,
     server: &str,
@@ -71,7 +72,7 @@ fn of_disk(fault: &FaultEpisode) -> Option<&DiskFault> {
     if let Some(Disturbance::Common(Fault::Disk(fault))) = &fault.fault { Some(fault) } else { None }
 }
 
-/// A server has ended after an error of its disk.
+/// Suspects a disk error if the server exited after it.
 fn fatal_error(failure: &Failure<'_>, server: &str, blow: &ServerEvent) -> Option<FaultSuspect> {
     let Happening::DiskError(error) = &blow.what else { return None };
     let fault = faults_of(failure, server, blow.time_us)
@@ -84,11 +85,11 @@ fn fatal_error(failure: &Failure<'_>, server: &str, blow: &ServerEvent) -> Optio
         return None;
     }
     let later = duration((failure.at_us() - blow.time_us).max(1_000));
-    let text = format!("{server} ended {later} after an error of its disk: {error}");
+    let text = format!("{server} exited {later} after a disk error: {error}");
     Some(FaultSuspect::left_out(fault, Cause::new(server.into(), text, blow.time_us)))
 }
 
-/// The server of the failure has crashed at a rare call.
+/// Suspects the timing of a crash if the failing server crashed at a crash point.
 fn crash_at_call(failure: &Failure<'_>, server: &str, blow: &ServerEvent) -> Option<FaultSuspect> {
     let fault = faults_of(failure, server, blow.time_us + STEP_US).next()?;
     let is_at_call = fault.start_us >= blow.time_us && fault.cue.as_ref().is_some_and(CueEvent::is_rare_call);
@@ -108,7 +109,7 @@ fn crash_at_call(failure: &Failure<'_>, server: &str, blow: &ServerEvent) -> Opt
     })
 }
 
-/// An fsync has hung while the operations of the failure ran.
+/// Suspects an fsync that hung while the violation's operations were running.
 fn hanging_sync(failure: &Failure<'_>) -> Option<FaultSuspect> {
     let (run, failed_us) = (failure.run, failure.at_us());
     let from_us = failure.named.iter().map(|one| one.invoked_us).min()?;
@@ -128,12 +129,12 @@ fn hanging_sync(failure: &Failure<'_>) -> Option<FaultSuspect> {
                 .as_ref()
                 .is_some_and(|answer| answer.server != sync.server && answer.at_us <= sync.end_us())
     });
-    let others = if served.count() > 0 { " while other servers kept answering" } else { "" };
+    let others = if served.count() > 0 { " while other servers kept responding" } else { "" };
     let moment = match failed_us.checked_sub(sync.end_us()) {
-        Some(later_us) => format!("{} after it had ended", duration(later_us.max(1_000))),
-        None => "before it had ended".into(),
+        Some(later_us) => format!("{} after it completed", duration(later_us.max(1_000))),
+        None => "before it completed".into(),
     };
     let (server, length) = (sync.server, duration(sync.end_us() - sync.start_us));
-    let text = format!("an fsync of {server} hung for {length}{others}, and the failure came {moment}");
+    let text = format!("an fsync on {server} hung for {length}{others}, and the failure occurred {moment}");
     Some(FaultSuspect::left_out(fault, sync.shown_in(Cause::new(server.into(), text, failed_us))))
 }

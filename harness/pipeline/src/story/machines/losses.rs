@@ -1,4 +1,5 @@
-//! A power loss as the cause of a failure: which of the lost changes to spare first, and the words for the one that is proved.
+//! Rules that attribute a failure to a power loss. They rank the lost changes for counterfactual runs and describe the
+//! confirmed one.
 
 use squall_engine::facts::{DiskAct, DiskError, Happening, Loss, RareCall, ServerEvent, Spared};
 use squall_engine::nemesis::{DiskFault, DiskLoss, Disturbance, Fault};
@@ -19,23 +20,25 @@ pub(super) const AFTER_FAILED_SYNC: &str = "acknowledged-after-failed-sync";
 pub(super) const UNSYNCED_DIRECTORY: &str = "directory-not-synced";
 pub(super) const IN_MEMORY: &str = "kept-in-memory";
 
-/// A change that a power loss has taken before the failure.
+/// A file system change that a power loss discarded before the failure.
 #[derive(Clone, Copy)]
 struct Lost<'a> {
     event: &'a ServerEvent,
     loss: &'a Loss,
     file: &'a str,
-    /// The acknowledged write of the violation that stood in the lost bytes.
+    /// The violation's acknowledged write that the lost bytes contained, if any.
     write: Option<&'a RecordedOperation>,
 }
 
 /// The lost changes that may have caused a failure.
 pub(super) struct LossSuspects {
-    /// The time of the first of their power losses, in milliseconds.
+    /// The time of the earliest power loss involved, in milliseconds.
     pub(super) from_ms: u64,
-    /// The changes, the most likely first. A directory comes before its file, because sparing it changes less.
+    /// The lost changes, most likely cause first. A directory precedes its file, because preserving it is the smaller
+    /// change.
     pub(super) changes: Vec<Spared>,
-    /// True if the record itself connects the failure with a loss: the lost bytes held the write, or their server has ended.
+    /// True if the trace directly links the failure to the loss: the lost bytes contained the write, or the affected
+    /// server exited.
     pub(super) is_connected: bool,
 }
 
@@ -50,7 +53,7 @@ fn ranked<'a>(failure: &Failure<'a>) -> Vec<Lost<'a>> {
     };
     let mut all: Vec<_> = events(run, (first_missed_us(failure), failure.at_us())).filter_map(lost).collect();
     if all.is_empty() {
-        // A server may mishandle new writes because of what it has lost before them.
+        // A server may mishandle new writes because of data that it lost earlier.
         all = events(run, (0, failure.at_us())).filter_map(lost).collect();
     }
     let is_witness = |one: &Lost<'_>| Some(name(run, one.event)) == failure.server();
@@ -63,13 +66,14 @@ fn ranked<'a>(failure: &Failure<'a>) -> Vec<Lost<'a>> {
     all
 }
 
-/// Returns the time of the first write that a read has missed, or 0. The same bug may have taken an earlier one than that of the explanation.
+/// Returns the time of the earliest write that a read missed, or 0. The same bug may have lost an earlier write than
+/// the one being explained.
 fn first_missed_us(Failure { run, .. }: &Failure<'_>) -> u64 {
     let missed = run.outcome.findings.violations().filter_map(MissedWrite::from_violation);
     missed.filter_map(|missed| Some(run.operations.get(missed.write)?.invoked_us)).min().unwrap_or(0)
 }
 
-/// Returns true if a loss at this time came before all writes that reads have missed.
+/// Returns true if a loss at `lost_ms` preceded every missed write.
 pub(super) fn is_early(failure: &Failure<'_>, lost_ms: u64) -> bool {
     lost_ms < first_missed_us(failure) / 1_000
 }
@@ -78,14 +82,15 @@ fn acknowledged_us(write: &RecordedOperation) -> u64 {
     write.answer.as_ref().map_or(u64::MAX, |answer| answer.at_us)
 }
 
-/// Returns true if the last words of a server name a file, as `node ID` names `data/node-id`.
+/// Returns true if a server's last log lines mention a file. For example, `node ID` matches `data/node-id`.
 pub(in crate::story) fn names_file(words: &str, path: &str) -> bool {
     let plain = |text: &str| text.to_lowercase().replace(['-', '_'], " ");
     path.len() > 4 && plain(words).contains(&plain(path.rsplit('/').next().unwrap_or(path)))
 }
 
 impl Lost<'_> {
-    /// Returns the ways to spare this change, the smallest first. A directory above it may be among the `others`.
+    /// Returns the ways to preserve this change in a counterfactual run, smallest first. `others` may include a lost
+    /// ancestor directory.
     fn sparings(&self, others: &[Self]) -> Vec<Spared> {
         let parent =
             |path: &str| Spared::Directory(path.rsplit_once('/').map_or("", |(parent, _)| parent).into());
@@ -103,7 +108,8 @@ impl Lost<'_> {
         }
     }
 
-    /// Returns the last call that gave the file its name. `None` if there were many: only the first of them are recorded.
+    /// Returns the last syscall that created or renamed to this file name. Returns `None` if there were many, because
+    /// only the first few are recorded.
     fn naming(&self, failure: &Failure<'_>) -> Option<StoryStep> {
         let own =
             events(failure.run, (0, self.event.time_us)).filter(|event| event.server == self.event.server);
@@ -139,7 +145,7 @@ impl Lost<'_> {
 
 /// Returns the lost changes that may have caused a failure; `None` if there are none.
 pub(super) fn suspects(failure: &Failure<'_>) -> Option<LossSuspects> {
-    // A disk that lies loses what the server has synced, so that no sentence about a missing sync would be true.
+    // A lying disk loses data that was fsynced, so blaming a missing fsync would be wrong.
     let lies = |episode: &FaultEpisode| {
         matches!(episode.fault, Some(Disturbance::Common(Fault::Disk(DiskFault::LyingSync { .. }))))
     };
@@ -155,7 +161,7 @@ pub(super) fn suspects(failure: &Failure<'_>) -> Option<LossSuspects> {
     (!failure.run.outcome.faults.iter().any(lies)).then_some(LossSuspects { from_ms, changes, is_connected })
 }
 
-/// Describes the cause of a failure whose plan passes if these changes are spared.
+/// Describes the cause of a failure whose plan passes when the `spared` changes survive the power loss.
 pub(super) fn cause(failure: &Failure<'_>, spared: &Spared) -> Option<Cause> {
     let all = ranked(failure);
     let is_spared =
@@ -166,7 +172,7 @@ pub(super) fn cause(failure: &Failure<'_>, spared: &Spared) -> Option<Cause> {
     let cause = match spared {
         Spared::Directory(directory) => {
             let text = format!(
-                "{} was not synced when {server} lost power, so the change of the name {} was undone",
+                "{} was not synced when {server} lost power, so the change to the directory entry {} was lost",
                 directory_in_words(directory),
                 first.file
             );
@@ -174,7 +180,7 @@ pub(super) fn cause(failure: &Failure<'_>, spared: &Spared) -> Option<Cause> {
             Cause { evidence: first.naming(failure).into_iter().collect(), ..cause }
         }
         Spared::Everything if first.write.is_none() => {
-            Cause::new(server.into(), "a power loss took changes that were not synced".into(), lost_us)
+            Cause::new(server.into(), "a power loss discarded unsynced changes".into(), lost_us)
         }
         Spared::File(_) | Spared::Everything => unsynced_file(failure, first),
     };
@@ -188,12 +194,13 @@ pub(super) fn directory_in_words(directory: &str) -> String {
     if directory.is_empty() { "the data directory".into() } else { format!("the directory {directory}") }
 }
 
-/// Describes the loss of a file's changes after its sync has failed. `None` if none has failed since the last power loss.
+/// Describes data loss that followed a failed fsync. Returns `None` if no fsync of the file failed since the previous
+/// power loss.
 fn failed_sync(failure: &Failure<'_>, lost: &Lost<'_>, write: Option<&RecordedOperation>) -> Option<Cause> {
     let (file, lost_us, server) = (lost.file, lost.event.time_us, name(failure.run, lost.event));
     let own = events(failure.run, (0, lost_us)).filter(|event| event.server == lost.event.server);
     let recent = own.rev().take_while(|event| event.time_us == lost_us || !is_power_loss(event));
-    // Back in time, the file has the name from which it was renamed.
+    // Walking backwards in time, follow renames to the file's earlier names.
     let (mut names, mut failures) = (vec![file], Vec::new());
     for event in recent {
         match &event.what {
@@ -216,9 +223,9 @@ fn failed_sync(failure: &Failure<'_>, lost: &Lost<'_>, write: Option<&RecordedOp
     });
     let (kind, (at_us, _, error), text) = if let Some((write, failed)) = during_write {
         let effect = if matches!(lost.loss, Loss::Bytes { .. }) {
-            "Linux never writes those pages, even if a later fsync succeeds, and a power loss took them"
+            "Linux never writes those pages, even if a later fsync succeeds, and a power loss discarded them"
         } else {
-            "That file was not durable yet, and a power loss took it"
+            "That file was not durable yet, and a power loss discarded it"
         };
         let (call, later) = (&write.call, later(write, lost_us));
         let text = format!(
@@ -232,7 +239,7 @@ fn failed_sync(failure: &Failure<'_>, lost: &Lost<'_>, write: Option<&RecordedOp
             "",
             failed,
             format!(
-                "an fsync of {former} had failed on {server}, and a power loss then took changes of {lost}"
+                "an fsync of {former} had failed on {server}, and a power loss then discarded changes to {lost}"
             ),
         )
     };
@@ -244,7 +251,7 @@ fn is_power_loss(event: &ServerEvent) -> bool {
     matches!(event.what, Happening::Crash { loss, .. } if loss != DiskLoss::Nothing)
 }
 
-/// Says why the lost changes of a file were not durable: its sync had failed, was in flight, or had not begun.
+/// Explains why a file's lost changes were not durable: the fsync had failed, was in flight or had not started.
 fn unsynced_file(failure: &Failure<'_>, lost: &Lost<'_>) -> Cause {
     let (run, file, lost_us) = (failure.run, lost.file, lost.event.time_us);
     let server = name(run, lost.event);
@@ -273,18 +280,18 @@ fn unsynced_file(failure: &Failure<'_>, lost: &Lost<'_>) -> Cause {
     } else if is_in_flight {
         ("", format!("{server} lost power during an fsync of {file}"))
     } else {
-        ("", format!("{server} lost power before an fsync had made its changes of {file} durable"))
+        ("", format!("{server} lost power before an fsync had made its changes to {file} durable"))
     };
     let cause = Cause { name: kind.into(), ..Cause::new(server.into(), text, lost_us) };
     last.into_iter().fold(cause, |cause, sync| sync.shown_in(cause))
 }
 
-/// Returns the time from the answer to a write until a power loss, in words.
+/// Formats the time between a write's acknowledgement and a power loss.
 fn later(write: &RecordedOperation, lost_us: u64) -> String {
     duration((lost_us - acknowledged_us(write)).max(1_000))
 }
 
-/// The missing write stood in a directory that every boot empties.
+/// Detects a missing write that was stored in a directory that is cleared on every boot.
 pub(super) fn kept_in_memory(failure: &Failure<'_>) -> Option<Cause> {
     let lost = ranked(failure).into_iter().find(|one| matches!(one.loss, Loss::InMemory { .. }))?;
     let (write, server, lost_us) = (lost.write?, name(failure.run, lost.event), lost.event.time_us);

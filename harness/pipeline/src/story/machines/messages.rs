@@ -1,4 +1,4 @@
-//! The things that the messages of programs show: a write that no other server had, and messages that come twice or without end.
+//! Rules based on network traffic between programs: unreplicated writes, duplicate messages and endless retransmission.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,14 +12,14 @@ use crate::story::record::{Ending, RecordedOperation, RecordedRun};
 
 /// The number of times that a message must be sent after all faults have ended to count as repeated.
 const REPETITIONS_MIN: usize = 10;
-/// The most characters that are shown of a message.
+/// The maximum length of a displayed message, in characters.
 const MESSAGE_CHARS_MAX: usize = 100;
-/// The most errors of clients that are shown.
+/// The maximum number of client errors to show.
 const ERRORS_MAX: usize = 2;
-/// The number of other writes that are searched in the messages between servers.
+/// How many other writes to look for in the traffic between servers, to see whether writes are visible there.
 const SAMPLES_MAX: usize = 20;
 
-/// Returns the connection and the text of a message with bytes.
+/// Returns the connection id and payload excerpt of a data message.
 fn payload(entry: &TraceEvent) -> Option<(&[u64; 3], &Excerpt)> {
     if let Some(Content::Bytes { connection, excerpt }) = &entry.content {
         Some((connection, excerpt))
@@ -28,8 +28,8 @@ fn payload(entry: &TraceEvent) -> Option<(&[u64; 3], &Excerpt)> {
     }
 }
 
-/// A write was acknowledged when no server had received it from another: most writes show in such messages and this one does not,
-/// or no such message was sent and has arrived meanwhile.
+/// Detects a write that was acknowledged before it was replicated. Either most writes are visible in traffic between
+/// servers and this one is not, or no message between servers was sent and delivered in the meantime.
 pub(super) fn unreplicated_write(
     run: &RecordedRun<'_>,
     write: &RecordedOperation,
@@ -57,7 +57,7 @@ pub(super) fn unreplicated_write(
     let (answer, call) = (write.answer.as_ref()?, &write.call);
     let others: Vec<_> = run.operations.iter().filter(|one| is_acknowledged(one)).take(SAMPLES_MAX).collect();
     let shown = others.iter().filter(|other| !arrivals(other, false).is_empty()).count();
-    // The write may be anywhere in a message that names its key, and in the part of a message that is not recorded.
+    // The write may be anywhere in a message that mentions its key, or in the truncated part of any message.
     let names_write = |text: &str| {
         write.written.as_ref().is_none_or(|(key, value)| text.contains(key) && text.contains(value))
     };
@@ -96,7 +96,7 @@ fn shortened(text: &str) -> String {
     text.chars().take(MESSAGE_CHARS_MAX).chain(text.chars().nth(MESSAGE_CHARS_MAX).map(|_| '…')).collect()
 }
 
-/// A server has received a message with a write twice from the same sender.
+/// Detects a server that received a message containing the write twice from the same sender.
 pub(super) fn doubled_message(run: &RecordedRun<'_>, write: &RecordedOperation) -> Option<Cause> {
     let mut seen = BTreeMap::new();
     let mut received = run
@@ -105,7 +105,7 @@ pub(super) fn doubled_message(run: &RecordedRun<'_>, write: &RecordedOperation) 
         .iter()
         .filter(|entry| entry.what == TraceStep::Receive && entry.time >= write.invoked_us);
     let (first_us, second, text) = received.find_map(|entry| {
-        // The message of a Maelstrom node is its JSON.
+        // For a Maelstrom node, the event detail is the JSON message.
         let text = match &entry.content {
             Some(Content::Bytes { excerpt, .. } | Content::Datagram { excerpt }) => &excerpt.text,
             _ => &entry.detail,
@@ -127,8 +127,9 @@ pub(super) fn doubled_message(run: &RecordedRun<'_>, write: &RecordedOperation) 
     )
 }
 
-/// After all faults had ended, a server sent one message again and again that is much larger than most of those before the first
-/// fault, and has the size of none of them. The others may be heartbeats, or follow from the retries of clients.
+/// Detects a server that keeps resending one message after all faults have ended. To exclude heartbeats and client
+/// retries, the message must be much larger than most messages before the first fault, and differ in size from all of
+/// them.
 pub(super) fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     let healed_us = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness)?.1;
     let calm_us = run.outcome.faults.iter().map(|fault| fault.start_us).min()?;
@@ -160,11 +161,11 @@ pub(super) fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     let cause = Cause { name: "repeated-message".into(), ..Cause::new(server.clone(), words, u64::MAX) };
     Some(cause.shown_by(
         first_us,
-        format!("{server} sends {peer}, for the first of these times: {}", shortened(text)),
+        format!("{server} first sends this message to {peer}: {}", shortened(text)),
     ))
 }
 
-/// After the last success, and after all faults, the clients still get errors.
+/// Detects clients that keep getting errors after the last success and after all faults have ended.
 pub(super) fn lasting_errors(run: &RecordedRun<'_>) -> Option<Cause> {
     let healed_us = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness)?.1;
     let answers = run.operations.iter().filter(|one| one.ending == Ending::Answered);
@@ -181,7 +182,7 @@ pub(super) fn lasting_errors(run: &RecordedRun<'_>) -> Option<Cause> {
     let text = format!(
         "no operation succeeded after {last_ms} ms; when all faults had ended, clients still got {shown}"
     );
-    // The steps then show the fault with which the service ended.
+    // This makes the steps include the fault that took the service down.
     let starts =
         run.outcome.faults.iter().filter(|fault| fault.withheld.is_none()).map(|fault| fault.start_us);
     let struck_us = starts.filter(|start_us| *start_us >= last_us).min().unwrap_or(last_us);

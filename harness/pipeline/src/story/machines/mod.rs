@@ -1,8 +1,9 @@
-//! The cause of a failure of programs. It is stated only if it has a [`proof`]: the same plan has passed with that thing undone.
-//! Otherwise the explanation says what the record shows, and that the cause is open.
+//! Finds the cause of a failure in external programs. A cause is reported only if a counterfactual run ([`proof`])
+//! confirms it: the same plan passes with the suspect removed. Otherwise the explanation reports what the trace shows
+//! and says that the cause is unconfirmed.
 //!
-//! Squall does not know these programs. It finds an operation in a file or a message by its key and its value, so a rule says less
-//! if they are encoded.
+//! Squall treats these programs as black boxes. It locates an operation in a file or message by searching for its key
+//! and value, so the rules are less precise if those are encoded.
 
 mod crashes;
 mod events;
@@ -26,9 +27,9 @@ pub(super) use losses::names_file;
 pub use proof::{PROOF_FILE, prove, undone};
 pub(super) use witnesses::add_testimony;
 
-/// The sentence of an explanation whose cause has no proof.
+/// The sentence added to an explanation when no counterfactual run has confirmed a cause.
 pub const OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
-/// The names of the causes that lie within one machine. The logs add nothing to them.
+/// The names of causes that are confined to one machine, for which log lines add nothing.
 pub(super) const LOCAL_CAUSES: [&str; 7] = [
     losses::BEFORE_SYNC,
     losses::WITHOUT_SYNC,
@@ -38,23 +39,24 @@ pub(super) const LOCAL_CAUSES: [&str; 7] = [
     stalls::AFTER_STALL,
     stalls::RACE,
 ];
-/// The most losses and syncs that are shown.
+/// The maximum number of data losses and fsyncs to show.
 const SHOWN_MAX: usize = 3;
 
-/// Returns true if the violation is the end of a server. That of a test command names its operation.
+/// Returns true if the violation is a server exit. A test command's exit differs in that it references an operation.
 pub(super) fn has_server_ended(violation: &Violation) -> bool {
     violation.kind == "exit" && violation.operations.is_empty()
 }
 
-/// A violation in a run of programs, with its operations.
+/// A violation in a run of external programs, with the operations involved.
 pub(super) struct Failure<'a> {
     run: &'a RecordedRun<'a>,
     violation: &'a Violation,
     named: Vec<&'a RecordedOperation>,
-    /// The acknowledged writes among them, and the one that an operation has missed, if that is the violation.
+    /// The acknowledged writes among the violation's operations. `missed` is the write that a later operation failed to
+    /// observe, if any.
     writes: Vec<&'a RecordedOperation>,
     missed: Option<&'a RecordedOperation>,
-    /// The operation that cannot be right.
+    /// The operation with the incorrect result.
     reader: Option<&'a RecordedOperation>,
 }
 
@@ -79,7 +81,7 @@ impl<'a> Failure<'a> {
         self.violation.kind.contains("duplicate") || self.violation.kind.contains("twice")
     }
 
-    /// Returns the server that has ended, or has given the wrong answer.
+    /// Returns the server that exited or sent the incorrect response.
     fn server(&self) -> Option<&'a str> {
         if self.is_exit() {
             return Some(&self.run.breach()?.1.node);
@@ -87,13 +89,14 @@ impl<'a> Failure<'a> {
         Some(&self.reader?.answer.as_ref()?.server)
     }
 
-    /// Returns the time at which the failure has shown.
+    /// Returns the time at which the failure became visible.
     fn at_us(&self) -> u64 {
         let exit_us = self.run.breach().filter(|_| self.is_exit()).map(|(_, exit)| exit.time);
         exit_us.or(self.reader.and_then(|reader| reader.ended_us)).unwrap_or(u64::MAX)
     }
 
-    /// Returns the cause that is proved, or else a remarkable fact of the record. The sentence says which of the two it is.
+    /// Returns the confirmed cause, or else a notable observation from the trace, with a sentence that says which of
+    /// the two it is.
     pub(super) fn cause(&self) -> (Option<Cause>, String) {
         let proved = self.run.outcome.proof.as_ref().and_then(|proof| {
             let mut cause = match proof {
@@ -104,7 +107,7 @@ impl<'a> Failure<'a> {
                     faults::suspects(self).into_iter().find(|suspect| suspect.undoing == *proof)?.cause
                 }
             };
-            // The headline of a hang says little, so the fact stays beside its cause.
+            // The headline for a hang is uninformative, so keep the observation alongside the cause.
             if let Some(fact) = self.fact().filter(|_| self.violation.kind == "hang") {
                 cause.text = format!("{}. {}", fact.text, capitalized(&cause.text));
                 cause.evidence.extend(fact.evidence);

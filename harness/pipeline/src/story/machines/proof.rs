@@ -1,7 +1,8 @@
-//! Proves the cause of a failure of programs: runs its plan again with one suspect undone, until such a run passes.
+//! Confirms the cause of a failure in external programs with counterfactual runs: reruns the plan with one suspect
+//! removed at a time until a run passes.
 //!
-//! Any change moves the later events of a run, so a failure that needs luck may vanish for no reason. So the failure must survive an
-//! unrelated change, unless the record itself connects it with a loss.
+//! Any change shifts a run's later events, so a timing-dependent failure may vanish by accident. The failure must
+//! therefore persist in a control run with an unrelated change, unless the trace directly links it to lost data.
 
 use squall_checker::Verdict;
 use squall_engine::facts::Spared;
@@ -12,26 +13,27 @@ use super::losses::{self, LossSuspects};
 use super::{Failure, faults, stalls};
 use crate::story::record::RecordedRun;
 
-/// The name of the file that has the passing plan.
+/// The name of the file that stores the passing counterfactual plan.
 pub const PROOF_FILE: &str = "proof.json";
-/// The most single files and directories that are spared, each in a run of its own.
+/// The maximum number of individual files and directories to try preserving, one per run.
 const CHANGES_MAX: usize = 4;
 
-/// The number of further timings under which the loss must decide, if it came before the writes of the failure.
+/// The number of additional random timings under which a loss must be confirmed if it preceded the missed writes.
 const TIMINGS: u64 = 2;
 
-/// Returns a plan with one thing undone.
+/// Returns the counterfactual version of a plan, with one suspect removed.
 pub fn undone(plan: &RunSpec, undoing: &Undoing) -> RunSpec {
     let mut plan = RunSpec { minima: None, ..plan.clone() };
     plan.config.undone = Some(undoing.clone());
-    // A shrunk plan ends right behind its last fault.
+    // Make room for the delayed fault, because a shrunk plan ends right after its last fault.
     if let Undoing::Moment { later_ms, .. } = undoing {
         plan.config.duration_ms = plan.config.duration_ms.saturating_add(*later_ms).min(DURATION_MS_MAX);
     }
     plan
 }
 
-/// Returns the undoing with which the plan of a recorded failure passes; `None` if none does. It calls `execute` up to sixteen times.
+/// Returns the counterfactual under which a failing plan passes, or `None` if there is none. Calls `execute` up to
+/// sixteen times.
 pub fn prove(
     plan: &RunSpec,
     outcome: &RunResult,
@@ -45,15 +47,15 @@ pub fn prove(
     let failure = Failure::new(&run, outcome.first_violation()?);
     let verdict_of = |plan: &RunSpec| {
         let other = execute(plan);
-        // A run in which far less succeeds has had less occasion to fail.
+        // A run with far fewer successful operations had fewer chances to fail.
         let is_thin = other.operations.ok < outcome.operations.ok / 2;
-        // A fault that comes too late for the run says nothing about its moment.
+        // If the delayed fault never took effect, the run says nothing about its timing.
         let lacks_fault = matches!(plan.config.undone, Some(Undoing::Moment { id, .. })
             if !other.faults.iter().any(|fault| fault.id == id && fault.effective > 0));
         other.verdict().max(if is_thin || lacks_fault { Verdict::Vacuous } else { Verdict::Valid })
     };
     let verdict = |undoing: &Undoing| verdict_of(&undone(plan, undoing));
-    // Sparing an early loss changes the whole run behind it, which may then pass by luck.
+    // Preventing an early loss changes the entire rest of the run, which may then pass by chance.
     let is_firm = |loss: &Undoing| match loss {
         Undoing::Loss { spared, from_ms } if losses::is_early(&failure, *from_ms) => {
             (1..=TIMINGS).all(|nth| {
@@ -80,12 +82,13 @@ pub fn prove(
     of_loss.or_else(of_stall).or_else(of_fault)
 }
 
-/// Returns true if the plan still fails with a change that only moves its events after a time: no thread stalls from then on.
+/// Performs the control run, which only perturbs timing by disabling thread stalls after `after_ms`. Returns true if
+/// the plan still fails.
 fn needs_no_luck(after_ms: u64, verdict: &dyn Fn(&Undoing) -> Verdict) -> bool {
     verdict(&Undoing::Stall { server: 0, at_ms: after_ms + 1, last_ms: after_ms }) == Verdict::Invalid
 }
 
-/// Returns the smallest change whose loss is the cause.
+/// Finds the smallest lost change whose preservation makes the plan pass.
 fn prove_loss(suspects: LossSuspects, verdict: &dyn Fn(&Undoing) -> Verdict) -> Option<Undoing> {
     let LossSuspects { from_ms, changes, is_connected } = suspects;
     let passing =
@@ -93,24 +96,24 @@ fn prove_loss(suspects: LossSuspects, verdict: &dyn Fn(&Undoing) -> Verdict) -> 
     let mut changes = changes.into_iter().take(CHANGES_MAX);
     let mut proof = passing(changes.next()?);
     if proof.is_none() {
-        // If sparing everything does not help, no further change is worth a run.
+        // If preserving everything does not help, there is no point in trying the other changes.
         let everything = passing(Spared::Everything)?;
         proof = changes.find_map(passing).or(Some(everything));
     }
     proof.filter(|_| is_connected || needs_no_luck(from_ms, verdict))
 }
 
-/// Says what the passing run has undone, in one sentence.
+/// Describes the passing counterfactual run in one sentence.
 pub(super) fn in_words(proof: &Undoing) -> String {
     let condition = match proof {
         Undoing::Loss { spared: Spared::File(file), .. } => format!("if {file} survives the power loss"),
         Undoing::Loss { spared: Spared::Directory(directory), .. } => {
-            format!("if the names in {} survive the power loss", losses::directory_in_words(directory))
+            format!("if the entries in {} survive the power loss", losses::directory_in_words(directory))
         }
         Undoing::Loss { spared: Spared::Everything, .. } => "if all files survive the power loss".into(),
         Undoing::Stall { .. } => "without that stall".into(),
         Undoing::Future { .. } => "without its later faults".into(),
-        Undoing::Fault { .. } => "without that fault of the disk".into(),
+        Undoing::Fault { .. } => "without that disk fault".into(),
         Undoing::Moment { later_ms, .. } => format!("if that crash comes {later_ms} ms later"),
     };
     format!("The same plan passes {condition}.")
@@ -120,7 +123,8 @@ pub(super) fn in_words(proof: &Undoing) -> String {
 mod tests {
     use super::*;
 
-    /// Returns what is proved if the plan passes with these changes spared, and with an unrelated change if it `needs_luck`.
+    /// Returns the confirmed loss, given that the plan passes when any change in `passing` is preserved. If
+    /// `needs_luck` is set, the control run passes too.
     fn proved(passing: &[Spared], needs_luck: bool) -> Option<Spared> {
         let changes = ["a", "b"].map(|name| Spared::File(name.into())).into();
         let verdict = |undoing: &Undoing| {

@@ -1,4 +1,5 @@
-//! The stall of a thread as the cause of a failure: before a checkpoint and a crash, or between two operations.
+//! Rules that attribute a failure to a thread stall, either before a checkpoint and crash or between two racing
+//! operations.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +13,10 @@ use crate::story::record::{RecordedOperation, RecordedRun};
 
 pub(super) const AFTER_STALL: &str = "crash-after-stall";
 pub(super) const RACE: &str = "race";
-/// The longest time from the end of a stall to a crash that counts as following it, in microseconds.
+/// The maximum gap between the end of a stall and a crash for the two to count as related, in microseconds.
 const AFTER_STALL_US: u64 = 200_000;
 
-/// Returns the stall that may have caused a failure: the undoing that tests it, and the cause if that passes.
+/// Returns the suspected stall, as the counterfactual that tests it and the cause to report if that run passes.
 pub(super) fn suspect(failure: &Failure<'_>) -> Option<(Undoing, Cause)> {
     let Failure { run, writes, reader, named, .. } = failure;
     // Transactions are meant to overlap, so a stall that lets them do so explains nothing.
@@ -26,13 +27,13 @@ pub(super) fn suspect(failure: &Failure<'_>) -> Option<(Undoing, Cause)> {
         .or_else(|| race(run, named).filter(|_| may_race))
 }
 
-/// Returns the undoing of a stall whose harm is done at `harm_us`.
+/// Returns the counterfactual that removes a stall. `harm_us` is the time by which the stall has had its effect.
 fn undoing(run: &RecordedRun<'_>, stall: Span<'_>, harm_us: u64) -> Option<Undoing> {
     let server = run.outcome.nodes.iter().position(|node| node == stall.server)?;
     Some(Undoing::Stall { server, at_ms: stall.start_us / 1_000, last_ms: harm_us / 1_000 })
 }
 
-/// The server that lacks a write has synced a file while one of its threads was stalled, and has crashed right after that.
+/// Detects a server that lost a write after it fsynced a file while one of its threads was stalled, and then crashed.
 fn crash_after_stall(
     run: &RecordedRun<'_>,
     write: &RecordedOperation,
@@ -64,7 +65,7 @@ fn crash_after_stall(
     (!syncs.is_empty()).then_some((undoing(run, stall, crash.time_us)?, cause))
 }
 
-/// One operation reached a server while a thread there was stalled in the middle of another.
+/// Detects a race in which one operation reached a server while a thread was stalled in the middle of another.
 fn race(run: &RecordedRun<'_>, named: &[&RecordedOperation]) -> Option<(Undoing, Cause)> {
     let pairs = named.iter().flat_map(|first| named.iter().map(move |second| (*first, *second)));
     pairs

@@ -1,5 +1,6 @@
-//! The things that other operations say about a wrong answer. They tell a stale read from a lost write, one diverged server from
-//! all, and a race from a crash. These are facts of the history, so they need no proof.
+//! Uses other operations as evidence about an incorrect response. They distinguish a stale read from a lost write, one
+//! diverged server from all of them, and a race from a crash. This evidence comes directly from the history, so it
+//! needs no counterfactual run.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use super::{Failure, SHOWN_MAX};
 use crate::story::record::{RecordedOperation, RecordedRun};
 use crate::story::words::{self, capitalized, with_clients};
 
-/// A value that an operation has written to a key, and that a wrong answer lacks or repeats.
+/// A written value that is missing or duplicated in an incorrect response.
 struct Disputed<'a> {
     run: &'a RecordedRun<'a>,
     write: &'a RecordedOperation,
@@ -22,12 +23,12 @@ struct Disputed<'a> {
     value: &'a Value,
 }
 
-/// Adds these facts to the cause and the steps of an explanation.
+/// Adds evidence from other operations to an explanation's cause and steps.
 pub(in crate::story) fn add_testimony(story: &mut Story, failure: &Failure<'_>) {
     let mut sentences = Vec::new();
     if let Some(disputed) = Disputed::find(failure) {
         match disputed.last_right_read() {
-            Some(read) => add_answer(story, read, &format!("it has {} once", words::value(disputed.value))),
+            Some(read) => add_answer(story, read, &format!("it contains {} once", words::value(disputed.value))),
             None if is_undisturbed(failure) => sentences.extend(disputed.add_rival(story)),
             None => {}
         }
@@ -51,7 +52,7 @@ fn is_undisturbed(failure: &Failure<'_>) -> bool {
         .all(|fault| fault.withheld.is_some() || fault.start_us > failure.at_us())
 }
 
-/// Returns how often the result of a read has a value; `None` if it has another one in its place.
+/// Counts the occurrences of `value` in a read result. Returns `None` if the result is a different scalar value.
 fn copies(result: &Value, value: &Value) -> Option<usize> {
     match result {
         Value::Null => Some(0),
@@ -82,7 +83,7 @@ impl<'a> Disputed<'a> {
         })
     }
 
-    /// Returns the last result that an operation has for the key.
+    /// Returns the last value that an operation read from the key.
     fn result_of(&self, operation: &RecordedOperation) -> Option<&'a Value> {
         Some(self.run.reads(operation).into_iter().rfind(|(key, _)| *key == self.key)?.1)
     }
@@ -91,7 +92,8 @@ impl<'a> Disputed<'a> {
         copies(self.result_of(operation)?, self.value)
     }
 
-    /// Returns the last read before the wrong one that had the value once; one of the same server if there is any.
+    /// Returns the last read before the incorrect one that saw the value exactly once, preferring a read from the same
+    /// server.
     fn last_right_read(&self) -> Option<&'a RecordedOperation> {
         let server = |one: &'a RecordedOperation| one.answer.as_ref().map(|answer| &answer.server);
         let earlier = self.run.operations.iter().filter(|one| {
@@ -103,8 +105,8 @@ impl<'a> Disputed<'a> {
             .max_by_key(|one| server(one) == server(self.reader))
     }
 
-    /// Says what the last read through each server has shown. `None` if that is only the wrong answer, or the key was overwritten
-    /// or deleted.
+    /// Describes the final read from each server. Returns `None` if the incorrect read is the only one, or if the key
+    /// was overwritten or deleted.
     fn last_reads(&self) -> Option<String> {
         if self
             .run
@@ -115,7 +117,7 @@ impl<'a> Disputed<'a> {
         {
             return None;
         }
-        // A read before a crash does not show what its server has now.
+        // A read from before a crash does not reflect the server's current state.
         let crash = events(self.run, (0, self.reader.invoked_us)).rfind(|event| event.what.is_crash());
         let since_us = self.write.ended_us.max(crash.map(|crash| crash.time_us));
         let later = self.run.operations.iter().filter(|one| Some(one.invoked_us) >= since_us);
@@ -131,15 +133,16 @@ impl<'a> Disputed<'a> {
         }
         let value = words::value(self.value);
         let part = |(count, servers): (usize, Vec<&str>)| match (count, servers.join(", ")) {
-            (0, servers) => format!("lack {value} through {servers}"),
-            (1, servers) => format!("have {value} once through {servers}"),
-            (_, servers) => format!("repeat {value} through {servers}"),
+            (0, servers) => format!("{value} is missing on {servers}"),
+            (1, servers) => format!("{value} appears once on {servers}"),
+            (_, servers) => format!("{value} appears more than once on {servers}"),
         };
         let parts: Vec<_> = servers.into_iter().map(part).collect();
-        Some(format!("the last reads of {} {}", self.key, parts.join(", and ")))
+        Some(format!("in the final reads of {}, {}", self.key, parts.join(", and ")))
     }
 
-    /// Shows a write that overlapped with the missing one, and that the wrong answer has. `None` if any read has the missing one.
+    /// Adds a write that was concurrent with the missing one and is visible in the incorrect response. Returns `None`
+    /// if any read saw the missing write.
     fn add_rival(&self, story: &mut Story) -> Option<String> {
         let Self { run, write, .. } = *self;
         let result = self.result_of(self.reader)?;
@@ -163,8 +166,8 @@ impl<'a> Disputed<'a> {
     }
 }
 
-/// Shows when the transactions of a violation began, and the writes that have appeared between two reads of one. Returns the
-/// reasons for their order.
+/// Adds the start of each transaction in the violation, and any writes that appeared between two reads of one
+/// transaction. Returns the reasons for the dependencies between them.
 fn add_transactions(story: &mut Story, failure: &Failure<'_>) -> Vec<String> {
     let Failure { run, violation, .. } = *failure;
     for id in crate::story::shown_operations(run, violation) {
