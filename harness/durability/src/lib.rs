@@ -1,81 +1,88 @@
-//! The rules by which a simulated disk keeps or loses changes at a power loss.
+//! The crash consistency model of simulated disks: which changes survive a power loss.
 //!
-//! A [`Journal`] knows the places and the order of changes. A [`Store`] has the bytes and the names, twice: as software sees them,
-//! and as they are durable. The store reports each change to the journal, which decides when it becomes durable.
+//! A [`Journal`] tracks the location and order of changes. A [`Store`] holds file contents and directory entries in two
+//! versions: the one that applications see and the durable one. The store reports each change to the journal, which
+//! decides when it becomes durable.
 //!
-//! Changes of names and lengths enter the journal at once, and written pages when a sync begins. The end of a sync commits them. A
-//! power loss cuts the journal somewhere, and may keep a part of what was never synced.
+//! Directory and file size changes enter the journal immediately, and dirty pages enter it when an fsync starts. They
+//! are committed when the fsync completes. A power loss truncates the journal at a random point, and some unsynced data
+//! may survive.
 //!
 //! ```text
 //! write(new) fsync(new) rename(new, data) | power loss    data may be the old file
 //! write(new) fsync(new) rename(new, data) fsync(any)      ext4: data is the new file; strict: only after fsync(directory)
 //! ```
 //!
-//! This is one file that uses only `std`, because `squall test` compiles it as a module of tokio. It is an internal crate of
-//! Squall. Depend on `squall`, which offers what users need of it.
+//! The crate is a single file that depends only on `std`, because `squall test` compiles it as a tokio module. It is
+//! internal to Squall; depend on `squall` instead.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
 
-/// The unit in which written bytes reach the disk.
+/// The page size, which is the unit of writeback.
 pub const PAGE_BYTES: u64 = 4_096;
-/// The unit that a disk writes whole, also during a power loss.
+/// The sector size. A sector is written atomically, even during a power loss.
 const SECTOR_BYTES: u64 = 512;
-/// All bytes of a file.
+/// A byte range that covers an entire file.
 pub const WHOLE: Range<u64> = 0..u64::MAX;
-/// The number of changes from which the journal commits the oldest by itself, and the most appends that it keeps apart in a file.
+/// The journal's capacity, beyond which it commits its oldest changes. Also limits the append boundaries tracked per
+/// file.
 const CHANGES_MAX: usize = 10_000;
 
-/// The promises of a file system.
+/// The crash consistency guarantees of a file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rules {
-    /// Those of ext4 with its default options. All names and lengths change in one order, and nearly every sync commits them. A
-    /// file that replaces another, or was truncated to nothing, is written with that commit. An append keeps a beginning.
+    /// The guarantees of ext4 with default options. Directory and file size changes are totally ordered, and nearly
+    /// every fsync commits them. That commit also flushes files that were renamed over another file or truncated to
+    /// zero. What survives of an append is a prefix.
     #[default]
     Ext4,
-    /// Only those of POSIX. A sync covers the content of one file, or the names in one directory. An append may have holes.
+    /// Only what POSIX guarantees. An fsync covers one file's contents or one directory's entries. A partially
+    /// surviving append may have holes.
     Strict,
 }
 
-/// The effect of a power loss on the writes that it interrupts.
+/// How a power loss can tear in-flight writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Tearing {
-    /// An append ends where a write has ended, and a page is old or new.
+    /// No torn writes: appended data is cut at a write boundary, and each page is entirely old or entirely new.
     None,
-    /// An append may also end at the end of a page and, under strict rules, at any byte. A page may be new only in its first sectors
-    /// of 512 bytes.
+    /// Appended data may also be cut at a page boundary or, under strict rules, at any byte. A page may be torn so that
+    /// only its leading 512-byte sectors are new.
     Sectors,
-    /// An append ends at any byte and zeros may follow it, and a page may be new only in its first bytes.
+    /// Appended data may be cut at any byte and followed by zeros. A page may be torn so that only its leading bytes
+    /// are new.
     Bytes,
 }
 
-/// The files and names of a disk. Files and directories are named by numbers.
+/// Storage for a disk's file contents and directory entries. Files and directories are identified by number.
 pub trait Store {
-    /// One step in which names change.
+    /// An atomic change to directory entries, such as a rename.
     type Names: Clone + Debug;
     /// A copy of a page.
     type Page: Clone + Debug;
 
-    /// Returns the length of a file as software sees it; `None` for a directory, and for a file that is gone.
+    /// Returns the file size that applications see, or `None` for a directory or a deleted file.
     ///
     /// # Errors
     ///
     /// If the file cannot be read.
     fn length(&mut self, file: u64) -> io::Result<Option<u64>>;
 
-    /// Copies a page of a file as software sees it. The last page may be short.
+    /// Copies a page of a file as applications see it. The last page may be short.
     ///
     /// # Errors
     ///
     /// If the file cannot be read.
     fn read_page(&mut self, file: u64, page: u64) -> io::Result<Self::Page>;
 
-    /// Returns the pages in a range that may have changed without [`Journal::note_write`], such as those of a mapping.
-    /// `is_settled` is true if the journal has no change of the file, so that pages equal to the durable ones can be left out.
+    /// Returns the pages in a range that may have changed without [`Journal::note_write`], for example through `mmap`.
+    /// `is_settled` is true if the journal has no pending changes to the file, in which case pages that match their
+    /// durable version can be omitted.
     ///
     /// # Errors
     ///
@@ -87,33 +94,35 @@ pub trait Store {
     /// Returns the durable length of a file; 0 for a new one.
     fn durable_length(&self, file: u64) -> u64;
 
-    /// Returns true if a page has a durable place on the disk. A hole has none.
+    /// Returns true if disk space is durably allocated for the page, that is, it is not a hole.
     fn is_allocated(&self, file: u64, page: u64) -> bool {
         page * PAGE_BYTES < self.durable_length(file)
     }
 
-    /// Makes a step of names durable.
+    /// Makes a change to directory entries durable.
     fn keep_names(&mut self, names: Self::Names);
 
-    /// Makes the first `bytes` of a copy durable, or all if it is shorter. A call of [`keep_length`](Self::keep_length) follows.
+    /// Makes up to `bytes` leading bytes of a copied page durable. A call to [`keep_length`](Self::keep_length)
+    /// follows.
     fn keep_page(&mut self, file: u64, page: u64, copy: Self::Page, bytes: u64);
 
-    /// Makes a length durable: cuts the durable content, or fills it up with zeros.
+    /// Makes a file size durable by truncating or zero-extending the durable contents.
     fn keep_length(&mut self, file: u64, length: u64);
 }
 
-/// A sync that has begun. If it never ends, as on a disk that lies, its changes wait for a later one.
+/// An fsync in progress. If it is never finished, as on a disk that ignores flushes, its changes stay pending until a
+/// later fsync.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncTicket {
-    /// The file or directory; `None` for the whole disk.
+    /// The file or directory being synced, or `None` for the whole disk.
     file: Option<u64>,
-    /// The number of the last change that the sync covers.
+    /// The sequence number of the last change that the fsync covers.
     last: u64,
-    /// True if it covers only that change.
+    /// True if the fsync covers only the change `last`, and no earlier ones.
     is_alone: bool,
 }
 
-/// One step in which a disk changes.
+/// A journal entry: one change to the disk.
 #[derive(Clone, Debug)]
 enum Change<S: Store> {
     Names { step: S::Names, directories: Vec<u64>, files: Vec<u64> },
@@ -121,7 +130,7 @@ enum Change<S: Store> {
     Data(Data<S>),
 }
 
-/// Pages of a file on their way to the disk, and the length that it then has at least.
+/// A file's pages under writeback, and the file's minimum size once they are written.
 #[derive(Clone, Debug)]
 struct Data<S: Store> {
     file: u64,
@@ -130,32 +139,32 @@ struct Data<S: Store> {
     ends: Vec<WriteEnd>,
 }
 
-/// The place behind a write, and the number of the last change before it.
+/// The end offset of a write, and the sequence number of the last journal entry before that write.
 #[derive(Clone, Copy, Debug)]
 struct WriteEnd {
     at: u64,
     after: u64,
 }
 
-/// The state of a file besides its changes in the journal.
+/// Per-file write state that is kept outside the journal entries.
 #[derive(Clone, Debug, Default)]
 struct Written {
     pages: BTreeSet<u64>,
-    /// The ends of those writes that reached further than all before them.
+    /// The end offsets of the writes that extended past all earlier writes.
     ends: Vec<WriteEnd>,
-    /// The number of the last change before the last failed sync.
+    /// The journal's sequence number at the time of the most recent failed fsync.
     failed_at: Option<u64>,
 }
 
-/// The changes of a disk that are not durable.
+/// An ordered log of the disk changes that are not yet durable.
 #[derive(Clone, Debug)]
 pub struct Journal<S: Store> {
     rules: Rules,
-    /// The changes with their numbers, in order.
+    /// The pending changes and their sequence numbers, oldest first.
     changes: VecDeque<(u64, Change<S>)>,
     last: u64,
     written: BTreeMap<u64, Written>,
-    /// The files that were truncated to nothing, and whose new content ext4 writes with the next commit.
+    /// Files that were truncated to zero. ext4 flushes their new contents with the next commit.
     replaced: BTreeSet<u64>,
 }
 
@@ -173,7 +182,8 @@ impl<S: Store> Change<S> {
         }
     }
 
-    /// Returns the lanes of the change. It is durable only after all earlier changes that have a lane in common with it.
+    /// Returns the change's ordering domains. A change becomes durable only after all earlier changes that share a
+    /// domain with it.
     fn lanes(&self, rules: Rules) -> &[u64] {
         match (rules, self) {
             (Rules::Ext4, _) => &[0],
@@ -196,7 +206,7 @@ impl<S: Store> Change<S> {
 }
 
 impl<S: Store> Journal<S> {
-    /// Returns the journal of a disk on which everything is durable.
+    /// Creates an empty journal, for a disk on which everything is durable.
     pub fn new(rules: Rules) -> Self {
         Self { rules, changes: VecDeque::new(), last: 0, written: BTreeMap::new(), replaced: BTreeSet::new() }
     }
@@ -206,7 +216,8 @@ impl<S: Store> Journal<S> {
         self.rules
     }
 
-    /// Notes a write to these bytes of a file. An empty range announces [unnoted pages](Store::unnoted_pages).
+    /// Records a write to a byte range of a file. An empty range signals that the file may have [untracked dirty
+    /// pages](Store::unnoted_pages).
     pub fn note_write(&mut self, file: u64, bytes: &Range<u64>) {
         let written = self.written.entry(file).or_default();
         if bytes.is_empty() {
@@ -221,7 +232,7 @@ impl<S: Store> Journal<S> {
         }
     }
 
-    /// Notes that a file was truncated or extended to another length.
+    /// Records that a file was truncated or extended to `length`.
     pub fn note_length(&mut self, store: &mut S, file: u64, length: u64) {
         if length == 0 && self.rules == Rules::Ext4 {
             self.replaced.insert(file);
@@ -230,11 +241,12 @@ impl<S: Store> Journal<S> {
         self.record(store, Change::Length { file, length });
     }
 
-    /// Notes that a file is renamed over another. Call this before [`note_names`](Self::note_names): ext4 writes the content first.
+    /// Records that a file is renamed over another. Call this before [`note_names`](Self::note_names), because ext4
+    /// flushes the contents first.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Propagates errors from the store.
     pub fn note_replacement(&mut self, store: &mut S, file: u64) -> io::Result<()> {
         if self.rules == Rules::Ext4 {
             self.write_back(store, file)?;
@@ -242,13 +254,13 @@ impl<S: Store> Journal<S> {
         Ok(())
     }
 
-    /// Notes that names have changed in one step, in these directories. `files` have got a name by it.
+    /// Records an atomic change to the entries of `directories`. `files` lists the files that gained a link.
     pub fn note_names(&mut self, store: &mut S, step: S::Names, directories: &[u64], files: &[u64]) {
         assert!(!directories.is_empty(), "a name is in a directory");
         self.record(store, Change::Names { step, directories: directories.into(), files: files.into() });
     }
 
-    /// Returns true if the journal has a change of a file. The store must keep such a file, even without a name.
+    /// Returns true if a pending change refers to the file. The store must keep such a file even if it is unlinked.
     pub fn has_change_of(&self, file: u64) -> bool {
         self.changes.iter().any(|(_, change)| change.concerns(file))
     }
@@ -267,12 +279,12 @@ impl<S: Store> Journal<S> {
         }
     }
 
-    /// Begins to sync bytes of a file, or a directory. `is_data_only` is true for `fdatasync` and its kind. The sync covers what
-    /// was written before this call.
+    /// Starts an fsync of a directory, or of a byte range of a file. `is_data_only` selects `fdatasync` semantics. The
+    /// fsync covers what was written before this call.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Propagates errors from the store.
     pub fn begin_sync(
         &mut self,
         store: &mut S,
@@ -293,19 +305,19 @@ impl<S: Store> Journal<S> {
         Ok(SyncTicket { file: Some(file), last: self.last, is_alone })
     }
 
-    /// Begins to sync the whole disk.
+    /// Starts syncing the whole disk.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Propagates errors from the store.
     pub fn begin_sync_of_all(&mut self, store: &mut S) -> io::Result<SyncTicket> {
         let files: Vec<u64> = self.written.keys().copied().collect();
         files.into_iter().try_for_each(|file| self.write_back(store, file))?;
         Ok(SyncTicket { file: None, last: self.last, is_alone: false })
     }
 
-    /// Ends a sync, and makes what it covers durable. Returns false if it must report an error instead, because another sync of
-    /// its file has failed meanwhile.
+    /// Completes an fsync and makes the changes it covers durable. Returns false if the fsync must report an error
+    /// instead, because a concurrent fsync of the same file failed.
     #[must_use]
     pub fn finish_sync(&mut self, store: &mut S, ticket: SyncTicket) -> bool {
         let failed_at = ticket.file.and_then(|file| self.written.get(&file)?.failed_at);
@@ -333,8 +345,8 @@ impl<S: Store> Journal<S> {
         true
     }
 
-    /// Ends a sync with an error. Its pages are never written, even if a later sync succeeds, and software still reads them: that
-    /// is what Linux does (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
+    /// Fails an fsync. As on Linux, its pages remain readable but are never written to disk, even if a later fsync
+    /// succeeds (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
     pub fn fail_sync(&mut self, ticket: SyncTicket) {
         let (written, last) = (&mut self.written, self.last);
         self.changes.retain(|(number, change)| match change {
@@ -356,7 +368,8 @@ impl<S: Store> Journal<S> {
         Ok(())
     }
 
-    /// Returns the written pages among some bytes of a file, which then count as clean. `None` if it is no file.
+    /// Marks the dirty pages in a byte range of a file as clean and returns them. Returns `None` for a directory or a
+    /// deleted file.
     fn take_data(&mut self, store: &mut S, file: u64, bytes: &Range<u64>) -> io::Result<Option<Data<S>>> {
         let Some(length) = store.length(file)? else { return Ok(None) };
         let range = pages_of(bytes);
@@ -377,12 +390,13 @@ impl<S: Store> Journal<S> {
         Ok(Some(Data { file, length, pages, ends }))
     }
 
-    /// Makes durable what a power loss leaves, and forgets the rest. The store then gives software its durable state. `pick`
-    /// returns a random number below its argument; if that is always 0, nothing survives that was not durable.
+    /// Simulates a power loss: makes the surviving changes durable and discards the rest. The store should then revert
+    /// to its durable state. `pick(n)` returns a random number in `0..n`; if it always returns 0, no pending change
+    /// survives.
     ///
     /// # Errors
     ///
-    /// Those of the store.
+    /// Propagates errors from the store.
     pub fn lose_power(
         &mut self,
         store: &mut S,
@@ -398,7 +412,7 @@ impl<S: Store> Journal<S> {
         let mut loss = PowerLoss { store, rules, tearing, pick };
         let mut cut_files = BTreeSet::new();
         for (number, change) in changes {
-            let cut = change.lanes(rules).iter().map(|lane| cuts[lane]).min().expect("a change has a lane");
+            let cut = change.lanes(rules).iter().map(|lane| cuts[lane]).min().expect("every change has an ordering domain");
             if number < cut {
                 change.keep(loss.store);
                 continue;
@@ -413,9 +427,9 @@ impl<S: Store> Journal<S> {
             }
         }
         let first_lost = cuts.get(&0).filter(|_| rules == Rules::Ext4).map_or(u64::MAX, |cut| *cut);
-        // Pages that were written after a lost change of their file belong to a content that never existed.
+        // Keeping pages written after a lost change to the same file would produce contents that never existed.
         for data in unsynced.into_iter().filter(|data| !cut_files.contains(&data.file)) {
-            // Mostly, nothing was on its way to the disk.
+            // Usually, no writeback was in progress.
             if tearing != Tearing::None || (loss.pick)(3) == 2 {
                 loss.keep_part(data, first_lost);
             }
@@ -424,7 +438,7 @@ impl<S: Store> Journal<S> {
     }
 }
 
-/// Returns the number of the first change that each lane loses; `u64::MAX` for none.
+/// Picks the first lost change in each ordering domain, by sequence number. `u64::MAX` means that none is lost.
 fn draw_cuts<S: Store>(
     changes: &VecDeque<(u64, Change<S>)>,
     rules: Rules,
@@ -435,7 +449,7 @@ fn draw_cuts<S: Store>(
         entry.1.lanes(rules).iter().for_each(|lane| lanes.entry(*lane).or_default().push(entry));
     }
     let cut = |(lane, own): (u64, Vec<&(u64, Change<S>)>)| {
-        // A third of the time, the lane ends with the data that were on their way to the disk.
+        // A third of the time, cut at the first data under writeback.
         let first_lost = match pick(3) {
             0 => own.first(),
             1 => own.iter().find(|(_, change)| matches!(change, Change::Data(_))).or(own.first()),
@@ -446,7 +460,7 @@ fn draw_cuts<S: Store>(
     lanes.into_iter().map(cut).collect()
 }
 
-/// A power loss while it decides about data.
+/// The context for deciding which file data survives a power loss.
 struct PowerLoss<'a, S> {
     store: &'a mut S,
     rules: Rules,
@@ -455,16 +469,16 @@ struct PowerLoss<'a, S> {
 }
 
 impl<S: Store> PowerLoss<'_, S> {
-    /// Makes a part of some data durable: a beginning of what they append, and any of the pages that they overwrite. A new length
-    /// is a change in the journal, so appends after the change `first_lost` are lost with it.
+    /// Makes part of the data durable: a prefix of the appended bytes and any subset of the overwritten pages. File
+    /// sizes are journaled, so appends made after the change `first_lost` are lost too.
     fn keep_part(&mut self, Data { file, length, pages, ends }: Data<S>, first_lost: u64) {
         let before = self.store.durable_length(file);
         let possible = ends.iter().filter(|end| end.after < first_lost).map(|end| end.at);
         let last = (first_lost == u64::MAX).then_some(length);
         let mut ends: BTreeSet<u64> =
             possible.chain(last).map(|end| end.max(before)).chain([before]).collect();
-        let longest = *ends.last().expect("the old length is one");
-        // ext4 stores the length that a file had after a write, or the end of the last page that it has written.
+        let longest = *ends.last().expect("the old length is always a candidate");
+        // ext4 persists either the file size after some write or the end of the last page it flushed.
         let tears_at_pages = self.tearing == Tearing::Sectors && self.rules == Rules::Ext4;
         if tears_at_pages {
             ends.extend(
@@ -494,7 +508,7 @@ impl<S: Store> PowerLoss<'_, S> {
         }
     }
 
-    /// Returns the number of new bytes at the beginning of a page that has so many.
+    /// Picks how many leading bytes of a dirty page survive. `bytes` is the length of the page.
     fn surviving_bytes(&mut self, bytes: u64) -> u64 {
         match ((self.pick)(4), self.tearing) {
             (2, Tearing::Sectors) => (self.pick)(bytes.div_ceil(SECTOR_BYTES)) * SECTOR_BYTES,

@@ -1,4 +1,4 @@
-//! The states that a power loss can leave, for short histories on a store in memory.
+//! Tests which states a power loss can leave, using short operation sequences on an in-memory store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -68,7 +68,7 @@ impl Store for Memory {
     }
 }
 
-/// Returns the directory of a name: names with a capital are in a second one.
+/// Returns the directory that contains `name`. Capitalized names live in a second directory.
 fn directory(name: &str) -> u64 {
     1_000 + u64::from(name.starts_with(char::is_uppercase))
 }

@@ -1,4 +1,4 @@
-//! The users and groups that an image has in `/etc/passwd` and `/etc/group`.
+//! User and group lookup in an image's `/etc/passwd` and `/etc/group`.
 
 use std::fs::File;
 use std::io::Read;
@@ -6,7 +6,7 @@ use std::io::Read;
 use crate::bundle::DESCRIPTION_BYTES_MAX;
 use crate::image::Image;
 
-/// A user of an image, by numbers.
+/// A user of an image, resolved to numeric IDs.
 #[derive(Debug)]
 pub struct Login {
     pub user: u32,
@@ -15,7 +15,7 @@ pub struct Login {
     pub home: String,
 }
 
-/// The columns that both files have, and the further ones of each.
+/// Column indexes in `/etc/passwd` and `/etc/group`. The first two are common to both files.
 const NAME: usize = 0;
 const NUMBER: usize = 2;
 const GROUP_OF_USER: usize = 3;
@@ -23,11 +23,11 @@ const HOME: usize = 5;
 const MEMBERS: usize = 3;
 
 impl Image {
-    /// Looks up `USER` or `USER:GROUP`, each a name or a number, and further groups. An empty text stands for root.
+    /// Resolves `USER` or `USER:GROUP` (names or numeric IDs) and supplementary groups. An empty string means root.
     ///
     /// # Errors
     ///
-    /// If the image lacks a name.
+    /// If a user or group name is not defined in the image.
     pub fn log_in(&self, who: &str, further_groups: &[String]) -> Result<Login, String> {
         let (users, groups) = (self.rows("/etc/passwd", HOME), self.rows("/etc/group", MEMBERS));
         let (user, named_group) = who.split_once(':').unwrap_or((who, ""));
@@ -49,7 +49,7 @@ impl Image {
         })
     }
 
-    /// Returns the rows of a file that have the column with this index. A file that cannot be read has none.
+    /// Returns the rows of a file that are long enough to contain `column`. An unreadable file yields no rows.
     fn rows(&self, path: &str, column: usize) -> Vec<Vec<String>> {
         let mut bytes = Vec::new();
         if let Some(Ok(file)) = self.file(path).map(File::open) {
@@ -65,5 +65,5 @@ fn number(name: &str, rows: &[Vec<String>], kind: &str) -> Result<u32, String> {
     let number = rows.iter().find(|row| row[NAME] == name).map_or(name, |row| &row[NUMBER]);
     number
         .parse()
-        .map_err(|_| format!("the image has no {kind} {name:?}; name one that it has, or write a number"))
+        .map_err(|_| format!("the image has no {kind} {name:?}; use an existing name or a numeric ID"))
 }

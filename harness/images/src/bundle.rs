@@ -1,4 +1,4 @@
-//! A directory or an archive with images: its files by their names.
+//! Reads files from a bundle: a directory or tar archive that contains container images.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -11,12 +11,13 @@ use sha2::{Digest, Sha256};
 
 use crate::frames::Frames;
 
-/// The most bytes of an unpacked archive, and of all files of an image.
+/// The maximum size of a decompressed archive, and of all files in an image combined.
 pub(crate) const BYTES_MAX: u64 = 32 << 30;
-/// The most bytes of a manifest, of a configuration, and of the headers of an entry.
+/// The maximum size of a manifest, an image configuration, or the headers of a tar entry.
 pub(crate) const DESCRIPTION_BYTES_MAX: u64 = 4 << 20;
-/// The most entries of an archive with images, and the most bytes of their names.
+/// The maximum number of entries in an image archive.
 const ENTRIES_MAX: usize = 100_000;
+/// The maximum length of an entry name.
 const NAME_BYTES_MAX: usize = 1_024;
 
 const GZIP: &[u8] = &[0x1f, 0x8b];
@@ -25,12 +26,12 @@ const ZSTANDARD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 #[derive(Debug)]
 pub(crate) enum Bundle {
     Directory(PathBuf),
-    /// An archive, and the bytes of each file in it.
+    /// A tar archive, with the byte range of each file in it.
     Archive(File, BTreeMap<PathBuf, Range<u64>>),
 }
 
 impl Bundle {
-    /// Opens a bundle. A packed archive is unpacked into a file without a name in the directory `scratch`.
+    /// Opens a bundle. A compressed archive is decompressed into an unnamed temporary file in `scratch`.
     pub(crate) fn open(path: &Path, scratch: &Path) -> io::Result<Self> {
         if path.is_dir() {
             return Ok(Self::Directory(path.to_owned()));
@@ -49,7 +50,7 @@ impl Bundle {
 
     /// Opens a file. Only one may be read at a time.
     pub(crate) fn file(&self, name: &str) -> io::Result<impl BufRead + use<>> {
-        let missing = || io::Error::new(io::ErrorKind::NotFound, format!("it lacks the file {name:?}"));
+        let missing = || io::Error::new(io::ErrorKind::NotFound, format!("the file {name:?} is missing"));
         let path = normal(Path::new(name)).ok_or_else(missing)?;
         let file = match self {
             Self::Directory(directory) if !directory.join(&path).exists() => return Err(missing()),
@@ -63,14 +64,14 @@ impl Bundle {
         Ok(BufReader::with_capacity(1 << 16, file))
     }
 
-    /// Reads a manifest or a configuration, and compares it with the digest in its name.
+    /// Reads a manifest or image configuration and verifies it against the digest in its file name.
     pub(crate) fn description(&self, name: &str) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         Bounded { inner: self.file(name)?, left: &Cell::new(DESCRIPTION_BYTES_MAX) }
             .read_to_end(&mut bytes)?;
         let (found, named) = (digest(&bytes), Path::new(name).file_stem().unwrap_or_default());
         if named.len() == found.len() && *named != *found {
-            return Err(io::Error::other(format!("the file {name:?} does not have the digest of its name")));
+            return Err(io::Error::other(format!("the file {name:?} does not match the digest in its name")));
         }
         Ok(bytes)
     }
@@ -81,9 +82,9 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
     format!("{:x}", Sha256::digest(bytes))
 }
 
-/// Opens a file unless it is a pipe or a device, which may never end.
+/// Opens a regular file. Rejects pipes and devices, which may never reach EOF.
 fn open_regular(path: &Path) -> io::Result<File> {
-    if path.metadata()?.is_file() { File::open(path) } else { Err(io::Error::other("it is no regular file")) }
+    if path.metadata()?.is_file() { File::open(path) } else { Err(io::Error::other("it is not a regular file")) }
 }
 
 fn list(file: &File) -> io::Result<BTreeMap<PathBuf, Range<u64>>> {
@@ -91,11 +92,11 @@ fn list(file: &File) -> io::Result<BTreeMap<PathBuf, Range<u64>>> {
     let mut archive = tar::Archive::new(Bounded { inner: file, left: &left });
     let (mut files, mut links) = (BTreeMap::new(), Vec::new());
     for (count, entry) in archive.entries_with_seek()?.enumerate() {
-        let entry = entry.map_err(|_| io::Error::other("it is no tar archive, or a damaged one"))?;
+        let entry = entry.map_err(|_| io::Error::other("it is not a tar archive, or is corrupt"))?;
         left.set(DESCRIPTION_BYTES_MAX);
         let bytes = entry.raw_file_position()..entry.raw_file_position().saturating_add(entry.size());
         if bytes.end > length {
-            return Err(io::Error::other("the archive is cut short"));
+            return Err(io::Error::other("the archive is truncated"));
         }
         if count == ENTRIES_MAX {
             return Err(io::Error::other(format!("it has more than {ENTRIES_MAX} entries")));
@@ -117,7 +118,7 @@ fn list(file: &File) -> io::Result<BTreeMap<PathBuf, Range<u64>>> {
     Ok(files)
 }
 
-/// Returns a relative path without dots; `None` if it leads out of its directory, or is too long.
+/// Normalizes `.` and `..` in a relative path. Returns `None` if the path escapes its directory or is too long.
 fn normal(path: &Path) -> Option<PathBuf> {
     let mut normal = PathBuf::new();
     for part in path.components() {
@@ -131,7 +132,7 @@ fn normal(path: &Path) -> Option<PathBuf> {
     (normal.as_os_str().len() <= NAME_BYTES_MAX).then_some(normal)
 }
 
-/// Unpacks bytes that begin like gzip or Zstandard, and leaves others as they are.
+/// Decompresses the stream if it starts with a gzip or Zstandard magic number, and otherwise passes it through.
 pub(crate) fn unpacked(mut reader: impl BufRead + 'static) -> io::Result<Box<dyn Read>> {
     Ok(match reader.fill_buf()? {
         head if head.starts_with(GZIP) => Box::new(flate2::bufread::MultiGzDecoder::new(reader)),
@@ -140,7 +141,7 @@ pub(crate) fn unpacked(mut reader: impl BufRead + 'static) -> io::Result<Box<dyn
     })
 }
 
-/// A reader that fails beyond a number of bytes, which its owner may renew.
+/// A reader that fails once its byte budget is exhausted. The owner can reset the budget.
 pub(crate) struct Bounded<'a, R> {
     pub(crate) inner: R,
     pub(crate) left: &'a Cell<u64>,
@@ -163,6 +164,6 @@ impl<R: Seek> Seek for Bounded<'_, R> {
 pub(crate) fn too_large() -> io::Error {
     let (all, one) = (BYTES_MAX >> 30, DESCRIPTION_BYTES_MAX >> 20);
     io::Error::other(format!(
-        "it is too large: an image may have {all} GiB, and a header or manifest {one} MiB"
+        "it is too large: the limit is {all} GiB for an image and {one} MiB for a header or manifest"
     ))
 }

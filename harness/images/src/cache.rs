@@ -1,4 +1,5 @@
-//! The directory with unpacked images. Each lies under the digest of its configuration, and is hidden until it is complete.
+//! The cache of unpacked images. Each image is keyed by its configuration digest and becomes visible only once it is
+//! complete.
 
 use std::fs;
 use std::io;
@@ -10,7 +11,7 @@ use crate::layer::Layers;
 use crate::manifests::{Listed, Platform};
 use crate::tree::set_mode;
 
-/// Returns the directory in which Squall caches things for this user, which may not exist yet.
+/// Returns Squall's per-user cache directory, which may not exist yet.
 pub fn cache_directory() -> Option<PathBuf> {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let usual = || {
@@ -19,18 +20,18 @@ pub fn cache_directory() -> Option<PathBuf> {
     variable("SQUALL_CACHE").or_else(usual)
 }
 
-/// Returns the cache of images, and creates it if it is new.
+/// Returns the image cache directory, creating it if necessary.
 pub(crate) fn directory() -> Result<PathBuf, String> {
-    let remedy = "set SQUALL_CACHE to a directory that you can write";
+    let remedy = "set SQUALL_CACHE to a writable directory";
     let cache = cache_directory().ok_or_else(|| format!("images need a cache; {remedy}"))?.join("images-1");
-    // Images have directories in which everyone may write.
+    // Keep the cache private, because images contain world-writable directories.
     let created = fs::create_dir_all(&cache).and_then(|()| set_mode(&cache, 0o700));
     created
         .and_then(|()| fs::canonicalize(&cache))
         .map_err(|error| format!("cannot create the cache {}: {error}; {remedy}", cache.display()))
 }
 
-/// Unpacks an image unless the cache has it. Returns its directory there.
+/// Unpacks an image unless it is already cached, and returns its cache directory.
 pub(crate) fn unpack(cache: &Path, bundle: &Bundle, listed: &Listed) -> io::Result<PathBuf> {
     let bytes = bundle.description(&listed.configuration)?;
     let directory = cache.join(digest(&bytes));

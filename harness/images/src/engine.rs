@@ -1,4 +1,4 @@
-//! Takes an image from the user's Docker or Podman. Nothing is pulled, built or started.
+//! Exports an image from the user's Docker or Podman installation. Nothing is pulled, built or started.
 
 use std::fs;
 use std::io;
@@ -10,10 +10,10 @@ use crate::{cache, manifests};
 
 pub(crate) const ENGINES: [&str; 2] = ["docker", "podman"];
 
-/// Returns the directory that an engine's image has in the cache.
+/// Imports an image from a container engine, unless it is already cached, and returns its cache directory.
 pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBuf> {
     let id = run(Command::new(engine).args(["image", "inspect", "--format", "{{.Id}}", "--", name]))?;
-    // The id need not be the digest of the configuration, so a file leads from one to the other.
+    // The image ID may differ from the configuration digest, so a file maps one to the other.
     let note = cache.join(format!("{}.id", digest(&id)));
     let known = fs::read_to_string(&note).ok().filter(|name| !name.is_empty()).map(|name| cache.join(name));
     if let Some(directory) = known.filter(|directory| directory.exists()) {
@@ -26,12 +26,12 @@ pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBu
     let all = manifests::list(&bundle)?;
     let listed = all.iter().find(|one| one.has_name(name)).or(all.first());
     let directory =
-        cache::unpack(cache, &bundle, listed.ok_or_else(|| io::Error::other("it has saved no image"))?)?;
+        cache::unpack(cache, &bundle, listed.ok_or_else(|| io::Error::other("the saved archive contains no image"))?)?;
     fs::write(note, directory.file_name().unwrap_or_default().as_encoded_bytes())?;
     Ok(directory)
 }
 
-/// Returns the output of a command that succeeds.
+/// Runs a command and returns its stdout. If the command fails, its stderr becomes the error.
 fn run(command: &mut Command) -> io::Result<Vec<u8>> {
     let output = command.stdin(Stdio::null()).output()?;
     if !output.status.success() {

@@ -1,4 +1,4 @@
-//! Unpacks all frames of a Zstandard stream. A layer in the format `zstd:chunked` has one for each file, and some without content.
+//! Decompresses multi-frame Zstandard streams. A `zstd:chunked` layer has one frame per file, plus skippable frames.
 
 use std::io::{self, BufRead, Read};
 
@@ -15,7 +15,7 @@ impl<R: BufRead> Frames<R> {
         Self { packed, decoder: FrameDecoder::new() }
     }
 
-    /// Begins the next frame, or skips it if it has no content.
+    /// Starts decoding the next frame, or skips it if it is a skippable frame.
     fn begin_frame(&mut self) -> io::Result<()> {
         match self.decoder.reset(&mut self.packed) {
             Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {

@@ -1,4 +1,4 @@
-//! An image that has been unpacked: its files, and what its configuration says about the start of a container.
+//! An unpacked image: its files and the container defaults from its configuration.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use serde::de::IgnoredAny;
 use crate::manifests::Platform;
 use crate::tree::{Kind, Tree};
 
-/// The entries of the directory that an image has in the cache.
+/// File names inside an image's cache directory.
 pub(crate) const ROOT: &str = "root";
 pub(crate) const CONFIGURATION: &str = "configuration.json";
 pub(crate) const TREE: &str = "tree.json";
@@ -22,9 +22,9 @@ pub(crate) const TREE: &str = "tree.json";
 pub struct Image {
     directory: PathBuf,
     tree: Tree,
-    /// The user and the group of each file, by its absolute path.
+    /// The UID and GID of each file, keyed by absolute path.
     pub owners: Arc<BTreeMap<PathBuf, (u32, u32)>>,
-    /// The defaults for its containers.
+    /// The default settings for containers started from this image.
     pub settings: Settings,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct LayerDigests {
     pub(crate) diff_ids: Vec<String>,
 }
 
-/// The defaults of an image, under the names of the instructions of a Dockerfile.
+/// An image's container defaults. Fields are named after the Dockerfile instructions.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Settings {
@@ -54,11 +54,11 @@ pub struct Settings {
     pub healthcheck: Option<HealthCheck>,
 }
 
-/// A health check. Times are in nanoseconds, and 0 stands for the default.
+/// A container health check. Durations are in nanoseconds, and 0 selects the default.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct HealthCheck {
-    /// `CMD` and words, `CMD-SHELL` and a script, or `NONE`.
+    /// `CMD` followed by arguments, `CMD-SHELL` followed by a script, or `NONE`.
     pub test: Vec<String>,
     pub interval: u64,
     pub timeout: u64,
@@ -82,12 +82,12 @@ impl Image {
         })
     }
 
-    /// Returns the directory with the files.
+    /// Returns the directory that holds the image's root file system.
     pub fn root(&self) -> PathBuf {
         self.directory.join(ROOT)
     }
 
-    /// Returns a file that differs between any two images, because it has the digests of all layers.
+    /// Returns the path of a file whose contents uniquely identify the image, because they include all layer digests.
     pub fn identity(&self) -> PathBuf {
         self.directory.join(CONFIGURATION)
     }
@@ -96,18 +96,18 @@ impl Image {
     ///
     /// # Errors
     ///
-    /// If the links form a circle, or the path is too long.
+    /// If the links form a loop or the path is too long.
     pub fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         self.tree.resolve(path)
     }
 
-    /// Returns the paths of everything below a directory that is no directory itself, relative to it.
+    /// Recursively lists all non-directory entries under `directory`, as relative paths.
     pub fn files_below(&self, directory: &Path) -> Vec<PathBuf> {
         let files = self.tree.below(directory).filter(|(_, entry)| entry.kind != Kind::Directory);
         files.filter_map(|(path, _)| Some(path.strip_prefix(directory).ok()?.to_owned())).collect()
     }
 
-    /// Returns the path on the host of a regular file.
+    /// Returns the host path of a regular file in the image.
     pub(crate) fn file(&self, path: &str) -> Option<PathBuf> {
         let path = self.resolve(Path::new(path)).ok()?;
         let is_regular = matches!(self.tree.get(&path)?.kind, Kind::File(_));

@@ -1,4 +1,4 @@
-//! Applies the layers of an image to its tree. The contents of files go into a directory, under numbers.
+//! Applies image layers to an in-memory file tree. File contents are stored as numbered files in a directory.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -12,20 +12,21 @@ use tar::EntryType;
 use crate::bundle::{BYTES_MAX, Bounded, DESCRIPTION_BYTES_MAX, too_large};
 use crate::tree::{Entry, FILES_MAX, Kind, Tree};
 
-/// The beginning of a name that removes a file of earlier layers, and the name that removes all of them in its directory.
+/// Whiteout markers. The prefix deletes one file from lower layers, and the opaque marker clears a whole directory.
 const WHITEOUT: &str = ".wh.";
 const OPAQUE: &str = ".wh..wh..opq";
-/// The most characters of a name in a message.
+/// The maximum number of characters of an entry name shown in an error message.
 const SHOWN_CHARS_MAX: usize = 200;
 
 /// An image whose layers are being applied.
 pub(crate) struct Layers<'a> {
     tree: Tree,
     contents: &'a Path,
-    /// The number of entries so far, and the bytes that further files may have.
+    /// The number of tar entries processed so far.
     entries: usize,
+    /// The remaining size budget for file contents.
     bytes_left: u64,
-    /// The paths that the current layer has added, with those above them. Its whiteouts spare them.
+    /// The paths added by the current layer, and their ancestors. The layer's own whiteouts do not apply to them.
     added: BTreeSet<PathBuf>,
 }
 
@@ -34,12 +35,12 @@ impl<'a> Layers<'a> {
         Self { tree: Tree::new(), contents, entries: 0, bytes_left: BYTES_MAX, added: BTreeSet::new() }
     }
 
-    /// Applies a tar archive, which must have this digest.
+    /// Applies a layer's tar archive and verifies it against `digest`.
     pub(crate) fn apply(&mut self, layer: Box<dyn Read>, digest: &str) -> io::Result<()> {
         self.added = ["/".into()].into();
         let left = Cell::new(DESCRIPTION_BYTES_MAX);
         let mut reader = Bounded { inner: Hashed(layer, Sha256::new()), left: &left };
-        // umoci leaves out the zeros behind the last file. The digest shows if anything else is missing.
+        // umoci omits the zero padding after the last file. The digest check catches any other truncation.
         let mut archive = tar::Archive::new((&mut reader).chain(&[0; 1_024][..]));
         for entry in archive.entries()? {
             let mut entry = entry?;
@@ -54,7 +55,7 @@ impl<'a> Layers<'a> {
         }
         io::copy(&mut reader, &mut io::sink())?;
         if format!("sha256:{:x}", reader.inner.1.finalize()) != digest {
-            return Err(io::Error::other("it does not have the digest that the configuration names"));
+            return Err(io::Error::other("it does not match the digest in the image configuration"));
         }
         Ok(())
     }
@@ -66,7 +67,7 @@ impl<'a> Layers<'a> {
         }
         let path = self.place(name)?;
         if let Some(removed) = removed_by(&path)? {
-            // An opaque directory stays itself.
+            // An opaque whiteout keeps the directory itself.
             self.tree.remove(&removed, |other| !self.added.contains(other) && !path.starts_with(other));
             return Ok(());
         }
@@ -83,12 +84,12 @@ impl<'a> Layers<'a> {
             EntryType::Link => {
                 let other =
                     self.tree.get(&self.place(&target)?).filter(|other| other.kind != Kind::Directory);
-                other.cloned().ok_or_else(|| io::Error::other("it is a hard link to no file of the image"))?
+                other.cloned().ok_or_else(|| io::Error::other("it is a hard link whose target is not in the image"))?
             }
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
                 described(self.store(entry)?)
             }
-            // A machine has devices of its own.
+            // The sandbox provides its own devices.
             _ => return Ok(()),
         };
         self.tree.insert(&path, new)?;
@@ -97,10 +98,10 @@ impl<'a> Layers<'a> {
         Ok(())
     }
 
-    /// Returns the path in the tree for a name in a layer.
+    /// Resolves the name of a layer entry to its path in the tree.
     fn place(&self, name: &Path) -> io::Result<PathBuf> {
         if name.components().any(|part| part == Component::ParentDir) {
-            return Err(io::Error::other("a path with `..` may lead out of the image"));
+            return Err(io::Error::other("a path with `..` could escape the image"));
         }
         match name.parent().zip(name.file_name()) {
             Some((parent, name)) => Ok(self.tree.resolve(parent)?.join(name)),
@@ -113,7 +114,7 @@ impl<'a> Layers<'a> {
         Ok(Kind::File(self.entries))
     }
 
-    /// Adds the places at which every machine has mounts, in place of whatever the image has there. Returns the tree.
+    /// Adds the mount points that every sandbox needs, replacing any image contents there, and returns the tree.
     pub(crate) fn finish(mut self) -> io::Result<Tree> {
         for directory in ["/dev", "/proc", "/sys", "/squall"].map(Path::new) {
             self.tree.remove(directory, |_| true);
@@ -137,7 +138,7 @@ fn removed_by(path: &Path) -> io::Result<Option<PathBuf>> {
     }
 }
 
-/// A reader that computes the digest of its bytes.
+/// A reader that hashes the bytes read through it.
 struct Hashed(Box<dyn Read>, Sha256);
 
 impl Read for Hashed {

@@ -1,9 +1,9 @@
-//! Finds the image of a container, and unpacks it once into a cache. It needs no daemon, no root and no network.
+//! Finds container images and unpacks each one once into a cache. Requires no daemon, root privileges or network.
 //!
-//! An image comes from an OCI layout, from an archive of `docker save`, or from the user's engine. All of them are foreign input:
-//! no entry can leave the cache, and sizes have bounds.
+//! An image comes from an OCI layout, a `docker save` archive, or the user's container engine. All are treated as
+//! untrusted input: no entry can escape the cache, and sizes are limited.
 //!
-//! This is an internal crate of Squall, and offers nothing to users.
+//! This crate is internal to Squall and has no public API.
 #![doc(hidden)]
 
 mod accounts;

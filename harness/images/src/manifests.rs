@@ -1,4 +1,4 @@
-//! The images that a bundle lists: in `manifest.json`, as `docker save` does, or in the `index.json` of an OCI layout.
+//! Lists the images in a bundle, using the `manifest.json` from `docker save` or the `index.json` of an OCI layout.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,10 +10,10 @@ use crate::bundle::Bundle;
 
 /// The annotations that name an image.
 const NAMES: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
-/// The most indexes above a manifest.
+/// The maximum nesting depth of image indexes.
 const DEPTH_MAX: usize = 4;
 
-/// An image: its names, and those of its files in the bundle.
+/// An image listed in a bundle: its tags and the file names of its configuration and layers.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Listed {
     #[serde(rename = "RepoTags")]
@@ -34,7 +34,8 @@ impl Listed {
     }
 }
 
-/// Returns a name without the parts that engines add to it. Archives do not keep the digest of a registry.
+/// Strips the default prefixes and tag that engines add to an image name. Also strips the registry digest, which
+/// archives do not preserve.
 fn short(name: &str) -> &str {
     let name = name.split_once('@').map_or(name, |(name, _)| name);
     let prefixes = ["docker.io/", "localhost/", "library/"].into_iter();
@@ -76,7 +77,8 @@ impl Descriptor {
     }
 }
 
-/// Returns the manifests that can run here, or else all, so that the error can name their platform.
+/// Returns the manifests for this platform. If none match, returns all of them so that the error can report their
+/// platform.
 fn fitting(manifests: Option<Vec<Descriptor>>) -> Vec<Descriptor> {
     let can_run = |one: &Descriptor| one.platform.as_ref().is_none_or(Platform::can_run);
     let (own, others): (Vec<_>, Vec<_>) = manifests.into_iter().flatten().partition(can_run);
@@ -106,7 +108,7 @@ fn follow(bundle: &Bundle, mut entry: Descriptor) -> io::Result<Listed> {
         let Some(next) = fitting(manifests).into_iter().next() else { break };
         entry = next;
     }
-    Err(io::Error::other(format!("the file {:?} leads to no image", entry.file())))
+    Err(io::Error::other(format!("the file {:?} does not reference an image", entry.file())))
 }
 
 fn read<T: DeserializeOwned>(bundle: &Bundle, name: &str) -> io::Result<T> {

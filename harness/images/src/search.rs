@@ -1,4 +1,4 @@
-//! Finds an image by its name: as a path, in the bundles of a project, or in the user's engine.
+//! Resolves an image name: as a path, in the project's image bundles, or in the user's container engine.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,34 +12,35 @@ use crate::engine::{self, ENGINES};
 use crate::image::Image;
 use crate::manifests::{self, Listed};
 
-/// The endings of archives.
+/// The recognized archive file extensions.
 const ARCHIVES: [&str; 4] = [".tar", ".tar.gz", ".tgz", ".tar.zst"];
 
-/// The images of a project.
+/// Finds and caches the container images that a project uses.
 #[derive(Debug)]
 pub struct Images {
     folder: PathBuf,
-    /// The bundles that have been opened, by their paths.
+    /// The open bundles, keyed by path.
     bundles: BTreeMap<PathBuf, (Bundle, Vec<Listed>)>,
     found: BTreeMap<String, Arc<Image>>,
 }
 
 impl Images {
-    /// Returns the images of the project in this directory. Nothing is read yet.
+    /// Creates an image resolver for the project in the given directory. Performs no I/O.
     pub fn of_project(folder: &Path) -> Self {
         Self { folder: folder.to_owned(), bundles: BTreeMap::new(), found: BTreeMap::new() }
     }
 
-    /// Returns an image, and unpacks it if it is new. `how_to_get` is the command that builds or pulls it.
+    /// Returns an image, unpacking it on first use. `how_to_get` is the build or pull command to suggest if it is
+    /// missing.
     ///
     /// # Errors
     ///
-    /// If the image is missing or damaged, with the remedy.
+    /// If the image is missing or corrupt. The message suggests a fix.
     pub fn get(&mut self, name: &str, how_to_get: &str) -> Result<Arc<Image>, String> {
         if !self.found.contains_key(name) {
             let directory = self.find(name, how_to_get)?;
             let image = Image::read(directory.clone())
-                .map_err(|error| format!("the cache is damaged: {error}; remove {}", directory.display()))?;
+                .map_err(|error| format!("the cache is corrupt: {error}; remove {}", directory.display()))?;
             self.found.insert(name.to_owned(), image.into());
         }
         Ok(Arc::clone(&self.found[name]))
@@ -51,9 +52,9 @@ impl Images {
         let mut seen = String::new();
         for path in if is_path { vec![own] } else { self.places() } {
             let unusable = |error: io::Error| {
-                // The words may be those of the archive.
+                // The error may quote untrusted text from the archive.
                 let error = error.to_string().replace(char::is_control, " ");
-                format!("cannot use {}: {error}; save the image again, as by `docker save`", path.display())
+                format!("cannot use {}: {error}; save the image again, for example with `docker save`", path.display())
             };
             let (bundle, all) = self.open(&path, &cache).map_err(unusable)?;
             if let Some(listed) = all.iter().find(|one| one.has_name(name) || is_path && all.len() == 1) {
@@ -70,7 +71,8 @@ impl Images {
             }
         }
         Err(format!(
-            "there is no image {name}; get it by `{how_to_get}`. Without an engine, save it as images.tar beside this file, or name its archive in SQUALL_IMAGES{seen}"
+            "there is no image {name}; run `{how_to_get}` to get it. Without a container engine, save \
+             it as images.tar next to this file, or set SQUALL_IMAGES to its archive{seen}"
         ))
     }
 
@@ -83,7 +85,7 @@ impl Images {
         Ok(&self.bundles[path])
     }
 
-    /// Returns the bundles in which names are looked up. Another directory stands for the bundles in it.
+    /// Returns the bundles to search. A directory that is not itself a bundle expands to the bundles it contains.
     fn places(&self) -> Vec<PathBuf> {
         let named = std::env::var_os("SQUALL_IMAGES").unwrap_or_default();
         let named = std::env::split_paths(&named).filter(|path| !path.as_os_str().is_empty());

@@ -1,4 +1,5 @@
-//! The files of an image as data. Layers change this tree and no real directory, so no link of an archive is ever followed on the host.
+//! An in-memory model of an image's file tree. Layers modify this model rather than a real directory, so links in an
+//! archive are never followed on the host.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,19 +9,21 @@ use std::path::{Component, Path, PathBuf};
 use filetime::FileTime;
 use serde::{Deserialize, Serialize};
 
-/// The most files of an image, the most bytes of a path, and the most symbolic links in one.
+/// The maximum number of files in an image.
 pub(crate) const FILES_MAX: usize = 1_000_000;
+/// The maximum length of a path.
 const PATH_BYTES_MAX: usize = 2_048;
+/// The maximum number of symbolic links followed when resolving a path.
 const LINKS_MAX: usize = 40;
 
-/// The entries by their absolute paths. The parent of each is a directory of the tree.
+/// A file tree, keyed by absolute path. The parent of every entry is a directory in the tree.
 #[derive(Debug)]
 pub(crate) struct Tree(BTreeMap<PathBuf, Entry>);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) kind: Kind,
-    /// The user and the group.
+    /// The owner's UID and GID.
     pub(crate) owner: (u32, u32),
     #[serde(skip)]
     pub(crate) mode: u32,
@@ -32,12 +35,12 @@ pub(crate) struct Entry {
 pub(crate) enum Kind {
     Directory,
     Link(PathBuf),
-    /// A regular file, with the number of its content.
+    /// A regular file. The number identifies its stored contents.
     File(usize),
 }
 
 impl Entry {
-    /// Returns an entry of root that no layer has described.
+    /// Creates a root-owned entry with default metadata, for a path that no layer lists.
     pub(crate) fn implied(kind: Kind) -> Self {
         Self { kind, owner: (0, 0), mode: 0o755, modified_s: 1 }
     }
@@ -48,7 +51,7 @@ impl Tree {
         Self([("/".into(), Entry::implied(Kind::Directory))].into())
     }
 
-    /// Returns the tree whose entries [`below`](Self::below) the root are these.
+    /// Rebuilds a tree from the entries that [`below`](Self::below) returned for its root.
     pub(crate) fn from_entries(entries: Vec<(PathBuf, Entry)>) -> Self {
         Self(entries.into_iter().collect())
     }
@@ -57,7 +60,7 @@ impl Tree {
         self.0.get(path)
     }
 
-    /// Returns the entry at a path, and all below it.
+    /// Returns the entry at `top` and all its descendants.
     pub(crate) fn below<'a>(&'a self, top: &'a Path) -> impl Iterator<Item = (&'a PathBuf, &'a Entry)> {
         self.0.range(top.to_owned()..).take_while(move |(path, _)| path.starts_with(top))
     }
@@ -95,7 +98,7 @@ impl Tree {
             check_length(target)?;
         }
         if entry.kind != Kind::Directory && path.parent().is_none() {
-            return Err(io::Error::other("the root is no directory"));
+            return Err(io::Error::other("the root is not a directory"));
         }
         let is_missing = |above: &&Path| self.get(above).is_none_or(|entry| entry.kind != Kind::Directory);
         for above in path.ancestors().skip(1).take_while(is_missing).collect::<Vec<_>>() {
@@ -111,7 +114,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Removes some of the entries at and below a path. With a directory, all of its entries must go.
+    /// Removes the entries at or under `top` that match `is_removed`. If a directory matches, all its descendants must
+    /// match too.
     pub(crate) fn remove(&mut self, top: &Path, is_removed: impl Fn(&Path) -> bool) {
         let paths = self.below(top).map(|(path, _)| path.clone());
         for path in paths.filter(|path| is_removed(path)).collect::<Vec<_>>() {
@@ -119,12 +123,12 @@ impl Tree {
         }
     }
 
-    /// Creates the files as a new directory. `contents` has a file for each number.
+    /// Writes the tree to a new directory, `root`. `contents` holds the numbered content files.
     pub(crate) fn write(&self, root: &Path, contents: &Path) -> io::Result<()> {
         let place = |path: &Path| root.join(path.strip_prefix("/").expect("an absolute path"));
         for (path, entry) in &self.0 {
             let is_directory = |parent| self.get(parent).is_some_and(|parent| parent.kind == Kind::Directory);
-            assert!(path.parent().is_none_or(is_directory), "no entry lies behind a link");
+            assert!(path.parent().is_none_or(is_directory), "the parent of every entry is a directory");
             let created = match &entry.kind {
                 Kind::Directory => fs::create_dir(place(path)),
                 Kind::Link(target) => link(target, place(path)),
@@ -133,7 +137,7 @@ impl Tree {
             created.map_err(|error| io::Error::other(format!("cannot create {path:?}: {error}")))?;
         }
         for (path, entry) in &self.0 {
-            // The user must be able to read and to remove the cache, and no program there may take the user's rights.
+            // Keep the cache readable and removable by the user, and strip setuid and setgid bits from files.
             match entry.kind {
                 Kind::Directory => set_mode(&place(path), entry.mode & 0o3777 | 0o700)?,
                 Kind::File(_) => set_mode(&place(path), entry.mode & 0o777 | 0o400)?,
@@ -148,7 +152,7 @@ impl Tree {
 
 fn check_length(path: &Path) -> io::Result<()> {
     if path.as_os_str().len() > PATH_BYTES_MAX {
-        return Err(io::Error::other(format!("a path has more than {PATH_BYTES_MAX} bytes")));
+        return Err(io::Error::other(format!("a path is longer than {PATH_BYTES_MAX} bytes")));
     }
     Ok(())
 }

@@ -1,10 +1,10 @@
-//! An allocator that reports a failed request before Rust ends the process for it.
+//! A global allocator that reports an allocation failure before Rust aborts the process.
 //!
-//! A program that names this crate uses its allocator. So only the command does, and not the library `squall`.
+//! Linking this crate installs the allocator, so only the CLI depends on it, not the `squall` library.
 //!
-//! The allocator adds one comparison to each request and knows nothing else: neither sizes nor limits.
+//! The overhead is one comparison per allocation. The allocator tracks neither sizes nor limits.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
+//! This crate is internal to Squall; depend on `squall` instead.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::OnceLock;
@@ -12,29 +12,29 @@ use std::sync::OnceLock;
 use libmimalloc_sys::mi_malloc;
 use mimalloc::MiMalloc;
 
-/// Requests that demand no more than this alignment go to `mi_malloc`, which needs half the instructions of its variant
-/// for any alignment.
+/// Allocations with at most this alignment use `mi_malloc`, which takes half as many instructions as its aligned
+/// variant.
 const WORD: usize = align_of::<usize>();
 
-/// The function that [`call_on_failure`] has set.
+/// The callback registered with [`call_on_failure`].
 static ON_FAILURE: OnceLock<fn()> = OnceLock::new();
 
-/// Sets the function that is called when the operating system has no memory for a request.
+/// Registers a callback that runs when an allocation fails for lack of memory.
 ///
-/// The call is made on the thread of the request, which fails once the function returns. Only the first call of this
-/// function has an effect.
+/// The callback runs on the allocating thread, and the allocation fails once it returns. Only the first registration
+/// takes effect.
 pub fn call_on_failure(function: fn()) {
     let _ = ON_FAILURE.set(function);
 }
 
-/// The allocator of the `squall` command: mimalloc, with a report of requests that fail; see [`call_on_failure`].
+/// The allocator of the `squall` CLI: mimalloc, with a hook for failed allocations. See [`call_on_failure`].
 struct ReportingAllocator;
 
-/// It is declared here and not in the command, because the command is not optimised.
+/// The global allocator. It is declared here because the CLI crate is compiled without optimizations.
 #[global_allocator]
 static ALLOCATOR: ReportingAllocator = ReportingAllocator;
 
-/// Returns the result of a request. Reports it first if it is null.
+/// Passes an allocation result through, first running the failure callback if it is null.
 fn reported(memory: *mut u8) -> *mut u8 {
     if memory.is_null()
         && let Some(report) = ON_FAILURE.get()
@@ -44,31 +44,31 @@ fn reported(memory: *mut u8) -> *mut u8 {
     memory
 }
 
-// SAFETY: every request goes unchanged to an allocator that keeps the contract of `GlobalAlloc`, and its result goes back
-// unchanged. The function that is called in between has no access to the memory.
+// SAFETY: every request and result is forwarded unchanged to and from an allocator that upholds the `GlobalAlloc`
+// contract. The failure callback has no access to the memory.
 unsafe impl GlobalAlloc for ReportingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         reported(if layout.align() <= WORD {
             // SAFETY: `mi_malloc` accepts any size, and what it returns is aligned to a word.
             unsafe { mi_malloc(layout.size()) }.cast()
         } else {
-            // SAFETY: the caller keeps the same contract.
+            // SAFETY: the caller upholds the same contract.
             unsafe { MiMalloc.alloc(layout) }
         })
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller keeps the same contract.
+        // SAFETY: the caller upholds the same contract.
         reported(unsafe { MiMalloc.alloc_zeroed(layout) })
     }
 
     unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
-        // SAFETY: the caller keeps the same contract, and the other allocator returned this memory.
+        // SAFETY: the caller upholds the same contract, and mimalloc allocated this memory.
         unsafe { MiMalloc.dealloc(memory, layout) }
     }
 
     unsafe fn realloc(&self, memory: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        // SAFETY: the caller keeps the same contract, and the other allocator returned this memory.
+        // SAFETY: the caller upholds the same contract, and mimalloc allocated this memory.
         reported(unsafe { MiMalloc.realloc(memory, layout, new_size) })
     }
 }

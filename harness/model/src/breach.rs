@@ -1,9 +1,9 @@
-//! Broken invariants inside a system, and the names that people read for them.
+//! Violations of a system's internal invariants, and their human-readable names.
 
 use alloc::string::String;
 use core::fmt;
 
-/// A broken invariant.
+/// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Breach {
     /// The name of the invariant, such as `X1`.
@@ -12,7 +12,8 @@ pub struct Breach {
     pub message: String,
 }
 
-/// Returns the name that people read for a breach of an invariant: `accepted-below-promise` for `X4`. `None` for an unknown one.
+/// Returns the human-readable name of an invariant violation, such as `accepted-below-promise` for `X4`, or `None` if
+/// the invariant is unknown.
 pub fn breach_name(invariant: &str) -> Option<&'static str> {
     Some(match invariant {
         "X1" => "two-values-chosen",

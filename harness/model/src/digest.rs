@@ -1,8 +1,8 @@
-//! A stable 64-bit digest: FNV-1a over words, finished by the mixer of SplitMix64.
+//! A stable 64-bit digest: FNV-1a over 64-bit words, followed by the SplitMix64 finalizer.
 //!
-//! Digests stand for states and values in events, so they must be equal on every platform, in every build and in every
-//! process. The standard hashers do not promise that. The digest does not resist an adversary. A set is digested as
-//! the wrapping sum of its members' digests, which does not depend on their order and is cheap to update.
+//! Events identify states and values by digest, so digests must be identical across platforms, builds and processes.
+//! The standard hashers do not guarantee that. The digest is not cryptographic. The digest of a set is the wrapping sum
+//! of its members' digests, which is order-independent and cheap to update.
 
 /// A digest under construction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl Digest {
         self.word(number.cast_unsigned())
     }
 
-    /// Adds the length of `bytes`, then the bytes, so that neighbouring byte strings do not run into each other.
+    /// Adds a length-prefixed byte string, so that the boundaries between adjacent strings affect the digest.
     #[must_use]
     pub fn bytes(self, bytes: &[u8]) -> Self {
         let start = self.word(bytes.len() as u64);
@@ -62,7 +62,7 @@ impl Digest {
 mod tests {
     use super::*;
 
-    /// Golden values: a change of the function would change every stored digest.
+    /// Golden values: changing the hash function would change every stored digest.
     #[test]
     fn digest_is_stable() {
         assert_eq!(mix(0), 0);

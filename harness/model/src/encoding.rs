@@ -1,7 +1,7 @@
 //! The encoding of messages, records and snapshots: postcard, appended to a byte vector.
 //!
-//! A run encodes everything that it sends, stores or snapshots, and most of that is numbers of one to five bytes.
-//! Copying such short pieces byte by byte is several times faster than a call to `memcpy`.
+//! A run encodes everything it sends, stores or snapshots, mostly as integers of one to five bytes. Copying such short
+//! slices byte by byte is several times faster than calling `memcpy`.
 
 use alloc::vec::Vec;
 
@@ -9,7 +9,7 @@ use postcard::Result;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
-/// The length in bytes up to which a piece is copied byte by byte.
+/// Slices up to this length are copied byte by byte.
 const SHORT_BYTES_MAX: usize = 10;
 
 struct End<'a>(&'a mut Vec<u8>);

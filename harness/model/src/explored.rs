@@ -1,8 +1,8 @@
-//! What a search of all schedules may assume about a node.
+//! Hooks that let the model checker recognize equivalent node states.
 //!
-//! Such a search takes two situations for the same one if all states in them are equal. A counter that no later step
-//! reads makes equal situations look different, and the search does not end. Every default is safe: it only makes the
-//! search larger.
+//! The model checker merges two global states only if all their components are equal. A counter that is never read
+//! again makes equivalent states look different, so the search never terminates. The default implementations are sound,
+//! and only enlarge the state space.
 
 use alloc::format;
 use alloc::string::String;
@@ -11,23 +11,24 @@ use core::fmt::Debug;
 
 use crate::node::ComparableNode;
 
-/// A node whose equal situations can be recognised.
+/// A node whose state can be canonicalized for model checking.
 pub trait Explored: ComparableNode {
     /// Returns true if the node behaves the same after every start, whatever its `incarnation`.
     fn ignores_incarnation(_config: &Self::Config) -> bool {
         false
     }
 
-    /// Sets everything that no later step reads to a fixed value.
+    /// Resets all state that will never be read again to fixed values.
     fn forget_unread(&mut self, _config: &Self::Config) {}
 
-    /// Returns the records in a form that is the same for all disks from which the node boots to the same state.
+    /// Canonicalizes the records, so that disks from which the node boots to the same state compare equal.
     fn canonical_disk(_config: &Self::Config, records: Vec<Self::Record>) -> Vec<Self::Record> {
         records
     }
 }
 
-/// Returns the names in the debug output of a timer or message, such as `paxos election` for `Paxos(Election)`.
+/// Derives a readable name from the `Debug` output of a timer or message, such as `paxos election` for
+/// `Paxos(Election)`.
 pub fn name_of(value: &impl Debug) -> String {
     let mut name = String::new();
     let mut is_within_word = false;

@@ -15,7 +15,7 @@ use crate::node::NodeId;
 pub struct ClientId(pub u64);
 
 impl ClientId {
-    /// Returns the number of the client, which all its connections have in common.
+    /// Returns the client number, which is the same for all of the client's connections.
     pub fn number(self) -> u64 {
         self.0 >> 32
     }
@@ -32,12 +32,12 @@ impl fmt::Display for ClientId {
 pub struct Ballot {
     /// The round; each candidacy takes a higher one than any seen before.
     pub round: u64,
-    /// The node that stands for election, or leads, in this ballot.
+    /// The candidate or leader that owns this ballot.
     pub node: NodeId,
 }
 
 impl Ballot {
-    /// The smallest ballot; no node ever stands for election in it.
+    /// The smallest ballot, which no candidate ever uses.
     pub const ZERO: Self = Self { round: 0, node: NodeId(0) };
 }
 
@@ -107,9 +107,9 @@ impl ShardId {
     ///
     /// If `count` is 0.
     pub fn from_key(key: &str, count: usize) -> Self {
-        assert!(count > 0, "a key belongs to one of some shards");
+        assert!(count > 0, "the shard count must be positive");
         let digest = Digest::new(11).bytes(key.as_bytes()).finish();
-        Self(u32::try_from(digest % count as u64).expect("fewer shards than u32 counts"))
+        Self(u32::try_from(digest % count as u64).expect("the shard count fits in a u32"))
     }
 }
 
@@ -156,8 +156,7 @@ mod tests {
 
     use super::*;
 
-    /// Golden values: another assignment of keys to shards would turn every stored plan of a sharded run into a
-    /// different run.
+    /// Golden values: changing the key-to-shard mapping would change the behavior of every stored sharded plan.
     #[test]
     fn keys_map_to_the_same_shards_in_every_build() {
         let shard = |number: u32| ShardId::from_key(&format!("k{number}"), 10).0;

@@ -1,10 +1,10 @@
-//! The contract between a simulated node and its host, and the words that plans and records use.
+//! The interface between a simulated node and its host, and the shared types used in plans and recorded runs.
 //!
-//! A [`Node`](node::Node) is a pure state machine. The engine and the model checker host every such node, whether it is a server
-//! of the built-in cluster or a user's. Neither needs the code of a particular system for that. This crate is `no_std`, so a node
-//! cannot reach a clock or a random number through it.
+//! A [`Node`](node::Node) is a pure state machine. The engine and the model checker can host any such node, built-in or
+//! user-defined, without system-specific code. This crate is `no_std`, so it gives nodes no access to clocks or
+//! randomness.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
+//! This crate is internal to Squall; depend on `squall` instead.
 
 #![no_std]
 

@@ -1,6 +1,6 @@
-//! The events on a machine, as plain data: the waits of threads, the disk errors, and what a power loss takes.
+//! Machine-level events as plain data: thread delays, disk errors, and data lost in a power loss.
 //!
-//! Each type has a `Display` for people. No code reads them.
+//! The `Display` implementations produce human-readable text. Code should use the fields instead.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,17 +8,17 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A time for which a thread waits.
+/// A period during which a thread is delayed by an fsync or a stall.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wait {
-    /// The number of the thread, as its program sees it.
+    /// The thread ID as seen by the program.
     pub thread: u32,
-    /// The length of the wait, in nanoseconds.
+    /// The duration of the wait, in nanoseconds.
     pub length_ns: u64,
     /// The reason why the thread waits.
     pub reason: WaitReason,
-    /// The functions that the thread is in, the innermost first. Code without symbols gives one entry, such as `server at 0x4f20`.
-    /// Empty if the stack is unknown, or was not asked for.
+    /// The thread's stack trace, innermost frame first. Code without symbols produces a single entry, such as
+    /// `server at 0x4f20`. Empty if the stack is unknown or was not requested.
     pub stack: Vec<String>,
 }
 
@@ -26,66 +26,69 @@ pub struct Wait {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WaitReason {
-    /// The thread syncs files.
+    /// The thread is blocked in an fsync or a similar syscall.
     Sync {
-        /// The path of the file or directory, below the data directory or else absolute. `None` if the call names no single file.
+        /// The path being synced: relative to the data directory if inside it, otherwise absolute. `None` if the
+        /// syscall does not target a single file.
         file: Option<String>,
-        /// True if the thread syncs the data directory itself. `file` is `None` then.
+        /// True if the data directory itself is being synced, in which case `file` is `None`.
         is_data_directory: bool,
     },
-    /// The thread has lost its turn, as if it were preempted.
+    /// The thread is descheduled, as if it had been preempted.
     Stall {
-        /// True if a fault has caused the stall, false for one of the short stalls of every run.
+        /// True if an injected fault caused the stall, false for the short stalls that occur in every run.
         is_by_fault: bool,
-        /// The step that the thread takes after the stall.
+        /// The operation that the thread was about to perform.
         before: StallPlace,
     },
 }
 
-/// The step before which a thread stalls.
+/// The operation that a thread was about to perform when it stalled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StallPlace {
-    /// It reads a clock.
+    /// Reading a clock.
     ClockReading,
-    /// It wakes another thread.
+    /// Waking another thread.
     Waking,
-    /// It writes to a standard stream.
+    /// Writing to stdout or stderr.
     Output {
-        /// The first bytes that it writes, with the escapes of a Rust byte string.
+        /// A prefix of the output, escaped like a Rust byte string.
         text: String,
     },
-    /// It makes another system call.
+    /// Any other system call.
     Call {
-        /// The name of the call, such as `sendto`.
+        /// The syscall name, such as `sendto`.
         name: String,
     },
 }
 
-/// A call that changes the disk, of a kind that its machine has seldom made.
+/// A crash point: a syscall that modifies the disk in a way that has so far been infrequent on this machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RareCall {
-    /// The change that the call makes.
+    /// The file operation that the syscall performs.
     pub act: DiskAct,
-    /// The path of the file or directory, below the data directory or else absolute. Empty for the data directory itself.
+    /// The affected path: relative to the data directory if inside it, otherwise absolute. Empty for the data directory
+    /// itself.
     pub file: String,
-    /// False before the call, true when it has returned.
+    /// False at syscall entry, true at syscall exit.
     pub has_returned: bool,
-    /// The functions that make the call, as in a [`Wait`].
+    /// The caller's stack trace, in the same format as in [`Wait`].
     pub stack: Vec<String>,
 }
 
 impl RareCall {
-    /// The number of calls of one kind that count as rare. The syncs of a log are beyond it soon after the first boot, and the
-    /// steps of a recovery stay below it for several restarts.
+    /// How many occurrences of each kind of file operation count as crash points. Log fsyncs exceed this limit soon
+    /// after the first boot, while recovery steps stay below it for several restarts.
     pub const REPEATS_MAX: u32 = 8;
 
-    /// Returns the verb and the last part of the path, as in `rename log.7.new`. Triggers search this text.
+    /// Returns the verb and the file name, such as `rename log.7.new`. Triggers match against this string.
     pub fn short(&self) -> String {
         alloc::format!("{} {}", self.act.verb(), self.file.rsplit('/').next().unwrap_or_default())
     }
 
-    /// Returns a regular expression for the [short](Self::short) texts of all calls that differ from this one only in words with digits.
+    /// Returns a regular expression that matches this crash point's [short form](Self::short), with a wildcard for each
+    /// word that contains a digit.
     pub fn kind(&self) -> String {
         let is_sign = |letter: char| !letter.is_ascii_alphanumeric();
         let mut pattern = String::new();
@@ -100,27 +103,27 @@ impl RareCall {
     }
 }
 
-/// The change that a call makes to a file or a directory.
+/// An operation that modifies a file or directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskAct {
-    /// It is created.
+    /// Creates the file or directory.
     Create,
-    /// It gets another length.
+    /// Changes the file size.
     Resize,
-    /// It is made durable.
+    /// Flushes the file or directory to disk.
     Sync,
-    /// It gets another name.
+    /// Renames the file or directory.
     Rename {
         /// The new path.
         to: String,
     },
-    /// It loses its name.
+    /// Unlinks the file or directory.
     Remove,
 }
 
 impl DiskAct {
-    /// Returns the verb for the change.
+    /// Returns the operation's name, such as `create`.
     pub fn verb(&self) -> &'static str {
         match self {
             Self::Create => "create",
@@ -132,75 +135,76 @@ impl DiskAct {
     }
 }
 
-/// The changes that a power loss spares although they were not synced. Names are those of a [`Loss`].
+/// Unsynced changes that are exempt from a power loss. Paths have the same format as in [`Loss`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Spared {
-    /// The names in this directory, as if it had been synced. The name of the data directory is empty.
+    /// This directory's entries survive, as if it had been fsynced. An empty path means the data directory.
     Directory(String),
-    /// The content and the name of this file.
+    /// This file's contents and directory entry survive.
     File(String),
-    /// All changes.
+    /// All changes survive.
     Everything,
 }
 
-/// An error that a fault of the disk has caused.
+/// An error caused by an injected disk fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskError {
-    /// A call has failed with `ENOSPC`.
+    /// A syscall failed with `ENOSPC`.
     Full {
         /// The name of the system call.
         call: String,
     },
-    /// A full disk has taken only a part of the bytes of a call.
+    /// A write was only partially completed because the disk is full.
     ShortWrite {
         /// The name of the system call.
         call: String,
     },
-    /// A sync has failed with `EIO`.
+    /// An fsync failed with `EIO`.
     FailedSync {
-        /// The path of the file: below the data directory, or else absolute.
+        /// The file's path: relative to the data directory if inside it, otherwise absolute.
         file: String,
     },
 }
 
-/// A change of the files that a power loss has taken. Names are paths below the data directory, or else absolute.
+/// A file system change that did not survive a power loss. Paths are relative to the data directory if inside it,
+/// otherwise absolute.
 ///
-/// A `text` holds the printable words of the lost bytes, with a space for each run of white space, and a zero for each run of
-/// other bytes. `Display` leaves it out.
+/// Each `text` field holds the printable text in the lost bytes. Runs of whitespace collapse to one space, and runs of
+/// unprintable bytes to one NUL. `Display` omits this field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Loss {
-    /// A directory is gone.
+    /// A directory was lost.
     Directory {
         /// The path of the directory.
         name: String,
     },
-    /// A file is gone.
+    /// An entire file was lost.
     File {
         /// The path of the file.
         name: String,
-        /// The length that the file had.
+        /// The size of the lost file.
         bytes: u64,
-        /// The words that stood in the file.
+        /// The printable text in the lost file.
         text: String,
     },
-    /// A file is gone that was in a directory which every boot empties.
+    /// A file was lost because its directory is cleared on every boot.
     InMemory {
         /// The path of the file.
         name: String,
-        /// The words that stood in the file.
+        /// The printable text in the lost file.
         text: String,
     },
-    /// A name leads again to the file that a new one had replaced.
+    /// The replacement of a file was rolled back, so the path refers to the old file again.
     Replacement {
         /// The path of both files.
         name: String,
-        /// The words that stood in the new file.
+        /// The printable text in the lost new file.
         text: String,
     },
-    /// A file has lost writes.
+    /// Some writes to a file were lost.
     Bytes {
         /// The path of the file.
         name: String,
@@ -208,12 +212,12 @@ pub enum Loss {
         first: u64,
         /// The offset of the last lost byte.
         last: u64,
-        /// The words that stood in the lost bytes.
+        /// The printable text in the lost bytes.
         text: String,
     },
-    /// More files have lost changes than the list names.
+    /// Marks a truncated list: additional files lost changes.
     MoreFiles {
-        /// The number of files that the list leaves out.
+        /// The number of files omitted from the list.
         count: u64,
     },
 }
@@ -231,7 +235,7 @@ impl Loss {
         }
     }
 
-    /// Returns the words that stood in the lost bytes. Empty if there were none.
+    /// Returns the printable text in the lost bytes, which may be empty.
     pub fn text(&self) -> &str {
         match self {
             Self::File { text, .. }

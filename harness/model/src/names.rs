@@ -1,4 +1,4 @@
-//! A macro for enums whose variants have names: one line per variant holds the name, and nothing repeats it.
+//! A macro that assigns string names to enum variants, so that each name is declared only once.
 
 /// Defines `ALL` and `name` for an enum without fields.
 #[doc(hidden)]

@@ -48,7 +48,7 @@ impl Micros {
     }
 }
 
-/// A type without values, for what a node never has: servers have no invocations, clients write no records.
+/// An uninhabited type for unused associated types: servers have no invocations, and clients write no records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Never {}
 
@@ -56,11 +56,11 @@ pub enum Never {}
 ///
 /// The servers of the built-in cluster can also be copied and compared: see [`ComparableNode`].
 pub trait Node: Sized + 'static {
-    /// The settings of a node: identity, peers, timing, bugs switched on. They are not part of its state.
+    /// The node's configuration: identity, peers, timing and enabled bugs. It is not part of the node's state.
     type Config: Clone + Debug;
     /// The messages that the node sends and receives.
     type Message: Clone + Debug + 'static;
-    /// The names of the node's timers. Each timer can be armed once at a time.
+    /// Identifies the node's timers. Each timer has at most one pending expiry.
     type Timer: Copy + Ord + Hash + Debug + 'static;
     /// A record that the node writes to its disk.
     type Record: Clone + Debug + 'static;
@@ -71,8 +71,8 @@ pub trait Node: Sized + 'static {
     /// An event for monitors. Events are not state, and nodes never read them.
     type Event: Clone + Debug;
 
-    /// Starts the node, for the first time or after a crash, from the records on its disk in the order of writing.
-    /// `incarnation` grows by one with every start.
+    /// Starts the node, initially or after a crash, from its disk records in write order. `incarnation` increases by
+    /// one on every start.
     fn boot(
         config: &Self::Config,
         incarnation: u64,
@@ -94,24 +94,24 @@ impl<N> ComparableNode for N where N: Node<Message: Ord + Hash, Record: Eq + Has
 pub struct Stored<R> {
     /// The decoded record, or `None` if its bytes do not decode.
     pub record: Option<R>,
-    /// True if the checksum is right. The disk cuts off a torn tail itself, so a wrong checksum means that a durable
-    /// record was damaged later.
+    /// True if the checksum matches. The disk truncates a torn tail itself, so a mismatch means that a durable record
+    /// was corrupted later.
     pub intact: bool,
 }
 
 impl<R> Stored<R> {
-    /// Creates a stored record that is undamaged.
+    /// Creates an intact stored record.
     pub fn new(record: R) -> Self {
         Self { record: Some(record), intact: true }
     }
 
-    /// Returns true if the record was damaged on the disk.
+    /// Returns true if the record was corrupted on disk.
     pub fn is_damaged(&self) -> bool {
         !self.intact || self.record.is_none()
     }
 }
 
-/// An input of a node.
+/// An input to a node.
 #[derive(Clone, Debug)]
 pub enum Input<N: Node> {
     /// A message arrived.
@@ -127,7 +127,7 @@ pub enum Input<N: Node> {
     Invoke(N::Invocation),
 }
 
-/// A write of a node to its disk.
+/// A disk write issued by a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write<R> {
     /// Appends one record to the disk.
@@ -137,7 +137,7 @@ pub enum Write<R> {
 }
 
 impl<R> Write<R> {
-    /// Makes the change on a simple disk, which damages nothing.
+    /// Applies the write to an ideal, fault-free disk.
     pub fn apply(self, disk: &mut Vec<Stored<R>>) {
         match self {
             Self::Append(record) => disk.push(Stored::new(record)),
@@ -162,32 +162,32 @@ pub enum Output<N: Node> {
     Event(N::Event),
 }
 
-/// A change of a timer. It takes effect at once, before the step is durable.
+/// A timer update. It takes effect immediately, before the step is durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TimerChange<T> {
-    /// Arms a timer, or arms it again. It fires once, after a duration that the host draws from the range and measures
-    /// by the node's clock.
+    /// Arms or re-arms a one-shot timer. The host samples the duration from the range and measures it on the node's
+    /// clock.
     Arm(T, RangeInclusive<Micros>),
     /// Disarms a timer.
     Cancel(T),
 }
 
-/// The sync of the disk that a step requests, and the outputs that wait for it.
+/// The fsync that a step requests, and which outputs wait for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SyncRequest<T> {
     /// All writes are synced, and all outputs wait for them.
     #[default]
     BeforeOutputs,
-    /// The node requests syncs by itself, like software that writes files, and may make mistakes.
+    /// The node issues its own fsyncs, like a program that writes files, and can therefore have durability bugs.
     Explicit {
-        /// The number of the step's first writes that become durable, together with all earlier ones. `None` if the step
-        /// requests no sync.
+        /// How many of this step's writes, counted from the first, the fsync covers in addition to those of earlier
+        /// steps. `None` if the step requests no fsync.
         writes: Option<usize>,
-        /// The number of the step's first outputs that do not wait for the sync.
+        /// How many of this step's outputs, counted from the first, are released without waiting for the fsync.
         early_outputs: usize,
-        /// True if the other outputs wait for the sync, and those of later steps.
+        /// True if the remaining outputs, and those of later steps, wait for the fsync.
         blocks: bool,
-        /// A timer that fires at the end of the sync.
+        /// A timer that fires when the fsync completes.
         then: Option<T>,
     },
 }
@@ -195,16 +195,16 @@ pub enum SyncRequest<T> {
 /// The effects that one step requests from the host.
 #[derive(Clone, Debug)]
 pub struct Effects<N: Node> {
-    /// Changes of the disk, in order.
+    /// Disk writes, in order.
     pub writes: Vec<Write<N::Record>>,
-    /// Messages, answers and events, in order. They leave once the writes are durable.
+    /// Messages, responses and events, in order. They are released once the writes are durable.
     pub outputs: Vec<Output<N>>,
-    /// Changes of timers, in order.
+    /// Timer updates, in order.
     pub timers: Vec<TimerChange<N::Timer>>,
     /// The writes that become durable, and the outputs that wait for them.
     pub sync: SyncRequest<N::Timer>,
-    /// The sum of all jumps of the node's clock so far, in microseconds. The host sets it before the step, for nodes that also need
-    /// a clock without jumps.
+    /// The sum of the node's clock jumps so far, in microseconds. The host sets it before each step, for nodes that
+    /// also need a monotonic clock.
     pub clock_jumps_us: i64,
 }
 
@@ -213,7 +213,7 @@ pub struct Effects<N: Node> {
 pub struct Context<'a, N: Node> {
     /// The settings of the node.
     pub config: &'a N::Config,
-    /// The time by the node's own clock.
+    /// The current time on the node's local clock.
     pub now: Micros,
     /// The effects that the step requests.
     pub effects: &'a mut Effects<N>,
@@ -232,7 +232,7 @@ impl<N: Node> Default for Effects<N> {
 }
 
 impl<N: Node> Effects<N> {
-    /// Creates the effects of a step that has requested nothing yet.
+    /// Creates an empty set of effects.
     pub fn new() -> Self {
         Self::default()
     }
@@ -262,13 +262,13 @@ impl<N: Node> Effects<N> {
         self.outputs.push(Output::Event(event));
     }
 
-    /// Arms a timer, or arms it again, for a duration from `range` by the node's clock.
+    /// Arms or re-arms a timer for a duration sampled from `range`, measured on the node's clock.
     pub fn arm(&mut self, timer: N::Timer, range: RangeInclusive<Micros>) {
         assert!(range.start() <= range.end(), "a timer's range must not be empty");
         self.timers.push(TimerChange::Arm(timer, range));
     }
 
-    /// Arms a timer, or arms it again, for exactly `duration` by the node's clock.
+    /// Arms or re-arms a timer for exactly `duration`, measured on the node's clock.
     pub fn arm_after(&mut self, timer: N::Timer, duration: Micros) {
         self.arm(timer, duration..=duration);
     }
@@ -278,8 +278,7 @@ impl<N: Node> Effects<N> {
         self.timers.push(TimerChange::Cancel(timer));
     }
 
-    /// Takes over the effects of an inner node, with its messages, records and timers wrapped in those of the outer
-    /// node.
+    /// Merges the effects of a nested node, wrapping its messages, records and timers in the outer node's types.
     pub fn absorb<M: Node<Event = N::Event>>(
         &mut self,
         inner: Effects<M>,

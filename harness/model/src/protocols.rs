@@ -1,7 +1,7 @@
-//! The words and numbers by which plans describe a protocol: its mode, its events, its messages and its usual sizes.
+//! Protocol names and constants used in plans: modes, event kinds, message kinds and default sizes.
 //!
-//! Every stored plan has these words, also one of a user's system, so they are known without the built-in cluster. A test there
-//! checks that its code agrees with them.
+//! These names appear in every stored plan, even for a user's system, so they must be available without the built-in
+//! cluster. A test in the cluster crate checks that they match its code.
 
 use alloc::vec::Vec;
 
@@ -30,7 +30,7 @@ names! {
     }
 }
 
-/// The way in which reads are served.
+/// How reads are served.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReadPath {
@@ -39,8 +39,8 @@ pub enum ReadPath {
     Log,
     /// Reads the leader's state after a round of heartbeats has confirmed that it still leads.
     ReadIndex,
-    /// Reads the leader's state while a majority has promised not to elect another leader. It needs clocks that never
-    /// jump and whose rate is right within [`CLOCK_ERROR_PPM`].
+    /// Reads the leader's state while it holds a lease from a majority. Requires clocks that never jump and that drift
+    /// by at most [`CLOCK_ERROR_PPM`].
     Lease,
 }
 
@@ -52,16 +52,16 @@ names! {
     }
 }
 
-/// The largest error of a clock's rate that leases tolerate, in parts per million.
+/// The maximum clock drift that leases tolerate, in parts per million.
 pub const CLOCK_ERROR_PPM: u32 = 50_000;
-/// The usual number of slots after which a replica takes a snapshot.
+/// The default number of log slots between a replica's snapshots.
 pub const COMPACTION_SLOTS: u64 = 1_000;
-/// The usual maximum number of log entries in a message between replicas.
+/// The default maximum number of log entries in a message between replicas.
 pub const BATCH_ENTRIES: usize = 256;
-/// The usual maximum number of proposals that a leader has in flight.
+/// The default maximum number of proposals that a leader has in flight.
 pub const IN_FLIGHT: usize = 128;
 
-/// The kinds of events for which a trigger can wait.
+/// The event kinds that a trigger can wait for.
 pub const EVENT_KINDS: &[&str] = &[
     "booted",
     "candidate",

@@ -1,4 +1,4 @@
-//! The roles that servers play for each other. Faults, triggers and reports aim at servers by role.
+//! Server roles. Faults, triggers and reports can refer to servers by role.
 //!
 //! All modes share one list. A server reports its own roles through [`ServerView::plays`], so a mode with new roles
 //! only adds their names here. Nodes never read roles.
@@ -13,11 +13,11 @@ use crate::protocols::Mode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// Leads its replicated group, or is the only server that answers clients.
+    /// Leads its replication group, or is the only server that serves clients.
     Leader,
-    /// Stands for election.
+    /// Is campaigning to become leader.
     Candidate,
-    /// Answers clients and forwards every operation to a backup.
+    /// Serves clients and forwards every operation to a backup.
     Primary,
     /// Executes what its primary forwards, and takes over when the primary dies.
     Backup,
@@ -29,7 +29,7 @@ pub enum Role {
     Coordinator,
     /// Leads a group that has prepared a transaction and waits for the decision.
     Participant,
-    /// Leads a group that is giving a shard away.
+    /// Leads a group that is handing off a shard.
     Source,
     /// Leads a group that waits for a shard to arrive.
     Destination,

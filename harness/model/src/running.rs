@@ -1,4 +1,4 @@
-//! Copies of running nodes and of their messages. A simulation makes them, and model checking begins with them.
+//! Snapshots of running nodes and in-flight messages, taken from a simulation as the initial state for model checking.
 
 use alloc::vec::Vec;
 
@@ -11,7 +11,7 @@ pub struct RunningNode<N: Node> {
     pub config: N::Config,
     /// The state of the node.
     pub node: N,
-    /// The records on its disk, which are all durable.
+    /// The node's disk records, all of which are durable.
     pub disk: Vec<Stored<N::Record>>,
     /// The armed timers, each with the time that is left until it fires.
     pub timers: Vec<(N::Timer, Micros)>,
@@ -19,7 +19,7 @@ pub struct RunningNode<N: Node> {
     pub incarnation: u64,
 }
 
-/// A message with its addresses.
+/// A message with its sender and receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Envelope<M> {
     /// The sender.

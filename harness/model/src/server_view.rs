@@ -1,7 +1,7 @@
-//! The state that every server shows to its host, whatever its protocol: roles, positions in the log, digests.
+//! The protocol-independent state that every server exposes to its host: roles, log positions and digests.
 //!
-//! The host uses it to aim faults, to report, and to decide whether a fault stays within the fault model. Nodes never
-//! read it.
+//! The host uses this state to target faults, write reports, and check that a fault stays within the fault model. Nodes
+//! never read it.
 
 use alloc::format;
 use alloc::string::String;
@@ -43,7 +43,8 @@ pub trait ServerView {
         )
     }
 
-    /// Returns true if all servers are up and have reached the same state. `None` stands for a server that is down.
+    /// Returns true if all servers are up and have converged to the same state. A `None` entry is a server that is
+    /// down.
     fn are_settled(servers: &[Option<&Self>]) -> bool
     where
         Self: Sized,
@@ -57,7 +58,7 @@ pub trait ServerView {
     ///
     /// # Errors
     ///
-    /// The reason in words, if the protocol would not survive it.
+    /// Returns a human-readable reason if the protocol cannot tolerate the fault.
     fn may_stop(_servers: &[Option<&Self>], _server: usize, _loses_disk: bool) -> Result<(), &'static str>
     where
         Self: Sized,
@@ -65,7 +66,8 @@ pub trait ServerView {
         Ok(())
     }
 
-    /// Returns the servers that must be spared from faults now, because one of them holds the last copy of the data.
+    /// Returns the servers that must currently be protected from faults, because one of them holds the last copy of the
+    /// data.
     fn sheltered<'a>(_servers: impl Iterator<Item = Option<&'a Self>>) -> Vec<usize>
     where
         Self: Sized + 'a,
@@ -73,8 +75,8 @@ pub trait ServerView {
         Vec::new()
     }
 
-    /// Returns true if the cluster rightly answers no more, because faults have hit servers that had to be
-    /// [spared](Self::sheltered).
+    /// Returns true if the cluster is legitimately unavailable, because faults hit servers that had to be
+    /// [protected](Self::sheltered).
     fn is_beyond_repair(_servers: &[Option<&Self>]) -> bool
     where
         Self: Sized,
@@ -82,7 +84,7 @@ pub trait ServerView {
         false
     }
 
-    /// Returns true if the server believes that it plays `role` now. `group` restricts the question to one group.
+    /// Returns true if the server believes that it currently has `role`. `group` restricts the check to one group.
     fn plays(&self, role: Role, group: Option<u32>) -> bool {
         let plays = if role == Role::Leader { self.is_leader() } else { self.role() == role.name() };
         plays && group.is_none_or(|group| group == 0)

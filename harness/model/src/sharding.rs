@@ -1,4 +1,4 @@
-//! The groups of a sharded cluster, and the changes of them that faults request.
+//! The replica groups of a sharded cluster, and the reconfigurations that faults can request.
 
 use alloc::vec::Vec;
 
@@ -28,7 +28,7 @@ pub struct Layout {
 const REPLICAS: usize = 3;
 
 impl Layout {
-    /// Spreads the controller and `groups` shard groups of three replicas each over the hosts in turn.
+    /// Places the controller and `groups` shard groups, three replicas each, on the hosts in round-robin order.
     ///
     /// # Panics
     ///
@@ -37,7 +37,7 @@ impl Layout {
         Self::with_replicas(hosts, groups, REPLICAS)
     }
 
-    /// Like [`spread`](Self::spread), with another number of replicas per group.
+    /// Like [`spread`](Self::spread), but with a custom number of replicas per group.
     pub fn with_replicas(hosts: &[NodeId], groups: u32, replicas: usize) -> Self {
         assert!(hosts.len() >= replicas, "the replicas of a group are on different hosts");
         assert!(groups > 0, "there is at least one group");
@@ -54,7 +54,7 @@ impl Layout {
     }
 }
 
-/// A change that leads to the next configuration.
+/// A reconfiguration of the sharded cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Change {
     /// Adds groups and gives them a fair share of the shards.
@@ -71,7 +71,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// Returns a digest of the change of the configuration that is the same in every process.
+    /// Returns a digest of the reconfiguration that is stable across processes.
     pub fn digest(&self) -> u64 {
         match self {
             Self::Join(groups) => digest_groups(Digest::new(22), groups),

@@ -1,8 +1,8 @@
-//! A map and a set for few entries, such as one per server, stored as sorted vectors.
+//! Small maps and sets backed by sorted vectors, for cases such as one entry per server.
 //!
-//! They iterate, compare, print and encode like `BTreeMap` and `BTreeSet`, and their methods have the same names and meanings.
-//! They are cheaper to copy, which a search of all schedules does in every step, and they compile several times as fast.
-//! An insertion moves all larger entries, so a map that grows with the length of a run should be a `BTreeMap`.
+//! They iterate, compare, print and serialize like `BTreeMap` and `BTreeSet`, and their methods have the same names and
+//! semantics. They are cheaper to clone, which the model checker does at every step, and compile several times faster.
+//! Insertion is O(n), so use a `BTreeMap` for a map that grows during a run.
 
 use alloc::vec::{IntoIter, Vec};
 use core::fmt::{self, Debug};
@@ -14,7 +14,7 @@ use core::slice::Iter;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A map with few entries, in ascending order of keys.
+/// A small map, stored as a vector sorted by key.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VecMap<K, V>(Vec<(K, V)>);
 
@@ -44,7 +44,7 @@ impl<K, V> VecMap<K, V> {
         self.0.iter().map(|(key, value)| (key, value))
     }
 
-    /// Iterates over keys and their values, which may be changed.
+    /// Iterates over the entries, with mutable references to the values.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
         self.0.iter_mut().map(|(key, value)| (&*key, value))
     }
@@ -59,7 +59,7 @@ impl<K, V> VecMap<K, V> {
         self.0.iter().map(|(_, value)| value)
     }
 
-    /// Iterates over the values, which may be changed.
+    /// Iterates over mutable references to the values.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.0.iter_mut().map(|(_, value)| value)
     }
@@ -91,7 +91,7 @@ impl<K: Ord, V> VecMap<K, V> {
         Some(&self.0[self.place(key).ok()?].1)
     }
 
-    /// Returns the value of a key, which may be changed.
+    /// Returns a mutable reference to the value for `key`.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         let place = self.place(key).ok()?;
         Some(&mut self.0[place].1)
@@ -113,13 +113,13 @@ impl<K: Ord, V> VecMap<K, V> {
         Some(self.0.remove(self.place(key).ok()?).1)
     }
 
-    /// Returns the entry of a key, which may be absent.
+    /// Returns the entry for `key`, which may be vacant.
     pub fn entry(&mut self, key: K) -> VecMapEntry<'_, K, V> {
         VecMapEntry { map: self, key }
     }
 }
 
-/// A key with the map that may or may not have a value for it.
+/// A view into a single map entry, which may be vacant or occupied.
 #[derive(Debug)]
 pub struct VecMapEntry<'m, K, V> {
     map: &'m mut VecMap<K, V>,
@@ -240,7 +240,7 @@ impl<'de, K: Deserialize<'de> + Ord, V: Deserialize<'de>> Visitor<'de> for MapVi
     }
 }
 
-/// A set with few members. It can be read as a slice in ascending order.
+/// A small set that dereferences to a sorted slice.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct VecSet<T>(Vec<T>);

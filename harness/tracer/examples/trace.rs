@@ -1,4 +1,4 @@
-//! Runs a program for ten simulated seconds, and says how often it was stopped:
+//! Runs a program for ten simulated seconds and prints the number of ptrace stops:
 //!
 //! ```text
 //! cargo run --release -p squall-tracer --example trace -- date
@@ -10,7 +10,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
-    let command = Command::new(arguments.next().ok_or("name a program")?);
+    let command = Command::new(arguments.next().ok_or("specify a program to run")?);
     let command = command.env("PATH", std::env::var("PATH").unwrap_or_default());
     let mut program = Program::launch(&arguments.fold(command, Command::arg), 1, 0)?;
     let mut now_ns = 0;

@@ -1,4 +1,4 @@
-//! A program to start, the ways in which that can fail, and the ways in which a program ends.
+//! The command that launches a program, along with launch errors and exit reasons.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -12,9 +12,9 @@ use crate::container::Account;
 /// The simulated wall clock at the start of a run, in seconds since 1970.
 pub const EPOCH_S: u64 = 1_700_000_000;
 
-/// A program to start, with its arguments, its environment and its directory.
+/// A program to launch, with its arguments, environment and working directory.
 ///
-/// The program gets no other environment variables than those of its command.
+/// The program does not inherit any environment variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
     pub(crate) program: OsString,
@@ -26,11 +26,11 @@ pub struct Command {
     pub(crate) stalls_anywhere: bool,
 }
 
-/// The memory that a program may use if its command says nothing else.
+/// The default memory limit for a program.
 const MEMORY_BYTES_MAX: u64 = 4 << 30;
 
 impl Command {
-    /// Returns the command for a program, by its path or by a name that is looked up in `PATH`.
+    /// Creates a command for `program`, which is either a path or a name to look up in `PATH`.
     pub fn new(program: impl Into<OsString>) -> Self {
         let (arguments, environment) = (Vec::new(), Vec::new());
         let folder = PathBuf::from(".");
@@ -60,7 +60,7 @@ impl Command {
         self
     }
 
-    /// Adds a directory at the end of a variable that lists directories, such as `PATH`.
+    /// Appends a directory to a search path variable, such as `PATH`.
     #[must_use]
     pub fn append_path(mut self, name: &str, directory: &std::path::Path) -> Self {
         let Some((_, list)) = self.environment.iter_mut().rfind(|(known, _)| known == name) else {
@@ -71,35 +71,36 @@ impl Command {
         self
     }
 
-    /// Sets the directory in which the program starts; the current one by default.
+    /// Sets the working directory. Defaults to the current directory.
     #[must_use]
     pub fn folder(mut self, folder: impl Into<PathBuf>) -> Self {
         self.folder = folder.into();
         self
     }
 
-    /// Sets the memory that the program may use with its children; 4 GiB by default. A program that uses more is ended.
+    /// Sets the combined memory limit for the program and its children (4 GiB by default). A program that exceeds it is
+    /// killed.
     #[must_use]
     pub fn memory_max(mut self, bytes: u64) -> Self {
         self.memory_bytes_max = bytes;
         self
     }
 
-    /// Sets the user that the program has in a container.
+    /// Sets the user that the program runs as in a container.
     #[doc(hidden)]
     #[must_use]
     pub fn account(self, account: Account) -> Self {
         Self { account, ..self }
     }
 
-    /// Sets whether a fault may stall a thread at a call of any kind. The program then stops more often.
+    /// Sets whether a fault may stall a thread at any kind of syscall. This causes more ptrace stops.
     #[doc(hidden)]
     #[must_use]
     pub fn stalling_anywhere(self, stalls_anywhere: bool) -> Self {
         Self { stalls_anywhere, ..self }
     }
 
-    /// Returns the command for the operating system, which starts the program outside of simulated time.
+    /// Converts this to a standard library command, which runs the program outside the simulation.
     pub fn to_process(&self) -> Process {
         let mut process = Process::new(&self.program);
         process.args(&self.arguments).env_clear().current_dir(&self.folder);
@@ -114,53 +115,53 @@ pub enum LaunchError {
     /// The operating system could not execute the program.
     #[error("cannot start {program}: {error}")]
     Start {
-        /// The program as the command names it.
+        /// The program name or path given in the command.
         program: String,
-        /// The error of the operating system.
+        /// The underlying OS error.
         error: io::Error,
     },
-    /// The command has a zero byte in an argument, in a variable or in its directory.
+    /// An argument, an environment variable or the working directory contains a NUL byte.
     #[error("cannot start {program}: its command contains a zero byte")]
     ZeroByte {
-        /// The program as the command names it.
+        /// The program name or path given in the command.
         program: String,
     },
-    /// This machine does not let one process trace another.
+    /// The host does not allow one process to trace another.
     #[error("this machine cannot run programs in simulated time: {0}")]
     Untraceable(String),
 }
 
-/// Something that a program has sent to another node.
+/// Outgoing network traffic from a program to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Traffic {
-    /// It has opened a connection, which ends at its relay.
+    /// The program opened a connection, which was redirected to its relay.
     Connection {
-        /// The node that has the address.
+        /// The node that owns the destination address.
         node: u32,
-        /// The address that the program wanted to reach.
+        /// The original destination address.
         to: SocketAddr,
     },
-    /// It has sent a datagram, which has gone nowhere yet.
+    /// The program sent a datagram, which has not been delivered yet.
     Datagram {
-        /// The node that has the address.
+        /// The node that owns the destination address.
         node: u32,
         /// The address of the program's socket.
         from: SocketAddr,
-        /// The address that the program wanted to reach.
+        /// The original destination address.
         to: SocketAddr,
-        /// The content.
+        /// The payload.
         bytes: Vec<u8>,
     },
 }
 
-/// The way in which a program ended.
+/// How a program terminated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It exited with this code.
+    /// The program exited with this code.
     Exited(i32),
-    /// It was ended by a signal with this number.
+    /// The program was killed by this signal.
     Killed(i32),
-    /// It did not come to a stop, for this reason, and was ended by its tracer.
+    /// The tracer killed the program because it was stuck. The string gives the reason.
     Stuck(String),
 }
 

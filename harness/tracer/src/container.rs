@@ -1,41 +1,41 @@
-//! The files of a machine whose root is an unpacked image, and the users of its programs.
+//! The file system and user configuration of a container: a sandbox whose root is an unpacked image.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The files of a container. It shows nothing else of the host.
+/// A container's file system. No other host files are visible inside the container.
 #[derive(Clone, Debug)]
 pub struct ContainerFiles {
-    /// The directory with the image, which is never written. It must have the directories `dev`, `proc`, `sys` and `squall`, and the
-    /// regular files `etc/hosts`, `etc/hostname` and `etc/resolv.conf`.
+    /// The directory of the unpacked image, which is never modified. It must contain the directories `dev`, `proc`,
+    /// `sys` and `squall`, and the regular files `etc/hosts`, `etc/hostname` and `etc/resolv.conf`.
     pub root: PathBuf,
-    /// The user and the group of each file of the image, by its absolute path.
+    /// The UID and GID of each file in the image, keyed by absolute path.
     pub owners: Arc<BTreeMap<PathBuf, (u32, u32)>>,
-    /// The things that are added to the image, by absolute paths that lead through no symbolic link.
+    /// The mounts on top of the image, keyed by absolute paths that contain no symbolic links.
     pub mounts: BTreeMap<PathBuf, Mount>,
 }
 
-/// A thing that is added to an image.
+/// A file or directory mounted on top of an image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mount {
-    /// A directory on the disk. It begins with what the image has there.
+    /// A volume on the simulated disk, initialized with the image's contents at that path.
     Directory,
-    /// A directory that every boot empties.
+    /// An in-memory directory that is cleared on every boot.
     Memory,
-    /// A file or a directory of the host. Changes to it stay on the disk of the machine.
+    /// A host file or directory. Changes go to the simulated disk and never reach the host.
     Host {
-        /// Its path on the host.
+        /// The path on the host.
         source: PathBuf,
-        /// True if programs cannot change it.
+        /// True if the mount is read-only.
         is_read_only: bool,
     },
-    /// A file with this text, which programs cannot change.
+    /// A read-only file with the given contents.
     Text(String),
 }
 
 impl ContainerFiles {
-    /// Returns the file of the host that a mount shows at this path.
+    /// Returns the host path that is mounted at `path`, if any.
     pub fn source_of(&self, path: &Path) -> Option<PathBuf> {
         // The innermost mount comes last.
         let source = |(target, mount): (&PathBuf, &Mount)| {
@@ -46,13 +46,13 @@ impl ContainerFiles {
     }
 }
 
-/// The user under which a program of a container starts. The default is root.
+/// The credentials that a program in a container starts with. Defaults to root.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// The number of the user.
+    /// The user ID.
     pub user: u32,
-    /// The number of the group.
+    /// The primary group ID.
     pub group: u32,
-    /// The numbers of all its groups.
+    /// The IDs of all groups that the user belongs to.
     pub groups: Vec<u32>,
 }

@@ -1,7 +1,7 @@
 //! Runs an unmodified Linux program in simulated time: any executable, in any language.
 //!
-//! A [`Program`] gets its time and its random numbers from its tracer, and its threads run one at a time, in an order that
-//! depends on nothing else. So it does the same in every run that gives it the same input at the same times.
+//! The tracer supplies a [`Program`]'s time and random numbers, and runs its threads one at a time in a deterministic
+//! order. The program therefore behaves identically whenever it receives the same input at the same times.
 //!
 //! ```
 //! use squall_tracer::{Command, Program};
@@ -16,26 +16,25 @@
 //!
 //! # How it works
 //!
-//! The tracer is the program's debugger (ptrace). A filter of the kernel (seccomp) stops the program at the system calls that
-//! wait, and at those that read the time or random numbers; all others run at full speed. The tracer executes what the call
-//! asks for in simulated time. The functions that read clocks without a system call (the vDSO) are replaced when the program
-//! starts.
+//! The tracer attaches to the program with ptrace. A seccomp filter traps system calls that block or that read the time
+//! or random numbers; all others run at native speed. The tracer emulates trapped syscalls in simulated time. The vDSO
+//! functions, which read clocks without a syscall, are patched at startup.
 //!
-//! One table classifies all system calls; `docs/system-calls.md` is made from it. A call that would block is parked and tried again,
-//! also one that the table lets pass.
+//! A single table classifies all system calls, and `docs/system-calls.md` is generated from it. A syscall that would
+//! block is parked and retried, even if the table passes it through to the kernel.
 //!
 //! # Limits
 //!
-//! - Linux on x86-64. [`self_check`] says whether this machine allows it.
-//! - A thread that waits in a loop loses its turn, at the same place in every run if the loop changes nothing.
-//! - A program that computes for two seconds while its other threads could run is interrupted. Such a run may not
-//!   repeat, and [`Program::was_interrupted`] says so.
-//! - Simulated time passes only while the program waits, apart from a little for each look at a clock.
+//! - Requires Linux on x86-64. [`self_check`] tests whether the host is supported.
+//! - A thread in a spin loop is preempted. The preemption point is deterministic if the loop has no side effects.
+//! - A thread that computes for two seconds while other threads are runnable is preempted. Such a run may not be
+//!   reproducible, which [`Program::was_interrupted`] reports.
+//! - Simulated time advances only while the program waits, apart from a small cost for each clock read.
 //!
-//! This crate carries out the faults of one machine: those of its disk, and stalls of its threads. Its caller decides when they
-//! happen, and carries the traffic between machines. The crate knows nothing of plans, workloads and histories.
+//! This crate injects single-machine faults: disk faults and thread stalls. The caller schedules them and forwards
+//! traffic between machines. The crate is independent of plans, workloads and histories.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
+//! This crate is internal to Squall; depend on `squall` instead.
 
 mod command;
 mod container;
@@ -77,22 +76,22 @@ pub use squall_model::machine::{DiskAct, DiskError, Loss, RareCall, Spared, Stal
 #[doc(hidden)]
 pub use writers::WriterFiles;
 
-/// Checks that this machine can give nodes addresses of their own.
+/// Checks that the host supports giving each node its own IP address.
 ///
 /// # Errors
 ///
-/// The reason why it cannot.
+/// Returns the reason if the host does not support this.
 #[doc(hidden)]
 pub fn check_own_addresses() -> Result<(), LaunchError> {
     let check = std::thread::spawn(|| NetworkCard::new([10, 0, 0, 1].into()).map(drop));
     check.join().expect("the check does not panic")
 }
 
-/// Checks that this machine allows snapshots, by resuming a shell with a child.
+/// Checks that the host supports snapshots, by saving and restoring a shell that has a child process.
 ///
 /// # Errors
 ///
-/// The reason why it does not.
+/// Returns the reason if the host does not support snapshots.
 #[doc(hidden)]
 pub fn check_snapshots() -> Result<(), LaunchError> {
     let check = std::thread::spawn(|| {
@@ -112,28 +111,28 @@ pub fn check_snapshots() -> Result<(), LaunchError> {
         copies[0].run(1_000_000_000);
         match copies[0].end() {
             Some(End::Exited(7)) => Ok(()),
-            end => Err(LaunchError::Untraceable(format!("the copy of a shell ended with {end:?}"))),
+            end => Err(LaunchError::Untraceable(format!("the restored test shell terminated with {end:?}"))),
         }
     });
     check.join().expect("the check does not panic")
 }
 
-/// Checks that this machine can run programs in simulated time and on sandboxes, by running one.
+/// Checks that the host can run sandboxed programs in simulated time, by running a test program.
 ///
 /// # Errors
 ///
-/// The reason why it cannot.
+/// Returns the reason if the host does not support this.
 pub fn self_check() -> Result<(), LaunchError> {
     let command =
         Command::new("/bin/sh").arg("-c").arg("echo >/tmp/file && test -d /proc/$$").folder(DATA_DIRECTORY);
-    // A thread of its own, because the programs of a thread share its CPU.
+    // Use a separate thread, because a tracer thread is pinned to the same CPU as its programs.
     let check = std::thread::spawn(move || {
         let machine = SealedMachine::new("check", &HostFiles::new(&[]))?;
         let mut program = Program::launch_on(&machine, &command, 0, 0)?;
         program.run(0);
         match program.end() {
             Some(End::Exited(0)) => Ok(()),
-            end => Err(LaunchError::Untraceable(format!("a shell ended with {end:?}"))),
+            end => Err(LaunchError::Untraceable(format!("the test shell terminated with {end:?}"))),
         }
     });
     check.join().expect("the check does not panic")

@@ -1,57 +1,58 @@
-//! The limits that protect the host from a program, and the other reasons for which the tracer ends one without a verdict.
+//! Resource limits that protect the host, and other reasons why the tracer may kill a program without a verdict.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The bytes that the files of a machine may take, unless it has another limit.
+/// The default limit on the total size of a machine's files.
 pub const DISK_BYTES: u64 = 2 << 30;
 
-/// The most threads of a program, in all its processes.
+/// The maximum number of threads across all of a program's processes.
 pub const THREADS_MAX: usize = 4_096;
 
-/// The reason why the tracer has ended a program that has done nothing wrong.
+/// Why the tracer killed a program that had not itself failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cutoff {
-    /// The files of its machine have reached their limit.
+    /// The machine reached its disk usage limit.
     Disk,
-    /// Its standard streams have reached their limit.
+    /// The program reached its limit on stdout and stderr output.
     Output,
-    /// It has more than [`THREADS_MAX`] threads.
+    /// The program has more than [`THREADS_MAX`] threads.
     Threads,
     /// All programs were [interrupted](interrupt_programs).
     Interrupt,
-    /// A thread has waited in this loop. The run repeats if it begins again, and its programs expect the loop.
+    /// A thread was found spinning in this loop. Restarting the run with the loop registered in advance makes it
+    /// deterministic.
     Loop(WaitingLoop),
 }
 
-/// A loop in which a thread waits for another one, without a system call.
+/// A spin loop, in which a thread waits for another thread without making a system call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WaitingLoop {
     /// The executable of the process.
     pub executable: std::path::PathBuf,
-    /// The address of an instruction of the loop.
+    /// The address of an instruction inside the loop.
     pub address: u64,
-    /// The time of the run at which a thread has first waited there.
+    /// The simulated time at which a thread first spun in the loop.
     pub from_ns: u64,
 }
 
-/// A computation that the tracer has interrupted at a place which differs from run to run.
+/// A preemption of a CPU-bound thread at a nondeterministic point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preemption {
-    /// The number of the thread, as its program sees it.
+    /// The thread ID as seen by the program.
     pub thread: u32,
-    /// The functions that the thread was in, the innermost first.
+    /// The thread's stack trace, innermost frame first.
     pub stack: Vec<String>,
 }
 
-/// A signal concerns the whole process, and so does this flag.
+/// Whether an interrupt was requested. The flag is global because signals apply to the whole process.
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Ends every program of this process at its next turn, from now on.
+/// Kills every current and future program traced by this process at its next time slice.
 pub fn interrupt_programs() {
     IS_INTERRUPTED.store(true, Ordering::Relaxed);
 }
 
-/// Returns true after [`interrupt_programs`].
+/// Returns true if [`interrupt_programs`] has been called.
 pub fn are_programs_interrupted() -> bool {
     IS_INTERRUPTED.load(Ordering::Relaxed)
 }

@@ -1,104 +1,104 @@
-//! The faults of a sandbox's disk and CPU, and the record of what programs have done there.
+//! Disk and scheduling faults for a sandbox, and the activity that it reports.
 
-/// The faults of a disk that last for a time.
+/// The disk faults that are currently active.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DiskConditions {
-    /// The extra time of each sync, in nanoseconds.
+    /// Extra latency added to every fsync, in nanoseconds.
     pub sync_delay_ns: u64,
-    /// The syncs of files that fail with `EIO`. Their pages are never written.
+    /// Which fsyncs fail with `EIO`. Their dirty pages are never written.
     pub failing_syncs: Option<FailingSyncs>,
-    /// Every sync reports success and keeps nothing.
+    /// If true, every fsync reports success but makes nothing durable.
     pub syncs_lie: bool,
-    /// The way in which the disk is full, if it is. A call that needs more room fails with `ENOSPC`.
+    /// Whether and how the disk is full. Syscalls that need more space fail with `ENOSPC`.
     pub fullness: Option<Fullness>,
 }
 
-/// The syncs that a fault lets fail.
+/// Which fsyncs a fault causes to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FailingSyncs {
-    /// Every one.
+    /// Every fsync fails.
     All,
-    /// Only the first one. The number tells one fault from the next.
+    /// Only the first fsync fails. The number identifies the fault.
     One(u64),
 }
 
-/// The room that a full disk still has, besides that which `fallocate` has reserved.
+/// How much space a full disk has left, apart from space preallocated with `fallocate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fullness {
     /// No file can grow.
     NoByte,
-    /// A file can fill its last block, as on ext4. So a write may be short.
+    /// A file can still fill its last block, as on ext4, so short writes are possible.
     NoBlock,
 }
 
-/// Damage to the synced data of a disk.
+/// Corruption of data that was already fsynced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FileDamage {
-    /// One bit of a file flips.
+    /// Flips one bit in a file.
     BitFlip,
-    /// The file that was synced last loses this number of its last writes. They are cut off, or become zeros.
+    /// The most recently fsynced file loses this many of its latest writes, which are truncated or zeroed.
     LostWrites(u32),
-    /// All files are gone.
+    /// Deletes all files.
     Wipe,
 }
 
 /// A fault that stalls threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Stalls {
-    /// The key of the random decisions.
+    /// The key that seeds the fault's random decisions.
     pub key: u64,
-    /// The longest stall, in nanoseconds.
+    /// The maximum stall duration, in nanoseconds.
     pub longest_ns: u64,
-    /// The calls at which threads stall.
+    /// Selects the syscalls at which threads stall.
     pub choice: StallChoice,
 }
 
-/// The calls and readings of clocks at which a fault stalls threads.
+/// Selects the syscalls and clock reads at which a fault stalls threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StallChoice {
-    /// One in so many, on average.
+    /// Stalls one in N syscalls and clock reads, on average.
     Calls(u64),
-    /// Those at one in so many places in the code. A place that is seldom reached then has its share.
+    /// Stalls at one in N call sites, so that rarely executed code gets its share of stalls.
     Places(u64),
-    /// Two of three writes to a socket, without a rest in between, as if the program thought about each message.
+    /// Stalls two out of three socket writes, with no cooldown, to model per-message processing time.
     Messages,
 }
 
-/// A time for which a thread waits.
+/// A period during which a thread is delayed, described as text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// The reason why it waits.
+    /// Why the thread is delayed.
     pub kind: SpanKind,
-    /// The thread, the length and the place.
+    /// A human-readable description of the thread, the duration and the call site.
     pub words: String,
 }
 
 /// The reason why a thread waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpanKind {
-    /// A fault stalls it.
+    /// An injected fault stalled the thread.
     Stall,
-    /// It has one of the short stalls of every run.
+    /// The thread hit one of the short stalls that occur in every run.
     UsualStall,
-    /// It syncs a file.
+    /// The thread is waiting for an fsync.
     Sync,
 }
 
-/// The events on a machine since they were taken last.
+/// What has happened on a machine since its activity was last collected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MachineActivity {
-    /// True if the [conditions](DiskConditions) of the disk have changed a call.
+    /// True if a [disk fault](DiskConditions) affected a syscall.
     pub is_disk_disturbed: bool,
-    /// The first error that they have caused, in words.
+    /// A description of the first error that a disk fault caused.
     pub disk_error: Option<String>,
-    /// The stalls that a fault has caused. Programs that describe their spans add all other stalls, and their syncs.
+    /// The stalls caused by faults. With full wait reporting enabled, this also includes all other stalls and fsyncs.
     pub spans: Vec<Span>,
-    /// True if a sync has begun.
+    /// True if an fsync has started.
     pub has_begun_sync: bool,
-    /// True if it is the first that follows a stall which a fault has caused.
+    /// True if an fsync has started that is the first to follow a fault-induced stall.
     pub has_synced_after_stall: bool,
-    /// True if a sync was in flight when a program came to rest.
+    /// True if an fsync was in flight when a program went idle.
     pub is_syncing: bool,
-    /// True if a file of the disk was renamed.
+    /// True if a file on the simulated disk was renamed.
     pub has_renamed: bool,
 }

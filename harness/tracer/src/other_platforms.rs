@@ -1,4 +1,4 @@
-//! The tracer on platforms on which it cannot trace programs: every start fails.
+//! Stubs for platforms that do not support tracing. Launching a program always fails.
 
 use std::convert::Infallible;
 use std::io;
@@ -11,12 +11,12 @@ use crate::{
     MachineActivity, Preemption, RareCall, Spared, Stalls, Tearing, Traffic, Wait, WaitingLoop,
 };
 
-/// The files of a program. There is none on this platform.
+/// Copies of a program's fsynced files. Cannot be constructed on this platform.
 #[derive(Clone, Debug)]
 pub struct SyncedFiles(Infallible);
 
 impl SyncedFiles {
-    /// Fails.
+    /// A stub that always fails on this platform.
     ///
     /// # Errors
     ///
@@ -25,31 +25,31 @@ impl SyncedFiles {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Restores the files.
+    /// Resets the files to their last fsynced contents.
     ///
     /// # Errors
     ///
-    /// Never, because there are none on this platform.
+    /// Never, because this type cannot be constructed on this platform.
     pub fn restore(&self, _surviving: &dyn Fn(&Path, u64) -> u64) -> io::Result<()> {
         match self.0 {}
     }
 }
 
-/// The path of a machine's disk.
+/// The server's data directory inside the sandbox.
 pub const DATA_DIRECTORY: &str = "/squall/data";
 
-/// The files of the host that sandboxes show.
+/// The host files that are visible in sandboxes.
 #[derive(Clone, Debug)]
 pub struct HostFiles(());
 
 impl HostFiles {
-    /// Finds nothing on this platform.
+    /// Returns an empty set on this platform.
     pub fn new(_commands: &[Command]) -> Self {
         Self(())
     }
 }
 
-/// The addresses of the nodes that share a network. There are none on this platform.
+/// Maps socket addresses to nodes. Always empty on this platform.
 #[derive(Clone, Debug, Default)]
 pub struct Routes(());
 
@@ -73,7 +73,7 @@ impl Routes {
         false
     }
 
-    /// Fails.
+    /// A stub that always fails on this platform.
     ///
     /// # Errors
     ///
@@ -83,12 +83,12 @@ impl Routes {
     }
 }
 
-/// The network device of a machine. There is none on this platform.
+/// A machine's network interface. Cannot be constructed on this platform.
 #[derive(Clone, Debug)]
 pub struct NetworkCard(Infallible);
 
 impl NetworkCard {
-    /// Fails.
+    /// A stub that always fails on this platform.
     ///
     /// # Errors
     ///
@@ -97,12 +97,12 @@ impl NetworkCard {
         Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
     }
 
-    /// Calls a function in the machine's network.
+    /// Runs a closure inside the machine's network namespace.
     pub fn enter<R>(&self, _act: impl FnOnce() -> R) -> R {
         match self.0 {}
     }
 
-    /// Passes a packet to the machine.
+    /// Delivers a packet to the machine.
     ///
     /// # Errors
     ///
@@ -121,12 +121,12 @@ impl NetworkCard {
     }
 }
 
-/// A sandbox. There is none on this platform.
+/// A sandbox. Cannot be constructed on this platform.
 #[derive(Clone, Debug)]
 pub struct SealedMachine(Infallible);
 
 impl SealedMachine {
-    /// Fails.
+    /// A stub that always fails on this platform.
     ///
     /// # Errors
     ///
@@ -135,7 +135,7 @@ impl SealedMachine {
         Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
     }
 
-    /// Fails.
+    /// A stub that always fails on this platform.
     ///
     /// # Errors
     ///
@@ -144,7 +144,7 @@ impl SealedMachine {
         Self::new(name, files)
     }
 
-    /// Fails.
+    /// A stub that always fails on this platform.
     ///
     /// # Errors
     ///
@@ -157,7 +157,7 @@ impl SealedMachine {
         Self::new(name, &HostFiles::new(&[]))
     }
 
-    /// Gives the files of the disk a state that a power loss may leave.
+    /// Simulates a power loss and reboots.
     ///
     /// # Errors
     ///
@@ -166,37 +166,37 @@ impl SealedMachine {
         match self.0 {}
     }
 
-    /// Returns the changes of files that the last power loss has taken.
+    /// Returns descriptions of the file changes lost in the most recent power loss.
     pub fn take_losses(&self) -> Vec<(String, String)> {
         match self.0 {}
     }
 
-    /// Returns the changes of files that the last power loss has taken, as data.
+    /// Returns the file changes lost in the most recent power loss.
     pub fn take_lost_changes(&self) -> Vec<Loss> {
         match self.0 {}
     }
 
-    /// Lets these changes survive every power loss from now on.
+    /// Exempts the given changes from all future power losses.
     pub fn spare(&self, _changes: Spared) {
         match self.0 {}
     }
 
-    /// Returns the rare calls since the last call.
+    /// Returns the crash points reached since the last call.
     pub fn take_rare_calls(&self) -> Vec<RareCall> {
         match self.0 {}
     }
 
-    /// Returns the waits of threads since the last call.
+    /// Returns the thread stalls and fsync waits since the last call.
     pub fn take_waits(&self) -> Vec<Wait> {
         match self.0 {}
     }
 
-    /// Returns the first error that a fault of the disk has caused since the last call.
+    /// Returns the first error caused by a disk fault since the last call.
     pub fn take_disk_error(&self) -> Option<DiskError> {
         match self.0 {}
     }
 
-    /// Makes the files of the disk durable, and sets its rules.
+    /// Makes all files durable and sets the durability rules.
     ///
     /// # Errors
     ///
@@ -205,7 +205,7 @@ impl SealedMachine {
         match self.0 {}
     }
 
-    /// Makes the changes of the disk durable.
+    /// Makes all pending disk changes durable.
     ///
     /// # Errors
     ///
@@ -215,7 +215,7 @@ impl SealedMachine {
         match self.0 {}
     }
 
-    /// Damages the files of the disk.
+    /// Corrupts files on the disk.
     ///
     /// # Errors
     ///
@@ -224,12 +224,12 @@ impl SealedMachine {
         match self.0 {}
     }
 
-    /// Sets the faults of the disk that are active.
+    /// Sets the active disk faults.
     pub fn set_disk_conditions(&self, _conditions: DiskConditions) {
         match self.0 {}
     }
 
-    /// Returns true if the one sync of this fault has failed.
+    /// Returns true if this one-shot fsync fault has fired.
     pub fn has_failed_sync(&self, _fault: u64) -> bool {
         match self.0 {}
     }
@@ -244,7 +244,7 @@ impl SealedMachine {
         match self.0 {}
     }
 
-    /// Shows a network card in `/sys/class/net`.
+    /// Adds a network interface to `/sys/class/net`.
     ///
     /// # Errors
     ///
@@ -262,30 +262,30 @@ impl SealedMachine {
         match self.0 {}
     }
 
-    /// Returns the path by which this process reaches a file of the machine.
+    /// Translates a path inside the sandbox into one that this process can open.
     pub fn path(&self, _inside: &Path) -> PathBuf {
         match self.0 {}
     }
 }
 
-/// A program in simulated time. There is none on this platform.
+/// A program that runs in simulated time. Cannot be constructed on this platform.
 #[derive(Debug)]
 pub struct Program(Infallible);
 
 impl Program {
-    /// Returns the first computation that was interrupted.
+    /// Returns the first nondeterministic preemption, if any.
     #[doc(hidden)]
     pub fn preemption(&self) -> Option<&Preemption> {
         match self.0 {}
     }
 
-    /// Returns the reason why the program was ended although it has done nothing wrong.
+    /// Returns why the tracer killed the program, if the program itself had not failed.
     #[doc(hidden)]
     pub fn cutoff(&self) -> Option<&Cutoff> {
         match self.0 {}
     }
 
-    /// Returns the name of a system call that the program has missed.
+    /// Returns the name of an unavailable system call that the program tried to use.
     #[doc(hidden)]
     pub fn absent_call(&self) -> Option<&'static str> {
         match self.0 {}
@@ -297,61 +297,61 @@ impl Program {
         match self.0 {}
     }
 
-    /// Lets threads pause in these loops.
+    /// Registers known spin loops, in which threads will yield.
     #[doc(hidden)]
     pub fn expect_loops(&mut self, _loops: &[WaitingLoop]) {
         match self.0 {}
     }
 
-    /// Sets the bytes that the program may write to its standard streams.
+    /// Limits the number of bytes that the program may write to stdout and stderr.
     #[doc(hidden)]
     pub fn limit_output(&mut self, _bytes: u64) {
         match self.0 {}
     }
 
-    /// Sets whether the program may outlive its first process.
+    /// Sets whether the program may daemonize.
     #[doc(hidden)]
     pub fn allow_background(&mut self, _is_allowed: bool) {
         match self.0 {}
     }
 
-    /// Lets the threads of the program stall.
+    /// Enables thread stalls.
     #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
         match self.0 {}
     }
 
-    /// Does nothing.
+    /// Reports every stall and fsync with a stack trace.
     #[doc(hidden)]
     pub fn describe_spans(&mut self) {
         match self.0 {}
     }
 
-    /// Reports the rare calls of the program to its machine.
+    /// Starts reporting the program's crash points to its machine.
     #[doc(hidden)]
     pub fn report_rare_calls(&mut self, _halts: bool) {
         match self.0 {}
     }
 
-    /// Sets whether the stalls that are drawn are left out.
+    /// Sets whether sampled stalls are skipped.
     #[doc(hidden)]
     pub fn skip_stalls(&mut self, _skips: bool) {
         match self.0 {}
     }
 
-    /// Does nothing.
+    /// Sends a signal to the program's main process.
     #[doc(hidden)]
     pub fn signal(&mut self, _signal: i32) {
         match self.0 {}
     }
 
-    /// Does nothing.
+    /// Detaches from the program so that a debugger can attach.
     #[doc(hidden)]
     pub fn give_to_debugger(&mut self) -> Vec<u32> {
         match self.0 {}
     }
 
-    /// Fails.
+    /// A stub that always fails on this platform.
     ///
     /// # Errors
     ///
@@ -360,7 +360,7 @@ impl Program {
         Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
     }
 
-    /// Starts a program on a sandbox.
+    /// Launches a program in a sandbox.
     ///
     /// # Errors
     ///
@@ -374,17 +374,17 @@ impl Program {
         match machine.0 {}
     }
 
-    /// Lets the program run until it waits.
+    /// Runs the program until all its threads are blocked.
     pub fn run(&mut self, _now_ns: u64) {
         match self.0 {}
     }
 
-    /// Returns the time at which the program continues by itself.
+    /// Returns the time at which the program next wakes without new input.
     pub fn next_deadline_ns(&self) -> Option<u64> {
         match self.0 {}
     }
 
-    /// Returns the way in which the program ended.
+    /// Returns how the program terminated.
     pub fn end(&self) -> Option<&End> {
         match self.0 {}
     }
@@ -409,12 +409,12 @@ impl Program {
         match self.0 {}
     }
 
-    /// Makes the program a part of a node.
+    /// Attaches the program to a node in a shared network.
     pub fn join_network(&mut self, _routes: &Routes, _node: u32, _relay: u16) {
         match self.0 {}
     }
 
-    /// Makes the program a part of a node that has a network to itself.
+    /// Attaches the program to a node that has its own network namespace.
     pub fn join_own_network(&mut self, _routes: &Routes, _node: u32, _card: &NetworkCard) {
         match self.0 {}
     }
@@ -424,12 +424,12 @@ impl Program {
         match self.0 {}
     }
 
-    /// Leads connections of the program to another port.
+    /// Redirects the program's connections to another port.
     pub fn redirect_connections(&mut self, _ports: Vec<u16>, _to: u16) {
         match self.0 {}
     }
 
-    /// Lets the disk of the program's machine follow what it writes.
+    /// Starts tracking the program's writes on its machine's simulated disk.
     pub fn follow_disk(&mut self, _sync_ns: std::ops::RangeInclusive<u64>) {
         match self.0 {}
     }
@@ -449,17 +449,17 @@ impl Program {
         match self.0 {}
     }
 
-    /// Returns the ports that the program wanted to reach.
+    /// Returns the original destination ports of redirected connections.
     pub fn take_connections(&mut self) -> Vec<u16> {
         match self.0 {}
     }
 
-    /// Returns true if the program was interrupted while it computed.
+    /// Returns true if the program was preempted because it computed for too long.
     pub fn was_interrupted(&self) -> bool {
         match self.0 {}
     }
 
-    /// Returns what the program has used that the tracer cannot simulate.
+    /// Returns the unsupported feature that the program used, if any.
     pub fn unsupported(&self) -> Option<&str> {
         match self.0 {}
     }
@@ -469,30 +469,30 @@ impl Program {
         match self.0 {}
     }
 
-    /// Returns the number of turns that threads of the program have had.
+    /// Returns the number of time slices that the program's threads have run.
     pub fn turns(&self) -> u64 {
         match self.0 {}
     }
 
-    /// Returns the number of system calls at which the program was stopped.
+    /// Returns the number of system calls trapped so far.
     pub fn stops(&self) -> u64 {
         match self.0 {}
     }
 
-    /// Reports no further rare calls.
+    /// Stops reporting crash points.
     #[doc(hidden)]
     pub fn ignore_rare_calls(&mut self) {
         match self.0 {}
     }
 
-    /// Changes the further random numbers.
+    /// Reseeds the program's future random numbers.
     #[doc(hidden)]
     pub fn reseed(&mut self, _key: u64) {
         match self.0 {}
     }
 }
 
-/// Fails.
+/// A stub that always fails on this platform.
 ///
 /// # Errors
 ///
@@ -501,7 +501,7 @@ pub fn isolate_network() -> Result<(), LaunchError> {
     Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
 }
 
-/// Returns nothing, because no program runs on this platform.
+/// Returns zero, because no programs are traced on this platform.
 pub fn take_processor_time() -> Duration {
     Duration::ZERO
 }
@@ -515,33 +515,33 @@ pub fn widen<T>(_socket: &T) {}
 /// Does nothing on this platform.
 pub fn settle_network() {}
 
-/// The machines and the networks of a run.
+/// A run's machines, network interfaces and routes.
 #[derive(Debug)]
 pub struct Equipment {
-    /// All machines, also those on which nothing runs.
+    /// All machines, including those with no running programs.
     pub machines: Vec<SealedMachine>,
-    /// The networks of the programs.
+    /// The network interfaces that the programs use.
     pub cards: Vec<NetworkCard>,
-    /// The routes in these networks.
+    /// The routing tables for the programs' networks.
     pub routes: Vec<Routes>,
 }
 
-/// The state of programs at one moment. There is none on this platform.
+/// A point-in-time copy of programs. Cannot be constructed on this platform.
 #[derive(Debug)]
 pub struct Snapshot(Infallible);
 
 impl Snapshot {
-    /// Fails.
+    /// A stub that always fails on this platform.
     pub fn take(_: &Equipment, _: &[&Program], _bytes_max: u64) -> io::Result<Self> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Returns its size.
+    /// Returns the snapshot's memory usage in bytes.
     pub fn bytes(&self) -> u64 {
         match self.0 {}
     }
 
-    /// Makes the programs again.
+    /// Restores the machines and programs.
     pub fn resume(&self) -> io::Result<(Equipment, Vec<Program>)> {
         match self.0 {}
     }

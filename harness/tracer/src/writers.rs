@@ -1,8 +1,10 @@
-//! A path that leads each writer to a file of its own, so that none can truncate or overwrite what another has written.
+//! Gives each writer that opens a shared path its own file, so that writers cannot truncate or overwrite each other's
+//! output.
 //!
-//! A thread holds a lease (`F_SETLEASE`) on the file at the path. When a program opens that file for writing, the kernel stops the
-//! program and signals the thread, which puts a new file at the path and gives up the lease. The file stays an ordinary one, which
-//! a pipe would not: some libraries give up if they cannot truncate it. Without leases, all writers share the first file.
+//! A watcher thread holds a lease (`F_SETLEASE`) on the file at the path. When a program opens it for writing, the
+//! kernel blocks the program and signals the watcher, which puts a fresh file at the path and releases the lease. A
+//! pipe would not work, because some libraries fail if they cannot truncate the file. If leases are unavailable, all
+//! writers share the first file.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::thread::{self, JoinHandle};
 
-/// The files of the programs that have opened one path for writing.
+/// The per-writer files behind one shared path.
 #[derive(Debug)]
 pub struct WriterFiles {
     state: Arc<State>,
@@ -22,7 +24,7 @@ pub struct WriterFiles {
 #[derive(Debug)]
 struct State {
     path: PathBuf,
-    /// The number of the file that is at the path now, from 0.
+    /// The zero-based index of the file currently at the path.
     current: AtomicU64,
     is_watched: AtomicBool,
 }
@@ -32,7 +34,7 @@ impl State {
         self.path.with_extension(number.to_string())
     }
 
-    /// Puts the file with this number at the path. Returns it if it has a lease.
+    /// Creates file `number` and links it at the path. Returns the file if a lease was acquired.
     fn offer(&self, number: u64) -> io::Result<Option<File>> {
         let (file, link) = (self.file(number), self.path.with_extension("next"));
         drop(File::create(&file)?);
@@ -61,7 +63,7 @@ impl State {
 }
 
 impl WriterFiles {
-    /// Creates the first file at a path. The others lie beside it.
+    /// Creates the first file at `path`. Later files are created in the same directory.
     ///
     /// # Errors
     ///
@@ -70,7 +72,8 @@ impl WriterFiles {
         Self::watch(path, 0, |state| state.offer(0))
     }
 
-    /// Goes on with copies of the files. `current` is what [`current`](Self::current) has returned for the originals.
+    /// Resumes watching restored copies of the files. `current` is the value of [`current`](Self::current) for the
+    /// originals.
     ///
     /// # Errors
     ///
@@ -79,7 +82,7 @@ impl WriterFiles {
         Self::watch(path, current, |state| Ok(File::open(&state.path).ok().filter(lease::take_patiently)))
     }
 
-    /// Returns the number of the file that is at the path now.
+    /// Returns the index of the file currently at the path.
     pub fn current(&self) -> u64 {
         self.state.current.load(Ordering::SeqCst)
     }
@@ -107,12 +110,12 @@ impl WriterFiles {
         self.state.current.load(Ordering::SeqCst) + u64::from(is_shared)
     }
 
-    /// Returns the path of the file with this number, from 0.
+    /// Returns the path of the file with this zero-based index.
     pub fn file(&self, number: u64) -> PathBuf {
         self.state.file(number)
     }
 
-    /// Returns true if the file with this number, which the caller has opened for reading, cannot grow any more.
+    /// Returns true if file `number` cannot receive further writes. `file` must be a read-only handle to it.
     pub fn is_complete(&self, number: u64, file: &File) -> bool {
         let is_complete = number < self.state.current.load(Ordering::SeqCst) && lease::take(file);
         lease::give_up(file);
@@ -139,15 +142,15 @@ mod lease {
 
     use libc::c_int;
 
-    /// The signal for a broken lease. A thread that does not wait for it ignores it.
+    /// The signal that reports a lease break. Threads that are not waiting for it ignore it.
     const SIGNAL: c_int = libc::SIGURG;
     const F_SETSIG: c_int = 10;
     const F_SETOWN_EX: c_int = 15;
     const F_OWNER_TID: c_int = 0;
-    /// The attempts to lease a new file, one per millisecond.
+    /// The maximum number of attempts to lease a new file, at 1 ms intervals.
     const ATTEMPTS_MAX: usize = 2_000;
 
-    /// Takes a lease for this thread. That fails while the file is open for writing.
+    /// Acquires a read lease for this thread. Fails while the file is open for writing.
     pub(super) fn take(file: &File) -> bool {
         let descriptor = file.as_raw_fd();
         // SAFETY: The descriptor is open, and `owner` has the layout of `f_owner_ex`.
@@ -159,7 +162,8 @@ mod lease {
         }
     }
 
-    /// Leases a new file. A process that another thread starts has a copy of the descriptor that created it, for a moment.
+    /// Leases a new file, with retries. A process forked by another thread may briefly hold the descriptor that created
+    /// the file.
     pub(super) fn take_patiently(file: &File) -> bool {
         for _ in 0..ATTEMPTS_MAX {
             if take(file) {
@@ -195,12 +199,12 @@ mod lease {
 
     /// Keeps the signal pending until this thread waits for it.
     pub(super) fn block_signal() {
-        // SAFETY: The set is initialized, and the old one is not asked for.
+        // SAFETY: The set is initialized, and the old-mask pointer may be null.
         unsafe { libc::pthread_sigmask(libc::SIG_BLOCK, &signals(), std::ptr::null_mut()) };
     }
 
     pub(super) fn wait() {
-        // SAFETY: The set is initialized, and no details are asked for.
+        // SAFETY: The set is initialized, and the `siginfo_t` pointer may be null.
         unsafe { libc::sigwaitinfo(&signals(), std::ptr::null_mut()) };
     }
 

@@ -1,6 +1,6 @@
-// Promises of Linux about calls, for programs and for the nodes of Rust systems.
+// Tests of Linux system call guarantees, shared by traced programs and the nodes of Rust systems.
 // `calls` lists the cases, and `calls NAME` prints what one of them observes.
-// What a case prints does not depend on the speed of the machine.
+// The output of a case does not depend on the speed of the host.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -289,7 +289,7 @@ static void mappings(void) {
 static pthread_mutex_t free_lock = PTHREAD_MUTEX_INITIALIZER;
 static void *rise(void *late) { return late && nanosleep(&SOON, 0), seen++, NULL; }
 
-// Waits for other threads in loops that change nothing.
+// Waits for other threads in spin loops that change no state.
 static void idle_loops(void) {
     pthread_t thread;
     pthread_create(&thread, 0, rise, 0);
@@ -300,7 +300,7 @@ static void idle_loops(void) {
     SHOW(pthread_join(thread, 0));
 }
 
-// Waits twice in a loop that counts its rounds.
+// Waits twice in a spin loop that counts its iterations.
 static void counting_loops(void) {
     for (int nth = 1; nth <= 2; nth++) {
         pthread_t thread;
@@ -311,7 +311,7 @@ static void counting_loops(void) {
     }
 }
 
-// Prints numbers from the processor, in each width. The constant has the bytes of such an instruction.
+// Prints hardware random numbers of each operand width. The constant contains the bytes of such an instruction.
 static void random_instructions(void) {
     uint64_t wide, seed;
     uint16_t narrow;

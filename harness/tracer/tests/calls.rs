@@ -1,4 +1,4 @@
-//! System calls in simulated time, compared with the kernel: each case of `calls.c` runs natively and simulated.
+//! Differential tests for system calls: each case in `calls.c` runs both natively and in simulation.
 
 mod common;
 
@@ -12,7 +12,7 @@ use common::can_run;
 /// The simulated time after which a case counts as stuck.
 const CASE_NS_MAX: u64 = 5_000_000_000;
 
-/// Compiles the cases into a directory. Returns nothing if programs cannot be simulated here, and says so.
+/// Compiles the test cases into `directory`. Reports a skip and returns `None` if this host cannot simulate programs.
 fn compile(directory: &Path) -> Option<PathBuf> {
     if !can_run() {
         return None;

@@ -1,4 +1,4 @@
-//! Sandboxes: what gets in and out of them, and what a power loss leaves of their disks.
+//! Tests sandbox isolation and the disk state after a power loss.
 
 mod common;
 
@@ -14,14 +14,14 @@ use squall_tracer::{
 use common::can_run;
 
 const MS: u64 = 1_000_000;
-/// The number of power losses in which each possible state of a file must occur.
+/// The number of simulated power losses, within which every possible file state must occur.
 const LOSSES: u64 = 40;
 
 fn shell(script: &str) -> Command {
     Command::new("/bin/sh").arg("-ec").arg(script).env("PATH", "/usr/bin:/bin").folder(DATA_DIRECTORY)
 }
 
-/// Runs a command to its successful end, and returns its output and the time then.
+/// Runs a command until it exits successfully, and returns its output and the final simulated time.
 fn run(machine: &SealedMachine, command: &Command) -> (String, u64) {
     let mut program = Program::launch_on(machine, command, 1, 0).expect("a program that can run");
     program.follow_disk(5 * MS..=5 * MS);
@@ -78,7 +78,8 @@ fn named_files_of_the_host_can_be_read_and_are_never_changed() {
     assert_eq!(fs::read_to_string(library.path().join("text")).expect("a file"), "from the host\n");
 }
 
-/// Returns the contents that power losses leave of each of these files, after a script. `-` stands for a missing file.
+/// Runs a script and returns the contents that each file can have after a power loss. `-` means that the file is
+/// missing.
 fn after_losses(script: &str, names: &[&'static str]) -> BTreeMap<&'static str, Vec<String>> {
     let (command, files) = (shell(script), HostFiles::new(&[]));
     let mut contents: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
@@ -118,7 +119,7 @@ fn a_power_loss_leaves_what_ext4_may_leave() {
         ("created", &["", "-"]),
     ];
     let mut found = after_losses(script, &expected.map(|(name, _)| name));
-    // Name and content of a new file seldom both survive.
+    // A new file's directory entry and contents rarely both survive.
     found.get_mut("created").expect("a name").retain(|content| content != "b");
     for (name, contents) in expected {
         assert_eq!(found[name], contents, "{name}");

@@ -1,4 +1,4 @@
-//! Programs in simulated time: this test program itself with threads, and what every Linux has.
+//! Tests programs in simulated time, using this multithreaded test binary and standard Linux utilities.
 
 #![expect(clippy::disallowed_methods, reason = "the software under test reads wall clocks")]
 #![expect(clippy::disallowed_types, reason = "the software under test iterates over hash maps")]
@@ -19,7 +19,7 @@ use common::can_run;
 const MS: u64 = 1_000_000;
 const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
-/// Lets a program run until it ends or waits for input only, and returns what it wrote and the time then.
+/// Runs a program until it exits or waits only for input. Returns its output, the final time and its exit reason.
 fn run(command: &Command, seed: u64) -> (String, u64, Option<End>) {
     let mut program = Program::launch(command, seed, 0).expect("a program that can run");
     let mut now_ns = 0;
@@ -36,13 +36,13 @@ fn shell(script: &str) -> Command {
     Command::new("/bin/sh").arg("-c").arg(script).env("PATH", PATH)
 }
 
-/// Returns the command that runs a function of this file as a program.
+/// Returns a command that runs one of this file's functions as a separate program.
 fn own(function: &str) -> Command {
     let program = std::env::current_exe().expect("a test program");
     Command::new(program).arg("--exact").arg("as_program").arg("--nocapture").env("FUNCTION", function)
 }
 
-/// The programs below. As a test it does nothing.
+/// The entry point for the test programs below. It does nothing when run as a normal test.
 #[test]
 fn as_program() {
     match std::env::var("FUNCTION").as_deref() {
@@ -54,7 +54,7 @@ fn as_program() {
     }
 }
 
-/// Lets threads race for a channel, sleep, and print in the order of a hash map.
+/// Spawns threads that race on a channel, sleep, and print in hash map order.
 fn threads() {
     let began = Instant::now();
     let (sender, receiver) = mpsc::channel();
@@ -76,7 +76,7 @@ fn threads() {
     println!("{:?} after {} ms", seen.keys().collect::<Vec<_>>(), began.elapsed().as_millis());
 }
 
-/// Answers each line after a second.
+/// Replies to each input line after one second.
 fn lines() {
     for line in std::io::stdin().lock().lines() {
         std::thread::sleep(Duration::from_secs(1));
@@ -99,7 +99,7 @@ fn computes() {
     other.join().expect("it does not panic");
 }
 
-/// Ends by a signal while another thread waits.
+/// Dies from a signal while another thread is sleeping.
 fn crashes() {
     std::thread::spawn(|| std::thread::sleep(Duration::from_secs(1_000)));
     std::thread::sleep(Duration::from_millis(5));
@@ -267,7 +267,7 @@ fn a_program_that_uses_too_much_memory_is_ended() {
     }
 }
 
-/// If a socket held back a short piece, its arrival would depend on the time at which the other end confirms the one before.
+/// With Nagle's algorithm, a small segment's arrival would depend on when the peer acknowledges the previous one.
 #[test]
 fn sockets_send_everything_at_once() {
     if !can_run() {

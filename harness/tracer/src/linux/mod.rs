@@ -1,21 +1,21 @@
-//! The tracer on Linux. Start reading at [`program`], which joins the other modules.
+//! The Linux implementation of the tracer. Start with [`program`], which ties the other modules together.
 //!
-//! | module | subject |
+//! | module | responsibility |
 //! |---|---|
-//! | [`program`] | the public type, the loop of turns, and the choice of the part that handles a call |
-//! | [`calls`] | the table of system calls, their arguments by name, and their record |
-//! | [`threads`] | whose turn it is, and how a thread waits |
+//! | [`program`] | the public API, the scheduling loop and syscall dispatch |
+//! | [`calls`] | the syscall table, argument decoding and the syscall log |
+//! | [`threads`] | thread scheduling and blocking |
 //! | [`time`] | clocks, sleeps and timers |
-//! | [`descriptors`] | waiting for pipes and sockets; the standard streams |
-//! | [`files`] | what a power loss leaves of files, and their times |
-//! | [`network`] | where connections and datagrams lead |
-//! | [`machine`] | the namespaces in which a program starts, and the resources that it sees |
-//! | [`snapshot`] | all of that as plain data, from which it is made again |
-//! | [`stacks`] | the functions in which a thread is |
-//! | [`tracing`] | the kernel's interfaces to a traced thread |
+//! | [`descriptors`] | blocking on pipes and sockets; the standard streams |
+//! | [`files`] | durability across power losses; file timestamps |
+//! | [`network`] | routing of connections and datagrams |
+//! | [`machine`] | sandbox namespaces and virtual hardware |
+//! | [`snapshot`] | checkpoint and restore of all of the above |
+//! | [`stacks`] | stack traces |
+//! | [`tracing`] | ptrace and other kernel interfaces to a tracee |
 //!
-//! An assertion in these modules guards against a bug of Squall. Nothing that a program does may make one fail, so arithmetic on
-//! its arguments wraps or saturates.
+//! Assertions in these modules catch bugs in Squall. A traced program must never be able to trip one, so arithmetic on
+//! syscall arguments wraps or saturates.
 
 #![expect(
     clippy::cast_possible_truncation,

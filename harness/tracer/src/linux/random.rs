@@ -1,6 +1,6 @@
-//! The random numbers of a program: SplitMix64 (Steele, Lea and Flood, 2014).
+//! A program's pseudorandom number generator: SplitMix64 (Steele, Lea and Flood, 2014).
 
-/// A generator of random numbers.
+/// A seeded SplitMix64 generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
@@ -14,9 +14,9 @@ impl Random {
         mix(self.0)
     }
 
-    /// Returns a number below a bound.
+    /// Returns a random number in `0..bound`.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "no number is below 0");
+        assert!(bound > 0, "the bound must be positive");
         self.next() % bound
     }
 
@@ -26,7 +26,7 @@ impl Random {
     }
 }
 
-/// Returns a hash of a number.
+/// Hashes a value with the SplitMix64 finalizer.
 pub(crate) fn mix(value: u64) -> u64 {
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

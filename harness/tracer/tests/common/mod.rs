@@ -1,4 +1,4 @@
-//! Skips a test visibly if programs cannot be simulated here. Under `CI`, nothing is skipped: the test fails.
+//! Skips tests, with a message, on hosts that cannot simulate programs. If `CI` is set, they fail instead.
 
 use std::io::{self, Write};
 
@@ -7,7 +7,7 @@ pub(crate) fn can_run() -> bool {
     let Err(reason) = squall_tracer::self_check() else { return true };
     assert!(std::env::var_os("CI").is_none(), "CI skips no test: {reason}");
     let test = std::thread::current().name().unwrap_or("a test").to_owned();
-    // The test runner hides what the macros print in a test that passes.
+    // The test runner captures the output of the print macros in passing tests.
     writeln!(io::stderr(), "SKIPPED {test}: {reason}").expect("the standard error");
     false
 }

@@ -1,25 +1,25 @@
-//! The classes of system calls: what becomes of a call that a program makes. `docs/system-calls.md` is made from them.
+//! Classifies system calls by how they are handled. `docs/system-calls.md` is generated from these classes.
 
 use super::table::TABLE;
 
-/// The treatment of a system call.
+/// How a system call is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
-    /// The kernel executes it.
+    /// The syscall is passed through to the kernel.
     Passes,
-    /// The program stops, and the tracer decides.
+    /// The syscall is trapped and handled by the tracer.
     Simulated(Handler),
-    /// It succeeds without an effect.
+    /// The syscall succeeds but has no effect.
     Ignored,
-    /// It fails with `ENOSYS`.
+    /// The syscall fails with `ENOSYS`.
     Missing,
-    /// It fails with `EPERM`.
+    /// The syscall fails with `EPERM`.
     Forbidden,
-    /// It ends the program, and the run has no verdict.
+    /// The program is killed, and the run has no verdict.
     Unsupported,
 }
 
-/// The family of a simulated call. It decides how the call is decoded, and its row in the manual.
+/// The family of a simulated syscall, which selects its decoder and its row in the manual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Handler {
     Clock,
@@ -67,45 +67,45 @@ mod tests {
 
     use super::{Class, Handler, TABLE};
 
-    /// The line of the manual behind which everything is made from the table.
+    /// The marker in the manual after which all text is generated from the syscall table.
     const MARK: &str = "<!-- The rest is made from harness/tracer/src/linux/calls/table.rs. -->\n";
 
     fn describe(handler: Handler) -> &'static str {
         match handler {
-            Handler::Clock => "Read the simulated clocks. A reading takes 200 ns.",
+            Handler::Clock => "Read the simulated clocks. Each read takes 200 ns.",
             Handler::Sleep => "Sleep in simulated time, for at least 1 ms.",
-            Handler::Timer => "Timers run in simulated time. Timers of CPU time never expire.",
-            Handler::Random => "Returns bytes that follow from the seed.",
-            Handler::Yield => "Ends the turn of the thread.",
-            Handler::Futex => "Waiters wake in the order of waiting, also across processes.",
-            Handler::Exit => "End a thread or a process.",
+            Handler::Timer => "Timers run in simulated time. CPU-time timers never expire.",
+            Handler::Random => "Returns bytes derived from the seed.",
+            Handler::Yield => "Ends the thread's time slice.",
+            Handler::Futex => "Waiters wake in FIFO order, even across processes.",
+            Handler::Exit => "Terminate a thread or process.",
             Handler::Signal => "A signal wakes a thread that neither blocks nor ignores it.",
             Handler::SignalDescriptor => "Signals make the descriptor readable.",
-            Handler::Read => "Wait in simulated time. `/dev/random` and `/dev/urandom` follow from the seed.",
+            Handler::Read => "Wait in simulated time. `/dev/random` and `/dev/urandom` return seeded bytes.",
             Handler::Write => "Wait in simulated time until all bytes are written.",
-            Handler::Splice => "Wait in simulated time, and may transfer a part.",
-            Handler::Poll => "Wait for descriptors in simulated time.",
+            Handler::Splice => "Wait in simulated time, and may transfer only part of the data.",
+            Handler::Poll => "Wait for file descriptors in simulated time.",
             Handler::Wait => "Wait in simulated time.",
             Handler::Socket => {
-                "TCP and UDP to other nodes pass through the simulated network. Chosen ports are reproducible."
+                "TCP and UDP to other nodes pass through the simulated network. Ephemeral ports are deterministic."
             }
-            Handler::Open => "Are followed only if they may create or truncate a file.",
+            Handler::Open => "Intercepted only if they may create or truncate a file.",
             Handler::Close => {
-                "Spares the descriptor 900, by which clocks are read. `CLOSE_RANGE_CLOEXEC` over it fails with `EINVAL`."
+                "Skips descriptor 900, which backs the simulated clocks. `CLOSE_RANGE_CLOEXEC` on a range that includes it fails with `EINVAL`."
             }
-            Handler::Name => "Change the names on the simulated disk.",
-            Handler::Length => "Change a length on the simulated disk. Reserved space uses no memory.",
-            Handler::FileTimes => "Files of the run have simulated times. Files of the host keep theirs.",
+            Handler::Name => "Change directory entries on the simulated disk.",
+            Handler::Length => "Resize a file on the simulated disk. Preallocated space uses no memory.",
+            Handler::FileTimes => "Files written during the run have simulated timestamps. Host files keep theirs.",
             Handler::Resources => {
-                "Show one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does."
+                "Report one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does."
             }
             Handler::Map => {
-                "A sync or a power loss compares the pages of shared mappings. RDRAND and RDSEED in mapped code follow from the seed."
+                "Writes to shared mappings are detected at the next fsync or power loss. RDRAND and RDSEED in mapped code return seeded values."
             }
-            Handler::Absent => "Fails with `ENOSYS`. If the program then ends, the message names the call.",
-            Handler::Submit => "Completes its requests at once, on the simulated disk.",
+            Handler::Absent => "Fails with `ENOSYS`. If the program then exits, the error message mentions this syscall.",
+            Handler::Submit => "Completes its requests immediately, on the simulated disk.",
             Handler::Sync => {
-                "Make files durable after a simulated time. `sync_file_range` makes nothing durable."
+                "Make files durable after a simulated delay. `sync_file_range` makes nothing durable."
             }
         }
     }
@@ -118,7 +118,7 @@ mod tests {
     fn manual() -> String {
         let handler = |row: &(_, _, Class)| if let Class::Simulated(own) = row.2 { Some(own) } else { None };
         let handlers: BTreeSet<_> = TABLE.iter().filter_map(handler).collect();
-        let mut text = "\n## Simulated\n\n| Calls | Behaviour |\n|---|---|\n".to_owned();
+        let mut text = "\n## Simulated\n\n| System calls | Behaviour |\n|---|---|\n".to_owned();
         for handler in handlers {
             text += &format!("| {} | {} |\n", names(Class::Simulated(handler)), describe(handler));
         }
@@ -126,19 +126,19 @@ mod tests {
             (
                 Class::Ignored,
                 "Ignored",
-                "A machine has one user and one CPU. These calls succeed without an effect. Only [containers](containers.md#users) have more users.",
+                "A sandbox has one user and one CPU, so these syscalls succeed but have no effect. Only [containers](containers.md#users) have multiple users.",
             ),
             (
                 Class::Missing,
-                "Refused with `ENOSYS`",
-                "Programs fall back on older calls, as on an older kernel.",
+                "Rejected with `ENOSYS`",
+                "Programs fall back to older syscalls, as on an older kernel.",
             ),
-            (Class::Forbidden, "Refused with `EPERM`", "These calls would read or change the host."),
-            (Class::Unsupported, "Unsupported", "The run ends as `unknown`, with the name of the call."),
+            (Class::Forbidden, "Rejected with `EPERM`", "These syscalls would expose or modify the host."),
+            (Class::Unsupported, "Unsupported", "The run ends with the verdict `unknown` and reports the syscall."),
             (
                 Class::Passes,
                 "Passed to the kernel",
-                "If one of these blocks, the thread waits like any other.",
+                "If one of these syscalls blocks, the thread is parked like any other blocked thread.",
             ),
         ];
         for (class, heading, sentence) in others {
@@ -150,11 +150,11 @@ mod tests {
     #[test]
     fn the_table_has_every_number_once() {
         let numbers: Vec<u32> = TABLE.iter().map(|row| row.0).collect();
-        // x86-64 has no calls between these ranges.
+        // x86-64 has no syscalls between these ranges.
         assert_eq!(numbers, (0..=336).chain(424..=469).collect::<Vec<_>>());
     }
 
-    /// `INSTA_UPDATE=always` renews the manual, as it does snapshots.
+    /// Set `INSTA_UPDATE=always` to regenerate the manual, as for test snapshots.
     #[test]
     fn the_manual_is_made_from_the_table() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/system-calls.md");
@@ -163,6 +163,6 @@ mod tests {
         if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
             return std::fs::write(path, [head, MARK, &manual()].concat()).expect("the manual");
         }
-        assert_eq!(rest, manual(), "renew the manual with INSTA_UPDATE=always");
+        assert_eq!(rest, manual(), "regenerate the manual with INSTA_UPDATE=always");
     }
 }

@@ -1,6 +1,8 @@
-//! Turns the number and the six arguments of a system call into a request. The manual of each call gives their order.
+//! Decodes a syscall number and its six arguments into a typed request. See each syscall's man page for the argument
+//! order.
 //!
-//! The kernel reads only the lower half of a register for an argument of 32 bits, and so do these functions. They accept all values.
+//! Like the kernel, these functions read only the low half of the register for a 32-bit argument. They accept any
+//! value.
 
 use libc::{c_int, c_long};
 
@@ -10,14 +12,14 @@ use super::classes::{Class, Handler, classify};
 use super::requests::*;
 
 pub(super) const FUTEX_LOCK_PI2: c_int = 13;
-/// The most descriptors of `poll` and `select` that the tracer reads.
+/// The maximum number of file descriptors that the tracer reads from a `poll` or `select` call.
 const DESCRIPTORS_MAX: u64 = 1 << 16;
-/// The longest address of a socket.
+/// The maximum size of a socket address.
 const SOCKET_ADDRESS_BYTES_MAX: u64 = size_of::<libc::sockaddr_storage>() as u64;
 
 type Arguments = [u64; 6];
 
-/// Returns the request of a call.
+/// Decodes a syscall into a request.
 pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
     let handler = match classify(number.cast_unsigned()) {
         Some((_, Class::Simulated(handler))) => handler,
@@ -60,7 +62,7 @@ pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
 }
 
 fn not_decoded(number: c_long) -> ! {
-    unreachable!("the table gives the system call {number} a handler that does not decode it")
+    unreachable!("the handler for system call {number} does not decode it")
 }
 
 fn buffer(address: u64, length: u64) -> Buffer {
@@ -71,7 +73,7 @@ fn socket_address(address: u64, length: u64) -> Buffer {
     buffer(address, count(length, SOCKET_ADDRESS_BYTES_MAX))
 }
 
-/// Returns a count of 32 bits, but no more than a bound.
+/// Decodes a 32-bit count and clamps it to `bound`.
 fn count(argument: u64, bound: u64) -> u64 {
     u64::from(argument as u32).min(bound)
 }
@@ -136,7 +138,7 @@ fn timer(number: c_long, [a, b, c, d, ..]: Arguments) -> TimerRequest {
     }
 }
 
-/// The names of the arguments are those of futex(2). Some operations pass a second count in place of the timeout.
+/// Decodes `futex`, using the argument names from futex(2). Some operations pass a second count instead of the timeout.
 fn futex([word, flags, value, time, second, value3]: Arguments) -> Futex {
     let flags = flags as c_int;
     let value = value as u32;
@@ -387,7 +389,7 @@ mod tests {
     #[test]
     fn every_simulated_call_is_decoded_whatever_its_arguments_are() {
         for (number, name, class) in TABLE {
-            // The filter lets anonymous mappings pass.
+            // The filter does not trap anonymous mappings.
             let all_bits = if *name == "mmap" { !(libc::MAP_ANONYMOUS as u64) } else { u64::MAX };
             for argument in [0, 1, 1 << 31, 1 << 63, all_bits] {
                 let is_decoded = !matches!(

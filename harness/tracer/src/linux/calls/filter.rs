@@ -1,6 +1,6 @@
-//! The filter of system calls, made from their table: which stop the program, which fail at once, and which the kernel executes.
+//! Builds the seccomp filter from the syscall table. Each syscall is trapped, failed immediately, or allowed.
 //!
-//! The kernel remembers the calls that are always allowed, so they cost nothing.
+//! The kernel caches which syscalls are always allowed, so they incur no filter overhead.
 
 use libc::{c_int, c_long, sock_filter};
 
@@ -10,13 +10,13 @@ use super::classes::Class;
 use super::table::TABLE;
 use super::user_calls;
 
-/// The reason of a stop, which the filter passes to the tracer: a call of another architecture, whose number means another call.
+/// The seccomp event data that flags a syscall from another ABI, where syscall numbers differ.
 pub(crate) const FOREIGN: u32 = 1;
 
-/// The calls by which a program could close the descriptor of its time page before another program takes its place.
+/// The syscalls that could close the time page's file descriptor before the next `execve`.
 const CLOSING: [c_long; 3] = [libc::SYS_close, libc::SYS_fcntl, libc::SYS_ioctl];
 
-/// The simulated calls that stop only if an argument, by its index, has one of some bits.
+/// Syscalls that are trapped only if an argument has certain bits set, as (syscall, argument index, bit mask).
 const CONDITIONS: &[(c_long, u32, c_int)] = &[
     (libc::SYS_epoll_wait, 3, !0),
     (libc::SYS_epoll_pwait, 3, !0),
@@ -26,10 +26,10 @@ const CONDITIONS: &[(c_long, u32, c_int)] = &[
     (libc::SYS_open, 1, CHANGING),
     (libc::SYS_openat, 2, CHANGING),
 ];
-/// The flags with which opening a file may change it.
+/// The `open` flags that may create or modify a file.
 pub(crate) const CHANGING: c_int = libc::O_CREAT | libc::O_TRUNC | libc::O_TMPFILE & !libc::O_DIRECTORY;
 
-/// The calls on files and memory that need no stop, and get one if a thread may stall there.
+/// File and memory syscalls that are trapped only when stalls may be injected at any syscall.
 const STALLING: [c_long; 10] = [
     libc::SYS_access,
     libc::SYS_close,
@@ -43,7 +43,7 @@ const STALLING: [c_long; 10] = [
     libc::SYS_openat,
 ];
 
-/// The options of sockets that start a timer of the kernel, which runs in real time. Setting one succeeds, and has no effect.
+/// Socket options that would start a real-time kernel timer. Setting them succeeds but has no effect.
 const TIMED_OPTIONS: [(c_int, c_int); 4] = [
     (libc::SOL_SOCKET, libc::SO_KEEPALIVE),
     (libc::IPPROTO_TCP, libc::TCP_CORK),
@@ -51,7 +51,7 @@ const TIMED_OPTIONS: [(c_int, c_int); 4] = [
     (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT),
 ];
 
-/// The places of the call's number, of its architecture and of its first argument in the data of a filter.
+/// The offsets of the syscall number, architecture and first argument in `seccomp_data`.
 const NUMBER: u32 = 0;
 const ARCHITECTURE: u32 = 4;
 const ARGUMENTS: u32 = 16;
@@ -63,7 +63,7 @@ const JUMP_IF_GREATER: u16 = 0x25;
 const JUMP_IF_ANY_BIT: u16 = 0x45;
 const RETURN: u16 = 0x06;
 
-/// Returns the filter as instructions for the kernel.
+/// Builds the seccomp filter as a BPF program.
 pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_filter> {
     let statement = |code, k| sock_filter { code, jt: 0, jf: 0, k };
     let jump = |code, k, jt, jf| sock_filter { code, jt, jf, k };
@@ -73,7 +73,7 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
         statement(RETURN, libc::SECCOMP_RET_TRACE | FOREIGN),
         statement(LOAD, NUMBER),
     ];
-    // Code is mapped with a stop, whatever its other arguments are.
+    // Always trap executable mappings, regardless of the other arguments.
     filter.extend([
         jump(JUMP_IF_EQUAL, libc::SYS_mmap as u32, 0, 4),
         statement(LOAD, ARGUMENTS + 16),
@@ -123,11 +123,11 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
         filter.extend([jump(JUMP_IF_GREATER, last, 1, 0), statement(RETURN, action)]);
     }
     filter.push(statement(RETURN, fail_with(libc::ENOSYS)));
-    assert!(filter.len() <= libc::BPF_MAXINSNS as usize, "the kernel refuses so long a filter");
+    assert!(filter.len() <= libc::BPF_MAXINSNS as usize, "the filter exceeds the kernel's length limit");
     filter
 }
 
-/// Returns the ranges of numbers that have the same action, each by its last number.
+/// Groups consecutive syscall numbers that share a seccomp action. Each range is identified by its last number.
 fn ranges(is_in_container: bool) -> Vec<(u32, u32)> {
     let mut ranges: Vec<(u32, u32)> = Vec::new();
     for (number, _, class) in TABLE {
@@ -143,7 +143,7 @@ fn ranges(is_in_container: bool) -> Vec<(u32, u32)> {
         };
         assert!(
             ranges.last().is_none_or(|(last, _)| last < number),
-            "the table is in the order of the numbers"
+            "the table is sorted by syscall number"
         );
         if ranges.last().is_some_and(|(last, _)| last + 1 < *number) {
             ranges.push((number - 1, fail_with(libc::ENOSYS)));

@@ -1,11 +1,12 @@
-//! System calls: which of them stop a program, and what they ask for.
+//! System call interception and decoding.
 //!
-//! One [`table`] gives every call of x86-64 a [class](classes). The kernel's [`filter`] is made from it, so most calls never reach
-//! the tracer. When a thread stops, its registers are [decoded](decode) once into a [`Call`], whose [`Request`] has named and
-//! typed arguments. Calls that do the same share a request: `rename` and `renameat2` both become a change of names.
+//! A single [`table`] assigns every x86-64 syscall a [class](classes). The seccomp [`filter`] is generated from it, so
+//! most syscalls never reach the tracer. When a thread stops, its registers are [decoded](decode) once into a [`Call`],
+//! whose [`Request`] has named, typed arguments. Equivalent syscalls, such as `rename` and `renameat2`, decode to the
+//! same request.
 //!
-//! Only this module knows in which register an argument stands. So it also rewrites a call that blocks for its [`retries`], and
-//! keeps the [`record`] of all calls.
+//! Only this module knows which register holds which argument, so it also rewrites blocking syscalls for [`retries`]
+//! and keeps the syscall [`record`].
 
 mod classes;
 mod decode;
@@ -26,9 +27,9 @@ use super::tracing::ptrace;
 
 use requests::Request;
 
-/// The segment of code with 64 bits.
+/// The 64-bit user code segment selector.
 const CODE_SEGMENT: u64 = 0x33;
-/// The length of the instruction `syscall`.
+/// The length of the `syscall` instruction.
 const INSTRUCTION_BYTES: u64 = 2;
 
 /// A system call at which a thread has stopped.
@@ -47,7 +48,7 @@ pub(crate) struct Frame {
 }
 
 impl Call {
-    /// Reads and decodes the call of a stopped thread.
+    /// Reads and decodes the current syscall of a stopped thread.
     pub(crate) fn read(thread: pid_t) -> Self {
         Self::new(ptrace::registers(thread))
     }
@@ -59,7 +60,8 @@ impl Call {
         }
     }
 
-    /// Returns the call in which a running thread sleeps, which has made this call before. Only its first three arguments are known.
+    /// Returns the syscall that a thread is blocked in after being resumed from this one. Only its first three
+    /// arguments are available.
     pub(crate) fn sleeping_after(&self, thread: pid_t) -> Option<Self> {
         let text = std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
         let (number, rest) = text.split_once(" 0x")?;
@@ -77,7 +79,7 @@ impl Call {
         &self.request
     }
 
-    /// Returns the number of the call. It is negative if the thread has stopped outside of a call.
+    /// Returns the syscall number, which is negative if the thread stopped outside a syscall.
     pub(crate) fn number(&self) -> c_long {
         self.registers.orig_rax.cast_signed()
     }
@@ -86,7 +88,7 @@ impl Call {
         name_of(self.registers.orig_rax)
     }
 
-    /// Returns the result of a call after which the thread has stopped.
+    /// Returns the syscall's return value. The thread must be stopped at syscall exit.
     pub(crate) fn result(&self) -> i64 {
         self.registers.rax.cast_signed()
     }
@@ -96,24 +98,24 @@ impl Call {
         Frame { instruction: rip, stack_pointer: rsp, frame_pointer: rbp }
     }
 
-    /// Returns true if the call is one of 32-bit x86, whose number means another call.
+    /// Returns true if this is a 32-bit x86 syscall, which uses different syscall numbers.
     pub(crate) fn is_foreign(&self, thread: pid_t) -> bool {
-        // The instruction `syscall` leaves the address behind it in a register. That saves the question to the kernel.
+        // `syscall` leaves its return address in `rcx`. Checking that first avoids a ptrace request.
         let is_native = self.registers.cs == CODE_SEGMENT && self.registers.rcx == self.registers.rip;
         !is_native && ptrace::event_message(thread) == filter::FOREIGN as c_int
     }
 
-    /// Lets the thread that stands before this call return from it with a result, without executing it.
+    /// Skips the syscall and makes it return `result`. The thread must be stopped at syscall entry.
     pub(crate) fn skip(&self, thread: pid_t, result: i64) {
         ptrace::skip_call(thread, &self.registers, result);
     }
 
-    /// Lets a thread that has executed a rewritten form of this call see its own arguments again, and this result.
+    /// Restores the original arguments after a rewritten syscall has run, and sets the return value to `result`.
     pub(crate) fn finish(&self, thread: pid_t, result: i64) {
         ptrace::set_registers(thread, &user_regs_struct { rax: result.cast_unsigned(), ..self.registers });
     }
 
-    /// Lets a thread that has executed a rewritten form of this call make the call again.
+    /// Rewinds the thread after a rewritten syscall has run, so that it reissues the original syscall.
     pub(crate) fn repeat(&self, thread: pid_t) {
         let rip = self.registers.rip.wrapping_sub(INSTRUCTION_BYTES);
         ptrace::set_registers(
@@ -122,15 +124,15 @@ impl Call {
         );
     }
 
-    /// Lets a thread that stands before this call of `close_range` close only these descriptors.
+    /// Restricts this `close_range` syscall to `range`. The thread must be stopped at syscall entry.
     pub(crate) fn narrow_range(&self, thread: pid_t, range: &RangeInclusive<u32>) {
-        assert_eq!(self.number(), libc::SYS_close_range, "only this call has a range");
+        assert_eq!(self.number(), libc::SYS_close_range, "only close_range takes a range");
         let (rdi, rsi) = (u64::from(*range.start()), u64::from(*range.end()));
         ptrace::set_registers(thread, &user_regs_struct { rdi, rsi, ..self.registers });
     }
 }
 
-/// Returns the arguments of a call, in their order.
+/// Returns the six syscall arguments in order.
 fn arguments_of(registers: &user_regs_struct) -> [u64; 6] {
     [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8, registers.r9]
 }

@@ -1,6 +1,6 @@
-//! The record of a program's system calls: their number, their digest, and on demand a log with their results.
+//! Records a program's system calls: a count, a digest, and an optional log that includes return values.
 //!
-//! The log also has the calls at which the program does not stop otherwise. It changes neither the order of turns nor the digest.
+//! The log also covers syscalls that are not normally trapped. Enabling it affects neither scheduling nor the digest.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ use crate::linux::tracing::ptrace;
 use super::requests::Request;
 use super::{Call, arguments_of};
 
-/// The most bytes of a buffer that a line shows. A longer one also has a hash.
+/// The maximum number of buffer bytes shown in a log line. Longer buffers are also hashed.
 const SHOWN_BYTES_MAX: usize = 80;
-/// The numbers that stand in the digest for the events which are no calls.
+/// Tags that represent non-syscall events in the digest.
 const NEW_THREAD: u64 = 1;
 const BLOCKED_CALL: u64 = 3;
 
-/// The record of the calls of a program.
+/// A program's syscall digest, ptrace stop count and optional syscall log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CallRecord {
     digest: u64,
@@ -28,11 +28,11 @@ pub(crate) struct CallRecord {
     log: Option<Log>,
 }
 
-/// The calls of a program since they were taken last.
+/// The syscalls logged since the log was last drained.
 #[derive(Clone, Debug, Default)]
 struct Log {
     lines: Vec<String>,
-    /// The call that each thread has begun, by the number of the thread in the program.
+    /// Each thread's in-progress syscall, keyed by the thread ID that the program sees.
     begun: BTreeMap<pid_t, Call>,
 }
 
@@ -49,7 +49,7 @@ impl CallRecord {
         self.stops += 1;
     }
 
-    /// Adds a call to the digest, with its first argument.
+    /// Adds a syscall's number and first argument to the digest.
     pub(crate) fn note_call(&mut self, call: &Call) {
         assert!(self.stops > 0, "a call is handled only after its stop was counted");
         if call.number() != libc::SYS_clock_gettime {
@@ -57,12 +57,12 @@ impl CallRecord {
         }
     }
 
-    /// Adds to the digest that a call has blocked.
+    /// Records in the digest that a syscall blocked.
     pub(crate) fn note_blocked(&mut self, call: &Call) {
         self.add_to_digest(BLOCKED_CALL, call.registers.orig_rax);
     }
 
-    /// Adds to the digest that a thread has begun, after which so many wait for their turns.
+    /// Records a thread creation in the digest, along with the number of threads now waiting to be scheduled.
     pub(crate) fn note_new_thread(&mut self, threads: usize) {
         self.add_to_digest(NEW_THREAD, threads as u64);
     }
@@ -75,17 +75,17 @@ impl CallRecord {
         self.log.get_or_insert_default();
     }
 
-    /// Returns true if threads must stop at the beginning and the end of every call.
+    /// Returns true if logging is enabled, which requires threads to stop at every syscall entry and exit.
     pub(crate) fn is_logging(&self) -> bool {
         self.log.is_some()
     }
 
-    /// Removes and returns the lines of the log.
+    /// Drains the log and returns its lines.
     pub(crate) fn take_lines(&mut self) -> Vec<String> {
         self.log.as_mut().map(|log| std::mem::take(&mut log.lines)).unwrap_or_default()
     }
 
-    /// Logs the beginning or the end of a call, at which a thread has stopped.
+    /// Logs a thread's syscall-entry or syscall-exit stop.
     pub(crate) fn log_boundary(&mut self, thread: &Thread) {
         let Some(log) = &mut self.log else { return };
         let call = Call::read(thread.id);
@@ -96,7 +96,7 @@ impl CallRecord {
         }
     }
 
-    /// Logs the result of the call that a thread has begun.
+    /// Logs the return value of the thread's in-progress syscall.
     pub(crate) fn log_result(&mut self, thread: &Thread, result: i64) {
         let Some(log) = &mut self.log else { return };
         let Some(call) = log.begun.remove(&thread.own_id) else { return };
@@ -118,8 +118,8 @@ impl CallRecord {
     }
 }
 
-/// Returns what the log shows of the memory of a call: its path, or the bytes that it has transferred, which are so many. Most of
-/// these calls are not simulated, so they have no request.
+/// Returns the data to log for a syscall: its path argument, or the `count` bytes it transferred. Most of these
+/// syscalls are not simulated, so they have no decoded request.
 fn content(call: &Call, memory: Memory, count: u64) -> Vec<u8> {
     let [a, b, c, ..] = arguments_of(&call.registers).map(Address);
     match call.number() {

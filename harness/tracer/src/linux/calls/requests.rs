@@ -1,4 +1,4 @@
-//! The things that system calls ask for, with their arguments by name. A request has addresses, and nothing of what they point to.
+//! Decoded system calls with named arguments. A request holds tracee addresses, never the data they point to.
 
 use libc::{c_int, pid_t};
 
@@ -6,19 +6,19 @@ use crate::linux::tracing::memory::{Address, BadAddress, Buffer, Memory, TimeUni
 
 use super::user_calls::UserRequest;
 
-/// The most pieces of a vector, and the most messages of a call: `UIO_MAXIOV` of Linux.
+/// The maximum number of `iovec` entries or messages per syscall (Linux's `UIO_MAXIOV`).
 pub(crate) const PIECES_MAX: u64 = 1_024;
-/// The size of an entry of `sendmmsg` and `recvmmsg`.
+/// The size of the `mmsghdr` struct used by `sendmmsg` and `recvmmsg`.
 pub(crate) const MESSAGE_BYTES: u64 = 64;
-/// The size of an entry of `poll`.
+/// The size of a `pollfd` struct.
 pub(crate) const POLL_ENTRY_BYTES: usize = 8;
 
-/// The request of a system call.
+/// A decoded system call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Request {
-    /// The tracer does not simulate the call, and the kernel may execute it.
+    /// The syscall is not simulated and can be passed through to the kernel.
     Passing,
-    /// The call ends the program without a verdict.
+    /// An unsupported syscall. The program is killed without a verdict.
     Unsupported,
     ReadClock(ClockReading),
     Sleep(Sleep),
@@ -31,7 +31,7 @@ pub(crate) enum Request {
         code: c_int,
     },
     Signal(Signal),
-    /// The call creates a descriptor from which signals are read.
+    /// Creates a signalfd.
     SignalDescriptor,
     Read(Transfer),
     Write(Transfer),
@@ -43,13 +43,13 @@ pub(crate) enum Request {
     File(FileRequest),
     MapCode(MapCode),
     Resources(Resource),
-    /// Only the programs of containers stop at such a call.
+    /// A syscall involving user or group IDs. These are trapped only in containers.
     User(UserRequest),
-    /// The call fails as on a kernel without it, and some programs cannot do without.
+    /// A syscall that fails with `ENOSYS`, but that some programs cannot run without.
     Absent,
 }
 
-/// A call that maps bytes of a file, which the program may then execute.
+/// An executable file mapping.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MapCode {
     pub(crate) descriptor: c_int,
@@ -57,34 +57,34 @@ pub(crate) struct MapCode {
     pub(crate) length: u64,
 }
 
-/// A reading of a clock, with the place for the time.
+/// A syscall that reads a clock, and the address to write the time to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ClockReading {
     Nanoseconds {
         clock: c_int,
         place: Address,
     },
-    /// `gettimeofday`. The place may be null.
+    /// `gettimeofday`. The output pointer may be null.
     Microseconds {
         place: Address,
     },
-    /// `time`. The place may be null.
+    /// `time`. The output pointer may be null.
     Seconds {
         place: Address,
     },
 }
 
-/// The time after which a call gives up.
+/// The timeout of a blocking syscall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timeout {
     Never,
     Milliseconds(u32),
-    /// A length of time.
+    /// A relative timeout.
     After {
         time: Address,
         unit: TimeUnit,
     },
-    /// The time that a clock shows.
+    /// An absolute deadline on the given clock.
     At {
         time: Address,
         clock: c_int,
@@ -94,15 +94,15 @@ pub(crate) enum Timeout {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sleep {
     pub(crate) time: Address,
-    /// The clock that is to show the time; `None` if the time is a length.
+    /// The clock for an absolute deadline, or `None` for a relative sleep.
     pub(crate) until: Option<c_int>,
-    /// The place for the time that is left when a signal ends the sleep. It may be null.
+    /// Where to write the remaining time if a signal interrupts the sleep. May be null.
     pub(crate) rest: Address,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum TimerRequest {
-    /// `event` is a `sigevent`, or null for `SIGALRM`.
+    /// `timer_create`. `event` points to a `sigevent`, or is null for `SIGALRM`.
     Create {
         clock: c_int,
         event: Address,
@@ -115,7 +115,7 @@ pub(crate) enum TimerRequest {
         timer: TimerName,
         place: Address,
     },
-    /// `old_place` may be null.
+    /// Arms or disarms a timer. `old_place` receives the previous setting and may be null.
     Set {
         timer: TimerName,
         setting: Address,
@@ -130,12 +130,12 @@ pub(crate) enum TimerRequest {
     },
 }
 
-/// The way in which a call names a timer.
+/// Identifies the timer that a syscall operates on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimerName {
-    /// The timer of the process that sends `SIGALRM`.
+    /// The per-process timer that sends `SIGALRM` (`ITIMER_REAL`).
     Alarm,
-    /// One of the timers of the process that count CPU time.
+    /// A per-process interval timer that counts CPU time.
     CpuTime,
     Posix(c_int),
     Descriptor(c_int),
@@ -144,7 +144,7 @@ pub(crate) enum TimerName {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Futex {
     pub(crate) word: Address,
-    /// True if the program promises that no other process uses the futex.
+    /// True if the futex is process-private (`FUTEX_PRIVATE_FLAG`).
     pub(crate) is_private: bool,
     pub(crate) operation: FutexOperation,
 }
@@ -157,7 +157,7 @@ pub(crate) enum FutexOperation {
         bits: u32,
         timeout: Timeout,
     },
-    /// Without bits, any waiter is meant.
+    /// Wakes up to `count` waiters. If `bits` is `None`, any waiter matches.
     Wake {
         count: u32,
         bits: Option<u32>,
@@ -175,46 +175,46 @@ pub(crate) enum FutexOperation {
         second_count: u32,
         encoded: u32,
     },
-    /// The call takes a lock that inherits priorities.
+    /// Acquires a priority-inheritance futex.
     LockWithPriority,
     WaitRequeueWithPriority,
-    /// An operation that never waits.
+    /// Any other operation. None of them block.
     Other,
 }
 
-/// The sending of a signal.
+/// A request to send a signal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Signal {
     pub(crate) receiver: Receiver,
     pub(crate) number: c_int,
 }
 
-/// The receiver of a signal, by the number that the program sees.
+/// The target of a signal, identified by its ID in the program's PID namespace.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Receiver {
     Thread(pid_t),
-    /// A process, or a group of them if the number is not positive.
+    /// A process, or a process group if the ID is zero or negative.
     Process(pid_t),
-    /// A process that a descriptor names.
+    /// A process identified by a pidfd.
     Unknown,
 }
 
-/// A call that reads from a descriptor or writes to it.
+/// A syscall that reads from or writes to a file descriptor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Transfer {
     pub(crate) descriptor: c_int,
     pub(crate) data: Data,
-    /// The place in the file; `None` for the position of the descriptor.
+    /// The file offset, or `None` to use the descriptor's current position.
     pub(crate) offset: Option<u64>,
-    /// The flags of a call for sockets, such as `MSG_DONTWAIT`.
+    /// Socket flags, such as `MSG_DONTWAIT`.
     pub(crate) message_flags: c_int,
-    /// The flags of a call for files, such as `RWF_SYNC`.
+    /// Per-call file I/O flags, such as `RWF_SYNC`.
     pub(crate) file_flags: c_int,
-    /// The socket address that `sendto` names.
+    /// The destination address passed to `sendto`.
     pub(crate) receiver: Option<Buffer>,
 }
 
-/// The memory of a transfer.
+/// The tracee buffers that a read or write uses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Data {
     Buffer(Buffer),
@@ -231,12 +231,12 @@ pub(crate) enum Data {
         count: u64,
         has_timeout: bool,
     },
-    /// The call accepts a connection, and transfers no bytes.
+    /// The syscall accepts a connection and transfers no data.
     Connection,
 }
 
 impl Data {
-    /// Returns the buffers, in their order. Several messages and a connection have none.
+    /// Returns the data buffers in order. The list is empty for `Messages` and `Connection`.
     pub(crate) fn buffers(self, memory: Memory) -> Result<Vec<Buffer>, BadAddress> {
         match self {
             Self::Buffer(buffer) => Ok(vec![buffer]),
@@ -261,16 +261,16 @@ pub(crate) fn read_vector(memory: Memory, pieces: Address, count: u64) -> Result
     Ok(words.chunks_exact(2).map(buffer).collect())
 }
 
-/// A call that moves bytes between descriptors within the kernel.
+/// A syscall, such as `splice`, that moves data between file descriptors inside the kernel.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Splice {
     pub(crate) from: c_int,
-    /// `None` for `vmsplice`, whose one descriptor is read or written.
+    /// The destination descriptor. `None` for `vmsplice`, which reads or writes a single descriptor.
     pub(crate) to: Option<c_int>,
     pub(crate) may_wait: bool,
 }
 
-/// A call that waits until one of several descriptors is ready.
+/// A syscall that waits until one of several file descriptors is ready.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Poll {
     pub(crate) descriptors: Polled,
@@ -284,7 +284,7 @@ pub(crate) enum Polled {
         first: Address,
         count: u64,
     },
-    /// The sets of `select`, with `count` bits each. Each may be null.
+    /// The `fd_set` arguments of `select`, each `count` bits long. Any of them may be null.
     Sets {
         count: u64,
         readable: Address,
@@ -294,24 +294,24 @@ pub(crate) enum Polled {
     Epoll(c_int),
 }
 
-/// The signals that a call blocks while it waits.
+/// Whether a syscall replaces the signal mask while it waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SignalMask {
     Unchanged,
     Changed,
-    /// The address of the mask stands at this address, and is null for no change.
+    /// The address of a pointer to the mask. If that pointer is null, the mask is unchanged.
     Behind(Address),
 }
 
-/// The event for which a call waits, if it is not that of a descriptor.
+/// What a blocking syscall waits for, other than file descriptor readiness.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Awaited {
     Signal,
-    /// A change of a child. `usage_place` is where `wait4` reports its resources, and may be null.
+    /// A child's state change. `usage_place` is the `rusage` pointer of `wait4` and may be null.
     Child {
         usage_place: Address,
     },
-    /// A lock, a semaphore, a queue of messages or asynchronous I/O.
+    /// A lock, a semaphore, a message queue or asynchronous I/O.
     Other,
 }
 
@@ -321,7 +321,7 @@ pub(crate) struct SocketRequest {
     pub(crate) operation: SocketOperation,
 }
 
-/// An operation on a socket, with the socket address that it names.
+/// A socket operation and its address argument, if any.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SocketOperation {
     Bind(Buffer),
@@ -333,27 +333,27 @@ pub(crate) enum SocketOperation {
 pub(crate) struct CloseRange {
     pub(crate) first: u32,
     pub(crate) last: u32,
-    /// True if the descriptors are only marked, and close when the process executes a program.
+    /// True if the descriptors are only marked close-on-exec (`CLOSE_RANGE_CLOEXEC`).
     pub(crate) only_marks: bool,
 }
 
-/// A call that changes or describes files.
+/// A syscall that modifies files or reads their metadata.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FileRequest {
     Open(Open),
     ChangeName(NameChange),
     Resize(Resize),
-    /// The call fills a `stat`.
+    /// Reads file metadata into a `stat` struct.
     Describe(Description),
-    /// The call fills a `statx`.
+    /// Reads file metadata into a `statx` struct.
     DescribeExtended(Description),
     SetTimes(SetTimes),
-    /// The call maps a file, and shares the memory with it.
+    /// Creates a shared file mapping.
     Map {
         descriptor: c_int,
         is_writable: bool,
     },
-    /// The call lets the program write to this memory.
+    /// Makes a memory range writable.
     MakeWritable(Buffer),
     /// `io_submit`, with an array of pointers to `iocb`.
     Submit {
@@ -363,14 +363,14 @@ pub(crate) enum FileRequest {
     Sync(SyncRequest),
 }
 
-/// A file, and the place for its description.
+/// The arguments of a `stat`-family syscall: the file and the output buffer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Description {
     pub(crate) file: NamedFile,
     pub(crate) place: Address,
 }
 
-/// A file that a call names. If the text of the path is null or empty, it is the file of the descriptor.
+/// A syscall's file argument. If the path is null or empty, it refers to the descriptor itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NamedFile {
     pub(crate) path: PathArgument,
@@ -392,7 +392,7 @@ impl NamedFile {
     }
 }
 
-/// A path, which is relative to the directory with this descriptor unless it is absolute.
+/// A path argument. Relative paths are resolved against the `directory` descriptor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PathArgument {
     pub(crate) directory: c_int,
@@ -408,15 +408,15 @@ pub(crate) struct Open {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum OpenFlags {
     Given(c_int),
-    /// The address of the `open_how` of `openat2`.
+    /// A pointer to the `open_how` struct of `openat2`.
     Behind(Address),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum NameChange {
-    /// A new directory, symbolic link or special file gets this name.
+    /// Creates a directory, symbolic link or special file at this path.
     Create(PathArgument),
-    /// A file that exists gets this further name.
+    /// Creates a hard link at this path.
     Link(PathArgument),
     Remove(PathArgument),
     Rename {
@@ -429,7 +429,7 @@ pub(crate) enum NameChange {
 pub(crate) enum Resize {
     Path(PathArgument),
     Descriptor(c_int),
-    /// `fallocate`, for the bytes from `start` to before `end`.
+    /// `fallocate` for the byte range `start..end`.
     Allocate {
         descriptor: c_int,
         mode: c_int,
@@ -440,9 +440,9 @@ pub(crate) enum Resize {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SetTimes {
-    /// With a null text, the file is that of the descriptor.
+    /// The file to update. A null path refers to the descriptor itself.
     pub(crate) path: PathArgument,
-    /// The new times; null for the present.
+    /// A pointer to the new timestamps, or null for the current time.
     pub(crate) times: Address,
     /// True if a time may be `UTIME_NOW` or `UTIME_OMIT`.
     pub(crate) may_have_marks: bool,
@@ -459,25 +459,25 @@ pub(crate) enum SyncRequest {
     Range {
         descriptor: c_int,
     },
-    /// `msync`. It makes nothing durable unless it waits.
+    /// `msync`, which makes data durable only with `MS_SYNC`.
     Memory {
         range: Buffer,
         waits: bool,
     },
 }
 
-/// A question about resources, with the place for the answer.
+/// A syscall that queries system resources, and its output buffer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Resource {
     /// `getrusage`.
     Usage(Address),
-    /// `times`. The place may be null.
+    /// `times`. The output pointer may be null.
     Times(Address),
     /// `sysinfo`.
     System(Address),
-    /// The CPUs that a thread may use.
+    /// `sched_getaffinity`: the CPUs that a thread may run on.
     Affinity(Buffer),
-    /// `getcpu`. Each place may be null.
+    /// `getcpu`. Either output pointer may be null.
     Processor { cpu_place: Address, node_place: Address },
     /// `statfs`.
     FileSystem(Address),

@@ -1,6 +1,7 @@
-//! The forms of a call that may block: where its timeout stands, what it returns when it is late, and how a partial transfer continues.
+//! Per-syscall details needed to retry a blocking syscall: which argument holds the timeout, what is returned on
+//! timeout, and how to resume a partial transfer.
 //!
-//! These are the only things that the [rule for blocking](crate::linux::threads::blocking) must know about a call.
+//! The [generic blocking mechanism](crate::linux::threads::blocking) needs no other syscall-specific knowledge.
 
 use libc::{c_int, c_long, pid_t, user_regs_struct};
 
@@ -13,21 +14,21 @@ use super::requests::{Awaited, Data, MESSAGE_BYTES, POLL_ENTRY_BYTES, Poll, Poll
 
 const IO_PGETEVENTS: c_long = 333;
 
-/// The form of a timeout.
+/// How a timeout argument is encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
     Milliseconds,
-    /// The address of a length of time.
+    /// A pointer to a relative duration.
     Length(TimeUnit),
-    /// The address of a time on this clock.
+    /// A pointer to an absolute deadline on this clock.
     Until(c_int),
 }
 
-/// The timeout among the registers of a call.
+/// The register that holds a syscall's timeout argument.
 struct TimeoutRegister<'a> {
     value: &'a mut u64,
     form: Form,
-    /// The error of the call when its time is over; 0 for none.
+    /// The errno to return on timeout, or 0 if a timeout is not an error.
     error: c_int,
 }
 
@@ -44,7 +45,7 @@ fn timeout_register(call: &mut user_regs_struct) -> Option<TimeoutRegister<'_>> 
         libc::SYS_rt_sigtimedwait => (&mut call.rdx, length, libc::EAGAIN),
         libc::SYS_semtimedop => (&mut call.r10, length, libc::EAGAIN),
         libc::SYS_mq_timedsend | libc::SYS_mq_timedreceive => (&mut call.r8, wall, libc::ETIMEDOUT),
-        // Only the locks that inherit priorities wait in the kernel with a timeout.
+        // Priority-inheritance futexes are the only ones that wait in the kernel with a timeout.
         libc::SYS_futex => {
             let is_steady = call.rsi as c_int & !libc::FUTEX_PRIVATE_FLAG == FUTEX_LOCK_PI2;
             let form = if is_steady { Form::Until(libc::CLOCK_MONOTONIC) } else { wall };
@@ -56,7 +57,7 @@ fn timeout_register(call: &mut user_regs_struct) -> Option<TimeoutRegister<'_>> 
 }
 
 impl Call {
-    /// Returns the timeout with which the call would wait in the kernel.
+    /// Returns the timeout that the syscall would use if it blocked in the kernel.
     pub(crate) fn timeout(&self) -> Timeout {
         let mut registers = self.registers;
         let Some(TimeoutRegister { value, form, .. }) = timeout_register(&mut registers) else {
@@ -72,14 +73,14 @@ impl Call {
         }
     }
 
-    /// Gives a thread the registers for an attempt of this call, without its timeout, which would run in real time. `restart` is the
-    /// result of an earlier attempt, after which the thread stands.
+    /// Sets up the thread's registers to attempt this syscall without its timeout, which would run in real time. If the
+    /// thread is stopped after an earlier attempt, `restart` is that attempt's result.
     pub(crate) fn prepare_attempt(&self, thread: pid_t, restart: Option<i64>) {
         let mut registers = self.registers;
         if let Some(TimeoutRegister { value, form, .. }) = timeout_register(&mut registers) {
             *value = if form == Form::Milliseconds { u64::MAX } else { 0 };
         }
-        // Interrupted after its first message, this call would leave an error in the socket.
+        // If interrupted after its first message, `recvmmsg` would leave a pending error on the socket.
         if self.number() == libc::SYS_recvmmsg {
             registers.r10 |= libc::MSG_WAITFORONE as u64;
             registers.r8 = 0;
@@ -90,32 +91,32 @@ impl Call {
         ptrace::set_registers(thread, &registers);
     }
 
-    /// Returns true if the call writes the rest of its timeout back.
+    /// Returns true if the syscall updates its timeout argument with the remaining time.
     pub(crate) fn reports_rest(&self) -> bool {
         matches!(self.number(), libc::SYS_select | libc::SYS_pselect6 | libc::SYS_ppoll)
     }
 
-    /// Writes the rest of the timeout back, if the call does so.
+    /// Writes the remaining time to the timeout argument, for syscalls that do so.
     pub(crate) fn report_rest(&self, memory: Memory, rest_ns: u64) {
         if self.reports_rest()
             && let Timeout::After { time, unit } = self.timeout()
         {
-            // Linux also accepts a timeout in memory that cannot be written.
+            // Linux also accepts a timeout in read-only memory.
             let _ = memory.write_time(time, rest_ns, unit);
         }
     }
 
-    /// Clears the resources that the call has reported for a child, because they differ from run to run.
+    /// Zeroes the child's `rusage` that the syscall returned, because it is nondeterministic.
     pub(crate) fn hide_usage(&self, memory: Memory) {
         if let Request::Wait(Awaited::Child { usage_place }) = self.request
             && !usage_place.is_null()
         {
-            // The kernel has just written there.
+            // The kernel just wrote to this address, so it is writable.
             let _ = memory.write(usage_place, &[0; size_of::<libc::rusage>()]);
         }
     }
 
-    /// Writes what the call reports when its timeout is over, and returns its result.
+    /// Emulates a timeout: writes the syscall's output arguments and returns its result.
     pub(crate) fn time_out(&self, memory: Memory) -> i64 {
         if let Request::Poll(poll) = self.request {
             return if clear_events(poll, memory) { 0 } else { -i64::from(libc::EFAULT) };
@@ -123,14 +124,14 @@ impl Call {
         let mut registers = self.registers;
         let error = match timeout_register(&mut registers) {
             Some(timeout) => timeout.error,
-            // The others have the timeout of a socket.
+            // The remaining syscalls time out only through a socket timeout.
             None if self.number() == libc::SYS_connect => libc::EINPROGRESS,
             None => libc::EAGAIN,
         };
         -i64::from(error)
     }
 
-    /// Returns the call that continues this transfer after `done` bytes or messages; `None` if nothing is left.
+    /// Returns the syscall that resumes this transfer after `done` bytes or messages, or `None` if it is complete.
     pub(crate) fn rest(&self, memory: Memory, done: u64) -> Option<Self> {
         let (Request::Read(transfer) | Request::Write(transfer)) = self.request else { return None };
         if let Data::Messages { first, count, .. } = transfer.data {
@@ -169,13 +170,13 @@ impl Call {
     }
 }
 
-/// Reports that no descriptor is ready. Returns false if the program's memory does not allow that.
+/// Marks all polled descriptors as not ready. Returns false if the tracee's memory is inaccessible.
 fn clear_events(poll: Poll, memory: Memory) -> bool {
     match poll.descriptors {
         Polled::Sets { count, readable, writable, exceptional } => {
             let empty = vec![0; 8 * count.div_ceil(64) as usize];
             for set in [readable, writable, exceptional].into_iter().filter(|set| !set.is_null()) {
-                // A set may be shorter than the count says, because Linux stops at the size of the table of descriptors.
+                // A set may be shorter than `count`, because Linux stops at the size of the file descriptor table.
                 let _ = memory.write(set, &empty);
             }
             true

@@ -1,11 +1,11 @@
-//! The table of all system calls of x86-64, each with its class. The filter, the decoder and the manual follow it.
+//! The table of all x86-64 system calls and their classes. It drives the seccomp filter, the decoder and the manual.
 //!
 //! A number that is not in the table fails with `ENOSYS`, as on an older kernel.
 
 use super::classes::Class::{self, Forbidden, Ignored, Missing, Passes, Simulated, Unsupported};
 use super::classes::Handler::*;
 
-/// The number, the name and the class of each system call, in the order of the numbers.
+/// The number, name and class of each system call, sorted by number.
 pub(super) const TABLE: &[(u32, &str, Class)] = &[
     (0, "read", Simulated(Read)),
     (1, "write", Simulated(Write)),

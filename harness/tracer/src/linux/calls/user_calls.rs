@@ -1,4 +1,5 @@
-//! The calls about users and groups, which are simulated only in containers. Other machines have one user.
+//! Decodes syscalls that involve user and group IDs. They are simulated only in containers; other sandboxes have a
+//! single user.
 
 use libc::{c_int, c_long};
 
@@ -6,12 +7,12 @@ use crate::linux::tracing::memory::Address;
 
 use super::requests::NamedFile;
 
-/// The request of such a call. A number that is `None` stays as it is.
+/// A decoded user or group ID syscall. An ID of `None` is left unchanged.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum UserRequest {
     GetReal(IdKind),
     GetEffective(IdKind),
-    /// The places for the real, the effective and the saved number.
+    /// `getresuid` or `getresgid`, with output pointers for the real, effective and saved IDs.
     GetAll(IdKind, [Address; 3]),
     Set(IdKind, IdChange),
     GetGroups {
@@ -27,32 +28,32 @@ pub(crate) enum UserRequest {
         user: Option<u32>,
         group: Option<u32>,
     },
-    /// The call asks who is at the other end of a Unix socket.
+    /// Queries the credentials of a Unix socket's peer.
     GetPeer {
         place: Address,
         length: Address,
     },
 }
 
-/// The kind of number that a call is about.
+/// Whether a syscall operates on user IDs or group IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IdKind {
     User,
     Group,
 }
 
-/// The new numbers of a thread.
+/// A requested change to a thread's user or group IDs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum IdChange {
-    /// `setuid`: root sets all three numbers, and others the effective one.
+    /// `setuid`, which sets all three IDs for root and only the effective ID for other users.
     One(u32),
-    /// `setreuid`, which may also change the saved number.
+    /// `setreuid`, which may also change the saved ID.
     Two { real: Option<u32>, effective: Option<u32> },
     /// `setresuid`.
     Three { real: Option<u32>, effective: Option<u32>, saved: Option<u32> },
 }
 
-/// Returns the request of a call; `None` if it is about something else.
+/// Decodes a user or group ID syscall. Returns `None` for any other syscall.
 pub(super) fn request(number: c_long, [a, b, c, d, e, _]: [u64; 6]) -> Option<UserRequest> {
     use IdKind::{Group, User};
     let id = |argument: u64| Some(argument as u32).filter(|id| *id != u32::MAX);

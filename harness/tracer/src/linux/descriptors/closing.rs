@@ -1,7 +1,7 @@
-//! The closing of a range of descriptors, which must spare that of the time page: the next program of the process needs it.
+//! Emulates `close_range` so that it skips the time page's descriptor, which is needed after the next `execve`.
 //!
-//! The call cannot simply be refused. The C library would then close what `/proc/self/fd` shows until nothing is left, which never
-//! happens.
+//! Simply failing the syscall does not work: libc would fall back to closing everything in `/proc/self/fd` until it is
+//! empty, and would loop forever.
 
 use crate::linux::calls::requests::CloseRange;
 use crate::linux::threads::runner::Runner;
@@ -9,13 +9,13 @@ use crate::linux::threads::thread::{Handled, Handling, Thread};
 use crate::linux::time::page::DESCRIPTOR;
 use crate::linux::tracing::copies::open_numbers;
 
-/// Handles a call of `close_range`.
+/// Handles `close_range`.
 pub(crate) fn close_range(thread: &mut Thread, range: CloseRange, runner: &mut Runner<'_>) -> Handling {
     let spared = DESCRIPTOR as u32;
     if !(range.first..=range.last).contains(&spared) {
         return Ok(Handled::Continues);
     }
-    // Programs then mark each descriptor by itself, as on Linux 5.10.
+    // Programs then fall back to marking each descriptor individually, as on Linux 5.10.
     if range.only_marks {
         return Ok(thread.fail(libc::EINVAL));
     }
@@ -26,7 +26,7 @@ pub(crate) fn close_range(thread: &mut Thread, range: CloseRange, runner: &mut R
     let Some(part) = parts.next() else { return Ok(thread.skip(0)) };
     thread.call.narrow_range(thread.id, part);
     match runner.execute(thread)? {
-        // In the next call, only the other part has descriptors.
+        // When the syscall is reissued, only the other half of the range has open descriptors.
         0 if parts.next().is_some() => thread.call.repeat(thread.id),
         result => thread.call.finish(thread.id, result),
     }

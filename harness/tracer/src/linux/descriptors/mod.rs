@@ -1,10 +1,11 @@
-//! Pipes, sockets and other descriptors for which a thread may wait.
+//! Pipes, sockets and other file descriptors that a thread can block on.
 //!
-//! Most reads and writes do not block, and the kernel may simply execute them. To know that beforehand, the tracer asks whether
-//! its [copy](crate::linux::tracing::copies) of the descriptor is ready. If it is not, the thread is parked until it is. That is
-//! [`readiness`], and is cheaper than an [attempt](crate::linux::threads::blocking).
+//! Most reads and writes do not block and can be passed to the kernel. To find out in advance, the tracer polls its own
+//! [duplicate](crate::linux::tracing::copies) of the descriptor, and parks the thread until it is ready. This
+//! [`readiness`] check is cheaper than [attempting the syscall](crate::linux::threads::blocking).
 //!
-//! Four descriptors belong to the tracer: the three standard [`streams`], and that of the time page, which survives [`closing`].
+//! The tracer provides four descriptors: the three standard [`streams`], and the time page's descriptor, which is
+//! protected from [`closing`].
 
 pub(crate) mod closing;
 pub(crate) mod readiness;

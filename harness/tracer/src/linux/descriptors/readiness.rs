@@ -1,6 +1,7 @@
-//! Decides whether a call on descriptors runs now, is attempted, or is parked until they are ready.
+//! Decides whether an I/O syscall is passed to the kernel, attempted, or parked until its descriptors are ready.
 //!
-//! A copy of a descriptor is wrong only where signals matter, because it shows those of the tracer. Such calls are attempted.
+//! Polling a duplicated descriptor is inaccurate only when signals are involved, because it reflects the tracer's
+//! signals. Such syscalls are attempted instead.
 
 use std::fs::File;
 
@@ -13,13 +14,13 @@ use crate::linux::time::clock::Clock;
 use crate::linux::tracing::copies::{Watched, may_wait, option};
 use crate::linux::tracing::memory::{BadAddress, Memory};
 
-/// The bytes for which a descriptor has room when it is ready for writing. A pipe has room for twice as many.
+/// The number of bytes that a writable descriptor accepts without blocking. A pipe accepts twice as many.
 const ROOM_BYTES: u64 = 2_048;
 
-/// The knowledge about a program that decides whether copies of its descriptors can be trusted.
+/// Tracks whether polling duplicates of a program's descriptors gives accurate results.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Readiness {
-    /// True if the program reads signals from a descriptor.
+    /// True if the program has created a signalfd.
     has_signal_descriptor: bool,
 }
 
@@ -28,7 +29,7 @@ impl Readiness {
         self.has_signal_descriptor = true;
     }
 
-    /// Handles a call that reads from a descriptor which is no regular file, or accepts a connection.
+    /// Handles `accept`, or a read from anything other than a regular file.
     pub(crate) fn read(
         &self,
         thread: &Thread,
@@ -60,13 +61,13 @@ impl Readiness {
         }
     }
 
-    /// Handles a call that waits until one of several descriptors is ready, or a time has passed.
+    /// Handles a syscall that waits until one of several descriptors is ready or a timeout expires.
     pub(crate) fn poll(&self, thread: &Thread, poll: Poll, attempts: &mut Attempts<'_>) -> Handling {
         let blocked = Blocked::new(thread, Cause::Signal, attempts.clock())?;
         if blocked.is_late() {
             return Ok(Handled::Continues);
         }
-        // The kernel knows the right error for a list that cannot be read.
+        // Let the kernel return the correct error for an unreadable descriptor list.
         let Ok(wanted) = polled(poll.descriptors, thread.memory()) else { return Ok(Handled::Continues) };
         let watched = watch(thread, &wanted);
         let changes_mask = match poll.mask {
@@ -74,7 +75,7 @@ impl Readiness {
             SignalMask::Changed => true,
             SignalMask::Behind(address) => thread.memory().read_words(address)? != [0],
         };
-        // The kernel reports a descriptor that is not open. Only the thread itself sees its signals.
+        // The kernel must report closed descriptors, and only the thread itself can see its pending signals.
         let needs_attempt = watched.len() < wanted.len() || self.has_signal_descriptor || changes_mask;
         let is_ready = !needs_attempt && Watched::is_any_ready(&watched);
         if is_ready && !thread.call.reports_rest() {
@@ -85,7 +86,7 @@ impl Readiness {
     }
 }
 
-/// Handles a call that writes to a descriptor which is no regular file.
+/// Handles a write to anything other than a regular file.
 pub(crate) fn write(
     thread: &Thread,
     transfer: Transfer,
@@ -100,26 +101,26 @@ pub(crate) fn write(
     if is_short && watched.is_ready() {
         return Handled::Continues;
     }
-    // A copy does not show the room at the receiver of a datagram.
+    // Polling the duplicate does not reveal whether a datagram's receiver has buffer space.
     let blocked = Blocked::on_descriptor(watched, libc::SO_SNDTIMEO, attempts.clock())
         .with_cause(attempts.any_progress());
     attempts.first(thread, blocked.until_whole())
 }
 
-/// Handles a call of `connect` that the kernel is to execute.
+/// Handles a `connect` that is passed to the kernel.
 pub(crate) fn connect(thread: &Thread, socket: File, attempts: &mut Attempts<'_>) -> Handled {
     if !may_wait(&socket, 0) {
         return Handled::Continues;
     }
     let watched = Watched { descriptor: socket, events: libc::POLLOUT };
-    // A copy does not show the room at a listener of Unix.
+    // Polling the duplicate does not reveal whether a Unix listener's backlog is full.
     let blocked = Blocked::on_descriptor(watched, libc::SO_SNDTIMEO, attempts.clock())
         .with_cause(attempts.any_progress());
     attempts.first(thread, blocked)
 }
 
-/// Parks a call that moves bytes between two descriptors, unless both are ready. Returns the last of them that is open, which gets
-/// the bytes.
+/// Parks a `splice`-like syscall unless both descriptors are ready. Returns the last open descriptor, which is the
+/// destination.
 pub(crate) fn await_both_ends(thread: &Thread, splice: Splice, clock: &Clock) -> Handling<Option<File>> {
     let mut ends = match splice.to {
         Some(to) => watch(thread, &[(splice.from, libc::POLLIN), (to, libc::POLLOUT)]),
@@ -133,7 +134,7 @@ pub(crate) fn await_both_ends(thread: &Thread, splice: Splice, clock: &Clock) ->
     Ok(ends.pop().map(|end| end.descriptor))
 }
 
-/// Copies those of the descriptors that are open.
+/// Duplicates the given descriptors into the tracer, skipping any that are not open.
 fn watch(thread: &Thread, wanted: &[(c_int, c_short)]) -> Vec<Watched> {
     let copy = |&(number, events): &(c_int, c_short)| {
         Some(Watched { descriptor: thread.copy_descriptor(number)?, events })
@@ -141,14 +142,14 @@ fn watch(thread: &Thread, wanted: &[(c_int, c_short)]) -> Vec<Watched> {
     wanted.iter().filter_map(copy).collect()
 }
 
-/// Returns the descriptors for which a call waits, with their events.
+/// Returns the descriptors that a syscall polls, each with its requested events.
 fn polled(descriptors: Polled, memory: Memory) -> Result<Vec<(c_int, c_short)>, BadAddress> {
     let mut wanted = Vec::new();
     match descriptors {
         Polled::Entries { first, count } => {
             for entry in memory.read(first, POLL_ENTRY_BYTES as u64 * count)?.chunks_exact(POLL_ENTRY_BYTES) {
                 let descriptor = c_int::from_ne_bytes([entry[0], entry[1], entry[2], entry[3]]);
-                // A negative number marks an entry that is not in use.
+                // A negative descriptor marks an unused entry.
                 if descriptor >= 0 {
                     wanted.push((descriptor, c_short::from_ne_bytes([entry[4], entry[5]])));
                 }
@@ -161,7 +162,7 @@ fn polled(descriptors: Polled, memory: Memory) -> Result<Vec<(c_int, c_short)>, 
                 if address.is_null() || count == 0 {
                     continue;
                 }
-                // A set may be shorter than the count says, because Linux stops at the size of the table of descriptors.
+                // A set may be shorter than `count`, because Linux stops at the size of the file descriptor table.
                 let set = memory.read_available(address, count.div_ceil(8));
                 if set.is_empty() {
                     return Err(BadAddress);

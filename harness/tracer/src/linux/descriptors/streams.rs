@@ -1,4 +1,5 @@
-//! The standard streams of a program. They are pipes whose other ends never block, with buffers of any size behind them.
+//! A program's stdin, stdout and stderr. Each is a pipe whose tracer end is non-blocking and backed by an unbounded
+//! buffer.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -7,25 +8,25 @@ use std::io::{Read, Write};
 use crate::linux::snapshot::Translation;
 use crate::linux::threads::progress::Progress;
 
-/// The number of bytes that are read from a pipe at once.
+/// The chunk size for reading from a pipe.
 const PIECE_BYTES: usize = 1 << 14;
 
-/// The tracer's ends of the three streams.
+/// The tracer's ends of the stdin, stdout and stderr pipes.
 #[derive(Debug)]
 pub(crate) struct Streams<D = File> {
     input: D,
-    /// The bytes of the standard input that its pipe has no room for.
+    /// Input that does not fit in the stdin pipe yet.
     pending_input: VecDeque<u8>,
     output: Stream<D>,
     errors: Stream<D>,
 }
 
-/// A stream to which a program writes.
+/// A program's stdout or stderr.
 #[derive(Debug)]
 struct Stream<D = File> {
     pipe: D,
     bytes: Vec<u8>,
-    /// The number of all bytes that the program has written.
+    /// The total number of bytes that the program has written to this stream.
     total: u64,
 }
 
@@ -53,18 +54,18 @@ impl Streams {
         self.pending_input.extend(bytes);
     }
 
-    /// Moves as much of the input into its pipe as fits.
+    /// Writes as much pending input as fits into the stdin pipe.
     pub(crate) fn feed_input(&mut self, progress: &mut Progress) {
         while !self.pending_input.is_empty() {
             let (first, _) = self.pending_input.as_slices();
-            // An error says that the pipe is full for now, or that the program has closed it.
+            // An error means that the pipe is full, or that the program closed it.
             let Ok(written) = self.input.write(first) else { return };
             self.pending_input.drain(..written);
             progress.note_event();
         }
     }
 
-    /// Empties the pipes if the program may have written to them. That makes room for a thread that waits to write.
+    /// Drains the output pipes if the program may have written to them, which unblocks any waiting writer.
     pub(crate) fn collect_if_written(&mut self, progress: &mut Progress) {
         if progress.take_write() {
             self.collect();
@@ -72,13 +73,13 @@ impl Streams {
         }
     }
 
-    /// Takes everything out of the pipes.
+    /// Drains the stdout and stderr pipes into their buffers.
     pub(crate) fn collect(&mut self) {
         self.output.collect();
         self.errors.collect();
     }
 
-    /// Returns the number of bytes that the program has written to both streams.
+    /// Returns the total number of bytes written to stdout and stderr.
     pub(crate) fn written_bytes(&self) -> u64 {
         self.output.total + self.errors.total
     }
@@ -95,7 +96,7 @@ impl Streams {
 impl Stream {
     fn collect(&mut self) {
         let mut buffer = [0; PIECE_BYTES];
-        // An error says that the pipe is empty for now, and so does a piece that is not full.
+        // An error or a short read means that the pipe is empty for now.
         while let Ok(count) = self.pipe.read(&mut buffer) {
             self.bytes.extend_from_slice(&buffer[..count]);
             self.total += count as u64;

@@ -1,4 +1,4 @@
-//! The extended attributes of a file.
+//! Reads and writes extended file attributes.
 
 use std::ffi::CString;
 use std::io;
@@ -6,27 +6,27 @@ use std::path::Path;
 
 use crate::linux::machine::steps::text;
 
-/// The longest list of names, and the longest value: `XATTR_SIZE_MAX` of Linux.
+/// The maximum size of an attribute name list or value (Linux's `XATTR_SIZE_MAX`).
 const BYTES_MAX: usize = 1 << 16;
 
-/// The names and the values of the attributes that a file has.
+/// A file's extended attributes, as name-value pairs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Attributes(Vec<(CString, Vec<u8>)>);
 
 impl Attributes {
-    /// Reads the attributes that programs and overlays can set. A file that cannot be read has none.
+    /// Reads the attributes that programs and overlayfs can set. Returns an empty list for an unreadable file.
     pub(crate) fn read(path: &Path) -> Self {
         let path = text(path);
-        // SAFETY: the path ends with a zero. Without a buffer, the call only returns a length.
+        // SAFETY: the path is NUL-terminated. With a null buffer, the call only returns a length.
         if unsafe { libc::llistxattr(path.as_ptr(), std::ptr::null_mut(), 0) } <= 0 {
             return Self::default();
         }
-        // SAFETY: the path ends with a zero, and the buffer has this length.
+        // SAFETY: the path is NUL-terminated, and the length matches the buffer.
         let names =
             filled(|room| unsafe { libc::llistxattr(path.as_ptr(), room.as_mut_ptr().cast(), room.len()) });
         let attribute = |name: &[u8]| {
-            let name = CString::new(name).expect("a zero ends each name");
-            // SAFETY: both texts end with zeros, and the buffer has this length.
+            let name = CString::new(name).expect("names are split at NUL bytes");
+            // SAFETY: both strings are NUL-terminated, and the length matches the buffer.
             let value = filled(|room| unsafe {
                 libc::lgetxattr(path.as_ptr(), name.as_ptr(), room.as_mut_ptr().cast(), room.len())
             });
@@ -40,7 +40,7 @@ impl Attributes {
     pub(crate) fn write(&self, path: &Path) -> io::Result<()> {
         let path = text(path);
         for (name, value) in &self.0 {
-            // SAFETY: both texts end with zeros, and the value has this length.
+            // SAFETY: both strings are NUL-terminated, and the length matches the value.
             if unsafe { libc::lsetxattr(path.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), 0) }
                 != 0
             {
@@ -51,7 +51,7 @@ impl Attributes {
     }
 }
 
-/// Returns the bytes that a call writes into a buffer; none if it fails.
+/// Runs `call` on a scratch buffer and returns the bytes it wrote, or an empty vector on failure.
 fn filled(call: impl FnOnce(&mut [u8]) -> isize) -> Vec<u8> {
     let mut bytes = vec![0; BYTES_MAX];
     let count = call(&mut bytes);

@@ -1,4 +1,4 @@
-//! The files of a disk as the rules of durability reach them: the real ones by their inodes, and their durable image.
+//! The storage backend for the durability journal: the live files, addressed by inode, and their durable image.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,32 +13,32 @@ use squall_durability::{PAGE_BYTES, Store};
 use super::image::{Image, Name};
 use super::places::{self, Places};
 
-/// The files of a disk.
+/// A disk's live files and their durable image.
 #[derive(Debug, Default)]
 pub(super) struct DiskFiles {
-    /// The path by which the tracer reaches the root directory.
+    /// The tracer's path to the root directory.
     pub(super) path: PathBuf,
     pub(super) places: Places,
     pub(super) image: Image,
     pub(super) unnoted: BTreeMap<u64, Unnoted>,
-    /// The files that have lost a durable name.
+    /// The inodes that have lost a durable link.
     pub(super) unlinked: Vec<u64>,
-    /// The file that was used last.
+    /// A cached handle to the most recently used file.
     opened: Option<(u64, File)>,
-    /// A path of each file, if they were looked up since programs last ran.
+    /// A cached path for each inode, valid until a program runs again.
     paths: Option<BTreeMap<u64, PathBuf>>,
 }
 
-/// The reasons why a file is compared with its image to find the written pages.
+/// Reasons why a file's dirty pages must be found by comparing it with the durable image.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Unnoted {
-    /// True if any page may have changed since the last sync.
+    /// True if any page may have changed since the last fsync.
     pub(super) is_changed_anywhere: bool,
-    /// True if a program can change pages without a call.
+    /// True if the file is memory-mapped, so that pages can change without a syscall.
     pub(super) is_mapped: bool,
 }
 
-/// A clone has nothing open, because a descriptor belongs to one thread.
+/// Clones omit the cached file handle, because each tracer thread has its own descriptors.
 impl Clone for DiskFiles {
     fn clone(&self) -> Self {
         let files = Self::new(self.path.clone(), self.places.clone(), self.image.clone());
@@ -51,12 +51,13 @@ impl DiskFiles {
         Self { path, places, image, ..Self::default() }
     }
 
-    /// Forgets the paths, which programs may have changed. With the file that is needed next, they are seldom looked up again.
+    /// Invalidates the path cache, since programs may have renamed files. Passing the next file needed as `opened`
+    /// usually avoids rebuilding it.
     pub(super) fn begin(&mut self, opened: Option<(u64, File)>) {
         (self.opened, self.paths) = (opened, None);
     }
 
-    /// Returns a path of each file, directory and link, by its inode.
+    /// Returns one path for each file, directory and symbolic link, keyed by inode.
     pub(super) fn all(&self) -> io::Result<BTreeMap<u64, PathBuf>> {
         let (mut files, mut directories) = (BTreeMap::new(), vec![self.path.clone()]);
         while let Some(directory) = directories.pop() {
@@ -69,9 +70,9 @@ impl DiskFiles {
         Ok(files)
     }
 
-    /// Returns the path at which programs see a file that the tracer reaches by this one.
+    /// Translates the tracer's path to a file into the path that programs see.
     pub(super) fn shown(&self, path: &Path) -> PathBuf {
-        self.places.shown(path.strip_prefix(&self.path).expect("a file of the disk"))
+        self.places.shown(path.strip_prefix(&self.path).expect("the path is on the simulated disk"))
     }
 
     /// Returns the name of a file, for messages.
@@ -84,7 +85,7 @@ impl DiskFiles {
         }
     }
 
-    /// Opens a file. `None` if it has no name, or is no regular file.
+    /// Opens a file by inode. Returns `None` if it is unlinked or not a regular file.
     fn open(&mut self, file: u64) -> io::Result<Option<&File>> {
         if self.opened.as_ref().is_none_or(|(opened, _)| *opened != file) {
             let paths = match self.paths.take() {
@@ -158,15 +159,15 @@ impl Store for DiskFiles {
 /// Reads a page of a file. The last one may be short.
 pub(super) fn read_page(file: &File, page: u64) -> io::Result<Vec<u8>> {
     let mut content = vec![0; PAGE_BYTES as usize];
-    // A file in memory returns all that it has.
+    // tmpfs returns a short read only at the end of the file.
     let count = file.read_at(&mut content, page * PAGE_BYTES)?;
     content.truncate(count);
     Ok(content)
 }
 
-/// Returns the pages of a file, within a range, that are no holes.
+/// Returns the numbers of the file's pages in `range` that are not holes.
 pub(crate) fn data_pages(file: &File, range: &Range<u64>) -> Vec<u64> {
-    // SAFETY: the call has no pointers. The tracer has opened the file itself, so its position is no program's.
+    // SAFETY: the call takes no pointers. The tracer opened the file itself, so no program shares its offset.
     let seek =
         |from: u64, what| u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), from as i64, what) }).ok();
     let (mut pages, mut next) = (Vec::new(), range.start * PAGE_BYTES);

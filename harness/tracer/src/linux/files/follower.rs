@@ -1,6 +1,7 @@
-//! The link between one program and the disk of its machine, and the syncs that the program makes there.
+//! Connects a program to its machine's simulated disk and handles its fsyncs.
 //!
-//! A sync covers what was written before it began, and ends after a simulated time. A power loss in between may lose all of it.
+//! An fsync covers the data written before it started, and completes after a simulated delay. A power loss during that
+//! delay may lose all of that data.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -28,37 +29,37 @@ use super::places;
 use super::synced_files::SyncedFiles;
 use super::times::FileTimes;
 
-/// A disk, and one of its files.
+/// A locked disk and one of its files.
 pub(super) type OnDisk<'a> = (MutexGuard<'a, Disk>, Located);
 
-/// The follower of a program's changes to files.
+/// Tracks a program's file changes and reports them to the simulated disk.
 #[derive(Debug)]
 pub(crate) struct DiskFollower {
-    /// `None` while no disk follows the program.
+    /// The attached simulated disk, if any.
     followed: Option<Followed>,
     machine: Option<SealedMachine>,
     times: Arc<Mutex<FileTimes>>,
-    /// The copies of the synced files of a program without a disk.
+    /// Copies of fsynced files, for a program that has no simulated disk.
     copies: Option<SyncedFiles>,
 }
 
 #[derive(Debug)]
 struct Followed {
     machine: SealedMachine,
-    /// The time that a sync takes.
+    /// The range of fsync latencies.
     sync_ns: RangeInclusive<u64>,
 }
 
 impl DiskFollower {
-    /// Returns a follower that only keeps the times of files. The programs of a machine share those.
+    /// Creates a tracker that only maintains file timestamps, which all programs on a machine share.
     pub(crate) fn new(machine: Option<&SealedMachine>) -> Self {
         let times = machine.map_or_else(|| Arc::new(Mutex::new(FileTimes::new())), SealedMachine::times);
         Self { followed: None, machine: machine.cloned(), times, copies: None }
     }
 
-    /// Lets the disk of a machine follow the program. Each sync then takes a time in this range.
+    /// Attaches the program to the machine's simulated disk. Each fsync then takes a time sampled from `sync_ns`.
     pub(crate) fn follow(&mut self, machine: SealedMachine, sync_ns: RangeInclusive<u64>) {
-        assert!(!sync_ns.is_empty(), "a sync takes a time in {sync_ns:?}, which is empty");
+        assert!(!sync_ns.is_empty(), "the fsync latency range {sync_ns:?} is empty");
         self.followed = Some(Followed { machine, sync_ns });
     }
 
@@ -66,45 +67,46 @@ impl DiskFollower {
         self.copies = Some(copies);
     }
 
-    /// Notes that a process is about to be killed.
+    /// Records that a process is about to be killed.
     pub(crate) fn note_kill(&self, process: pid_t) {
         if let Some(copies) = &self.copies {
             copies.keep_written_through(process);
         }
     }
 
-    /// Returns the disk, if it follows this program.
+    /// Locks and returns the simulated disk, if one is attached.
     pub(super) fn disk(&self) -> Option<MutexGuard<'_, Disk>> {
         self.followed.as_ref().map(|followed| followed.machine.disk())
     }
 
-    /// Returns the disk and its file behind one of the program, if the disk follows this program and has the file.
+    /// Returns the locked disk and the disk file that backs `file`, or `None` if no disk is attached or the file is not
+    /// on it.
     pub(super) fn locate(&self, file: &File, metadata: &Metadata) -> Handling<Option<OnDisk<'_>>> {
         let Some(mut disk) = self.disk() else { return Ok(None) };
         let located = disk.locate(file, metadata).map_err(lose_track)?;
         Ok(located.map(|located| (disk, located)))
     }
 
-    /// Returns true if the files of the machine have reached their limit.
+    /// Returns true if the machine has reached its disk quota.
     pub(crate) fn is_at_limit(&self) -> bool {
         self.disk().is_some_and(|disk| !disk.has_room_for(0))
     }
 
-    /// Returns the users of the program's machine, if that is a container.
+    /// Returns the machine's user and ownership state, if the machine is a container.
     pub(crate) fn users(&self) -> Option<MutexGuard<'_, Users>> {
         self.machine.as_ref()?.users()
     }
 
     pub(super) fn times(&self) -> MutexGuard<'_, FileTimes> {
-        self.times.lock().expect("no panic while the times are in use")
+        self.times.lock().expect("the file times lock is not poisoned")
     }
 
-    /// Notes that a file changes now.
+    /// Sets a file's modification time to the current simulated time.
     pub(super) fn touch(&self, file: &Metadata, clock: &Clock) {
         self.times().note_change(file, clock.show_ns(libc::CLOCK_REALTIME));
     }
 
-    /// Fails the call of a thread, which needs room in a file or a directory, if that is on the disk and the disk is full.
+    /// Fails the thread's syscall with `ENOSPC` if `file` is on the simulated disk and that disk is full.
     pub(super) fn require_room(&self, thread: &Thread, file: impl FnOnce() -> Option<File>) -> Handling<()> {
         let is_full = self.disk().is_some_and(|disk| disk.conditions.fullness.is_some());
         if is_full
@@ -117,7 +119,7 @@ impl DiskFollower {
         Ok(())
     }
 
-    /// Handles a call that makes files durable.
+    /// Handles `fsync` and related syscalls.
     pub(super) fn sync(&self, thread: &Thread, request: SyncRequest) -> Handling {
         let is_stored = |file: &File| file.metadata().is_ok_and(|file| file.is_file() || file.is_dir());
         let mut file = None;
@@ -130,7 +132,7 @@ impl DiskFollower {
             SyncRequest::All | SyncRequest::Range { .. } => false,
         };
         if is_wrong {
-            // The kernel has the error.
+            // Let the kernel return the error.
             return Ok(Handled::Continues);
         }
         let Some(followed) = &self.followed else {
@@ -143,7 +145,7 @@ impl DiskFollower {
             SyncRequest::All => Some(followed.machine.disk().begin_sync_of_all().map_err(lose_track)?),
             SyncRequest::Memory { range, waits: true } => self.begin_sync_of_memory(thread, range)?,
             SyncRequest::File { is_data_only, .. } => {
-                self.begin_sync(&file.expect("the call is not wrong"), &WHOLE, is_data_only)?
+                self.begin_sync(&file.expect("the arguments were validated"), &WHOLE, is_data_only)?
             }
             SyncRequest::Range { .. } | SyncRequest::Memory { waits: false, .. } => None,
         };
@@ -151,7 +153,7 @@ impl DiskFollower {
         Ok(sync.map_or(Handled::Continues, Handled::Syncs))
     }
 
-    /// Begins to sync bytes of a program's file. `None` if the file is not on the disk.
+    /// Starts an fsync of a byte range of a program's file. Returns `None` if the file is not on the simulated disk.
     pub(super) fn begin_sync(
         &self,
         file: &File,
@@ -166,7 +168,7 @@ impl DiskFollower {
 
     fn begin_sync_of_memory(&self, thread: &Thread, range: Buffer) -> Handling<Option<PendingSync>> {
         let mut files = self.mapped_files(thread, range)?;
-        // Changes of protection cut a mapping into pieces.
+        // `mprotect` splits mappings, so merge adjacent ranges.
         files.dedup_by(|(file, bytes), (last, joined)| {
             let continues = file == last && bytes.start == joined.end;
             joined.end = if continues { bytes.end } else { joined.end };
@@ -174,7 +176,7 @@ impl DiskFollower {
         });
         let (mut disk, mut last) = (self.syncing().machine.disk(), None);
         for (file, bytes) in files {
-            // A thread waits for one sync, so the others end at once.
+            // A thread can wait for only one fsync, so the others complete immediately.
             if let Some(earlier) = last {
                 disk.finish_sync(PendingSync::infallible(earlier));
             }
@@ -184,7 +186,7 @@ impl DiskFollower {
         Ok(last)
     }
 
-    /// Returns the files of the disk that a thread shares in this memory, each with the bytes that it has mapped there.
+    /// Returns the disk files with shared mappings in this address range, each with the mapped byte range.
     pub(super) fn mapped_files(&self, thread: &Thread, range: Buffer) -> Handling<Vec<(u64, Range<u64>)>> {
         let Some(device) = self.disk().map(|disk| disk.device) else { return Ok(Vec::new()) };
         let end = range.address.0.saturating_add(range.length).checked_next_multiple_of(PAGE_BYTES);
@@ -206,7 +208,7 @@ impl DiskFollower {
         Ok(files)
     }
 
-    /// Notes that a thread begins to wait for a sync, and returns the length of that wait.
+    /// Records that a thread starts waiting for an fsync, and returns the fsync's latency in nanoseconds.
     pub(crate) fn begin_wait(&self, follows_stall: bool, random: &mut Random) -> u64 {
         let Followed { machine, sync_ns } = self.syncing();
         let usual_ns = sync_ns.start() + random.below(sync_ns.end() - sync_ns.start() + 1);
@@ -217,39 +219,39 @@ impl DiskFollower {
         usual_ns + disk.conditions.sync_delay_ns
     }
 
-    /// Notes that a sync is in flight while the program rests.
+    /// Records that an fsync is in flight while the program is idle.
     pub(crate) fn note_sync_in_flight(&self) {
         self.syncing().machine.disk().activity.is_syncing = true;
     }
 
-    /// Ends a sync. Returns false if it has failed.
+    /// Completes an fsync. Returns false if it failed.
     pub(crate) fn finish_sync(&self, sync: PendingSync) -> bool {
         self.syncing().machine.disk().finish_sync(sync)
     }
 
     fn syncing(&self) -> &Followed {
-        self.followed.as_ref().expect("only a disk has syncs")
+        self.followed.as_ref().expect("a pending fsync implies a simulated disk")
     }
 
-    /// Returns the time that a sync takes; `None` if no disk follows the program.
+    /// Returns the range of fsync latencies, or `None` if no disk is attached.
     pub(crate) fn sync_ns(&self) -> Option<RangeInclusive<u64>> {
         Some(self.followed.as_ref()?.sync_ns.clone())
     }
 }
 
-/// Ends a program whose change the disk cannot follow.
+/// Returns the outcome that kills a program whose file change the simulated disk cannot track.
 pub(super) fn lose_track(error: io::Error) -> Handled {
-    Handled::Unsupported(format!("a file that the disk cannot follow ({error})"))
+    Handled::Unsupported(format!("a file that the simulated disk cannot track ({error})"))
 }
 
-/// Returns the reason for the wait of a thread whose call has begun a sync.
+/// Returns the wait reason for a thread whose syscall started an fsync.
 pub(crate) fn describe_sync(thread: &Thread) -> WaitReason {
     let descriptor = match *thread.call.request() {
         Request::File(FileRequest::Sync(SyncRequest::File { descriptor, .. })) => Some(descriptor),
         Request::File(FileRequest::Sync(_)) => None,
         Request::Write(transfer) => Some(transfer.descriptor),
         Request::Splice(splice) => splice.to,
-        request => unreachable!("{request:?} begins no sync"),
+        request => unreachable!("{request:?} does not start an fsync"),
     };
     let file = descriptor.and_then(|descriptor| thread.copy_descriptor(descriptor));
     let path = file.and_then(|file| fs::read_link(path_of(&file)).ok());

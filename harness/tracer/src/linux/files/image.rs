@@ -1,6 +1,6 @@
-//! The durable content of a disk: the files and names that a power loss cannot take away.
+//! The durable image of a disk: the file contents and directory entries that are guaranteed to survive a power loss.
 //!
-//! Files are named by the inode numbers of the file system in memory on which programs work.
+//! Files are identified by their inode numbers on the tmpfs that programs use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -18,7 +18,7 @@ use crate::linux::machine::steps::text;
 use super::attributes::Attributes;
 use super::disk_files::{data_pages, read_page};
 
-/// A name in a directory, and the file that it now leads to.
+/// A directory entry update: a name and the inode it now refers to, or `None` if it was removed.
 #[derive(Clone, Debug)]
 pub(super) struct Name {
     pub(super) directory: u64,
@@ -26,20 +26,20 @@ pub(super) struct Name {
     pub(super) file: Option<u64>,
 }
 
-/// The durable state of a file of any kind.
+/// The durable state of a file, directory, symbolic link or special file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Inode {
     mode: u32,
-    /// The number of durable names.
+    /// The durable link count.
     links: u32,
     pub(super) length: u64,
-    /// Where there is no page, or it is short, the file has zeros. Snapshots share the pages.
+    /// The file's contents by page number. Missing or short pages read as zeros. Pages are shared with snapshots.
     pub(super) pages: BTreeMap<u64, Arc<[u8]>>,
     pub(super) entries: BTreeMap<OsString, u64>,
     /// The target of a symbolic link.
     target: PathBuf,
     attributes: Attributes,
-    /// The bytes for which `fallocate` has reserved room.
+    /// The byte ranges preallocated by `fallocate`.
     pub(super) reserved: Vec<Range<u64>>,
 }
 
@@ -56,12 +56,12 @@ impl Image {
         self.0.get(&file)
     }
 
-    /// Returns the file to which a name in a directory leads.
+    /// Looks up `name` in a directory and returns its inode.
     pub(super) fn entry(&self, directory: u64, name: &std::ffi::OsStr) -> Option<u64> {
         self.0.get(&directory)?.entries.get(name).copied()
     }
 
-    /// Notes the kind, the permissions and the extended attributes of the file at a path. They need no sync.
+    /// Records a file's type, permissions and extended attributes. These are durable without an fsync.
     pub(super) fn describe(&mut self, path: &Path, file: &Metadata) {
         let inode = self.inode(file.ino());
         inode.mode = file.mode();
@@ -71,7 +71,7 @@ impl Image {
         }
     }
 
-    /// Makes the file at a path durable as it is now, without its name. Its holes count as reserved.
+    /// Makes a file's current contents durable, but not its directory entry. Holes count as preallocated.
     pub(super) fn adopt(&mut self, path: &Path, file: &Metadata) -> io::Result<()> {
         self.describe(path, file);
         if file.is_file() {
@@ -85,7 +85,7 @@ impl Image {
         Ok(())
     }
 
-    /// Makes a step of names durable. Returns the files that have lost a name.
+    /// Makes an atomic set of directory entry updates durable. Returns the inodes that lost a link.
     pub(super) fn rename(&mut self, names: Vec<Name>) -> Vec<u64> {
         let mut unlinked = Vec::new();
         for Name { directory, name, file } in names {
@@ -101,12 +101,12 @@ impl Image {
         unlinked
     }
 
-    /// Frees a file if it has no name. Returns true if so.
+    /// Frees an inode if it has no links. Returns true if it was freed.
     pub(super) fn free(&mut self, file: u64) -> bool {
         self.inode(file).links == 0 && self.0.remove(&file).is_some()
     }
 
-    /// Returns the image of the files below a directory, as they are now.
+    /// Builds an image from the current contents of a directory tree.
     pub(super) fn read(root: &Path) -> io::Result<Self> {
         let (mut image, mut directories) =
             (Self::default(), vec![(fs::metadata(root)?.ino(), root.to_owned())]);
@@ -124,14 +124,14 @@ impl Image {
         Ok(image)
     }
 
-    /// Writes the files below the inode `root` into the same directory of a new file system, with the inodes that they had. That
-    /// file system has the files with which the old one began, and the last of them is the empty directory `nursery`.
+    /// Recreates the tree under inode `root` in a fresh file system, preserving inode numbers. The new file system must
+    /// have the same initial files as the old one, with the empty directory `nursery` created last.
     pub(super) fn write_out(&mut self, root: u64, directory: &Path, nursery: &Path) -> io::Result<()> {
         let names = self.names(root, directory);
         let files: BTreeSet<u64> = names.iter().map(|(_, file)| *file).collect();
         self.0.retain(|file, _| *file == root || files.contains(file));
 
-        // A file system in memory numbers its files in the order of their creation.
+        // tmpfs assigns inode numbers in creation order.
         let last_old = fs::metadata(nursery)?.ino();
         let (mut last, born) = (last_old, |file: u64| nursery.join(file.to_string()));
         for &file in files.range(last_old + 1..) {
@@ -141,11 +141,11 @@ impl Image {
             self.inode(file).create(&born(file))?;
             last = fs::symlink_metadata(born(file))?.ino();
             if last != file {
-                return Err(io::Error::other("the kernel numbers files in an unknown way"));
+                return Err(io::Error::other("the kernel assigns inode numbers in an unexpected order"));
             }
         }
 
-        // The layout has its files as they were at first.
+        // Files from the initial layout still have their initial contents.
         for (path, file) in names.iter().filter(|(_, file)| *file <= last_old) {
             if self.inode(*file).kind() == libc::S_IFREG
                 && fs::symlink_metadata(path).is_ok_and(|old| old.is_file())
@@ -160,12 +160,12 @@ impl Image {
                 None => fs::rename(born(*file), path)?,
             }
         }
-        // A directory may not allow writing, so its entries come before its permissions.
+        // A directory may be read-only, so handle its entries before setting its permissions.
         let mut innermost_first = names.iter().rev();
         innermost_first.try_for_each(|(path, file)| self.inode(*file).apply_description(path))
     }
 
-    /// Returns the path and the inode of every name below a directory, each after that of its parent.
+    /// Returns the path and inode of every entry in a directory tree, parents before children.
     fn names(&self, root: u64, directory: &Path) -> Vec<(PathBuf, u64)> {
         let (mut names, mut seen) = (Vec::new(), BTreeSet::new());
         let mut directories = vec![(directory.to_owned(), root)];
@@ -212,7 +212,7 @@ impl Inode {
                 file.set_len(self.length)?;
                 self.pages.iter().try_for_each(|(page, bytes)| file.write_all_at(bytes, page * PAGE_BYTES))
             }
-            // SAFETY: the path ends with a zero.
+            // SAFETY: the path is NUL-terminated.
             _ => match unsafe { libc::mknod(text(path).as_ptr(), self.mode, 0) } {
                 0 => Ok(()),
                 _ => Err(io::Error::last_os_error()),
@@ -220,8 +220,8 @@ impl Inode {
         }
     }
 
-    /// Gives the file at a path its attributes and its permissions. A program may have moved a file of the machine's layout, which
-    /// is then at its old path again.
+    /// Applies this inode's extended attributes and permissions to `path`. The path may not exist, because a renamed
+    /// file from the initial layout reappears at its original path.
     fn apply_description(&self, path: &Path) -> io::Result<()> {
         if self.kind() == libc::S_IFLNK || !path.exists() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The changes that a power loss takes from the files of a disk.
+//! Determines which file changes were lost in a power loss.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,13 +12,14 @@ use crate::Loss;
 use super::disk_files::{data_pages, read_page};
 use super::image::{Image, Inode};
 
-/// The most files that are named, and the most characters that are kept of the text in one.
+/// The maximum number of files listed in a loss report.
 const FILES_MAX: usize = 20;
+/// The maximum amount of lost text kept per file.
 const TEXT_BYTES_MAX: usize = 1 << 16;
 const ZEROS: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 
-/// Compares the files below a directory with what is durable of them. Returns a loss for each file that differs. `root` is the
-/// durable inode of the directory, or `None` if every boot empties it. `name_of` returns the name of a file for messages.
+/// Compares a directory tree with its durable image and returns a loss for each file that differs. `root` is the
+/// directory's durable inode, or `None` if it is cleared on every boot. `name_of` formats a file's name for messages.
 pub(super) fn find(
     image: &Image,
     root: Option<u64>,
@@ -26,7 +27,7 @@ pub(super) fn find(
     name_of: &dyn Fn(&Path) -> String,
 ) -> io::Result<Vec<Loss>> {
     let mut losses = Vec::new();
-    // Each directory that is left to compare, with its inode if it is durable.
+    // The directories still to compare, each with its inode if it is durable.
     let mut directories = vec![(root, directory.to_owned())];
     while let Some((parent, path)) = directories.pop() {
         for entry in fs::read_dir(path)? {
@@ -57,7 +58,7 @@ pub(super) fn find(
     Ok(losses)
 }
 
-/// Returns the losses that are most likely to matter: those with text first, and of those the ones in the data directory.
+/// Selects the most relevant losses, preferring those that contain text and then those in the data directory.
 pub(super) fn most_telling(mut losses: Vec<Loss>) -> Vec<Loss> {
     let is_elsewhere = |loss: &Loss| loss.name().is_some_and(|name| Path::new(name).is_absolute());
     losses.sort_by_cached_key(|loss| {
@@ -71,7 +72,7 @@ pub(super) fn most_telling(mut losses: Vec<Loss>) -> Vec<Loss> {
     losses
 }
 
-/// Returns the first and the last byte of a file that are not durable, and the words among these bytes.
+/// Returns the offsets of a file's first and last non-durable bytes, and the printable text in the lost data.
 fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, u64)>, String)> {
     let (mut range, mut bytes) = (None, Vec::new());
     for number in data_pages(file, &(0..u64::MAX)) {
@@ -79,7 +80,7 @@ fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, 
         let old = durable.and_then(|durable| durable.pages.get(&number)).map_or(&[][..], AsRef::as_ref);
         let length = durable.map_or(0, |durable| durable.length);
         let is_lost = |at: &usize| start + *at as u64 >= length || page[*at] != *old.get(*at).unwrap_or(&0);
-        // Most pages are durable, and many of them are zeros that a server has reserved.
+        // Most pages are durable, and many are zeros that a server has preallocated.
         let is_kept = page == old || old.is_empty() && start + PAGE_BYTES <= length && page == ZEROS;
         let first = (!is_kept).then(|| (0..page.len()).find(is_lost)).flatten();
         let Some((first, last)) = first.zip(first.and_then(|_| (0..page.len()).rfind(is_lost))) else {
@@ -99,7 +100,7 @@ fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, 
     Ok((range, String::from_utf8_lossy(bytes.trim_ascii()).into()))
 }
 
-/// Returns the byte that stands for a lost one in the text of a [`Loss`].
+/// Maps a lost byte to its representation in the text of a [`Loss`].
 fn printable(byte: u8) -> u8 {
     match byte {
         _ if byte.is_ascii_graphic() => byte,

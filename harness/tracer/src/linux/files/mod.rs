@@ -1,16 +1,17 @@
-//! The files of a program: what a power loss leaves of them, and their times.
+//! File system simulation: durability across power losses, and file timestamps.
 //!
-//! A program works on real files, and the kernel executes its calls. The [`follower`] only watches, and notes on the machine's
-//! [`disk`] which bytes and names have changed: see [`writes`] and [`names`]. A sync copies the changed pages into an [`image`] of
-//! what is durable. The crate `squall-durability` has the rules for that, and reaches the files through [`disk_files`].
+//! A program uses real files, and the kernel executes its syscalls. The [`follower`] observes them and records on the
+//! machine's [`disk`] which bytes and directory entries changed (see [`writes`] and [`names`]). An fsync copies the
+//! dirty pages into a durable [`image`]. The `squall-durability` crate implements the rules and accesses the files
+//! through [`disk_files`].
 //!
-//! At a power loss, those rules decide which of the other changes reach the image. The files are then written anew from it, and
-//! their differences are reported as [`losses`]. Faults are aimed at the [`rare_calls`].
+//! On a power loss, those rules decide which unsynced changes also reach the image. The files are then recreated from
+//! the image, and the differences are reported as [`losses`]. Faults can target [`rare_calls`].
 //!
-//! The disk has every file that a program can write, apart from those in `/run` and `/dev/shm`: see [`places`].
+//! Every writable file is on the simulated disk, except in `/run` and `/dev/shm`. See [`places`].
 //!
-//! The tracer finds the files that a call names by their [`paths`], and corrects their [`times`]. A program without a sealed
-//! machine has no disk; [`synced_files`] is a simpler model for it, which Squall itself does not use.
+//! The tracer also resolves syscall [`paths`] and virtualizes file [`times`]. A program outside a sandbox has no
+//! simulated disk; [`synced_files`] offers a simpler model for that case, which Squall itself does not use.
 
 mod attributes;
 pub(crate) mod disk;
@@ -35,7 +36,7 @@ use super::threads::thread::{Handling, Thread};
 
 use follower::DiskFollower;
 
-/// Handles a call that changes or describes files.
+/// Handles a syscall that modifies files or reads their metadata.
 pub(crate) fn handle(
     thread: &mut Thread,
     request: FileRequest,

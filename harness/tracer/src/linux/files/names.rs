@@ -1,4 +1,4 @@
-//! The calls that create, rename, remove and resize files. The kernel executes them, and the tracer notes what has changed.
+//! Syscalls that create, rename, remove and resize files. The kernel executes them, and the tracer records the changes.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,28 +19,28 @@ use crate::linux::tracing::copies::open_flags;
 use super::follower::{DiskFollower, lose_track};
 use super::paths::{self, Opened};
 
-/// A name in a directory.
+/// A directory entry.
 struct Entry {
     directory: File,
-    /// The path by which the tracer reaches the name while the handle of the directory lives.
+    /// The tracer's path to the entry, valid while `directory` is open.
     path: PathBuf,
 }
 
 impl Entry {
-    /// Finds the directory of an absolute path of a thread.
+    /// Opens the parent directory of an absolute path, resolved within the thread's root.
     fn find(thread: &Thread, name: &Path) -> Option<Self> {
         let directory = paths::find(thread.id, name.parent()?)?;
         let path = paths::path_of(&directory).join(name.file_name()?);
         Some(Self { directory, path })
     }
 
-    /// Returns the path that the name has on the machine, without symbolic links.
+    /// Returns the entry's path inside the sandbox, with symbolic links resolved.
     fn shown(&self) -> Option<PathBuf> {
         Some(fs::read_link(paths::path_of(&self.directory)).ok()?.join(self.path.file_name()?))
     }
 }
 
-/// Handles a call that opens a file which it may create or truncate.
+/// Handles an `open` that may create or truncate a file.
 pub(super) fn open(
     thread: &mut Thread,
     open: Open,
@@ -67,7 +67,7 @@ pub(super) fn open(
     let length_before = before.as_ref().filter(|before| before.is_file()).map(fs::Metadata::len);
     note_length(&file, length_before, follower, runner.clock())?;
     let is_created = before.is_none() && file.metadata().is_ok_and(|file| file.is_file() && file.nlink() > 0);
-    // A symbolic link may have led to another name than that of the call.
+    // A symbolic link may have caused the file to be created at a different path than requested.
     if is_created
         && let Ok(name) = fs::read_link(paths::path_of(&file))
         && let Some(entry) = Entry::find(thread, &name)
@@ -78,7 +78,7 @@ pub(super) fn open(
     Ok(Handled::Continues)
 }
 
-/// Handles a call that changes names.
+/// Handles a syscall that adds, removes or renames directory entries.
 pub(super) fn change(
     thread: &mut Thread,
     change: NameChange,
@@ -110,14 +110,14 @@ pub(super) fn change(
             note_names(&entries, is_replacement, follower, runner.clock())?;
         }
         None if follower.disk().is_some() => {
-            return Err(lose_track(io::Error::other("its path leads through /proc")));
+            return Err(lose_track(io::Error::other("its path goes through /proc")));
         }
         None => {}
     }
     Ok(Handled::Continues)
 }
 
-/// Notes who owns the file behind a new name in a container.
+/// Records the file owner for a new directory entry in a container.
 fn note_owner(thread: &Thread, change: NameChange, entries: &[Entry], follower: &DiskFollower) {
     let Some(mut users) = follower.users() else { return };
     let names: Vec<PathBuf> = entries.iter().filter_map(Entry::shown).collect();
@@ -128,7 +128,8 @@ fn note_owner(thread: &Thread, change: NameChange, entries: &[Entry], follower: 
     }
 }
 
-/// Notes that names have changed in one step. `is_replacement` says that the first one led to another file before.
+/// Records an atomic change to directory entries. `is_replacement` is true if the first entry previously referred to
+/// another file.
 fn note_names(
     entries: &[Entry],
     is_replacement: bool,
@@ -148,7 +149,7 @@ fn note_names(
     }
 }
 
-/// Handles a call that changes the length of a file, or its allocation.
+/// Handles a syscall that changes a file's size or allocation.
 pub(super) fn resize(
     thread: &mut Thread,
     resize: Resize,
@@ -173,7 +174,7 @@ pub(super) fn resize(
     Ok(Handled::Continues)
 }
 
-/// Notes that a file was created, or may have another length than before.
+/// Records that a file was created or possibly resized.
 fn note_length(file: &File, before: Option<u64>, follower: &DiskFollower, clock: &Clock) -> Handling<()> {
     let Some(metadata) = file.metadata().ok().filter(fs::Metadata::is_file) else { return Ok(()) };
     follower.touch(&metadata, clock);
@@ -185,7 +186,7 @@ fn note_length(file: &File, before: Option<u64>, follower: &DiskFollower, clock:
     Ok(())
 }
 
-/// Carries out `fallocate` on a regular file. Reserved bytes use no memory, although a file system in memory would allocate them.
+/// Emulates `fallocate` on a regular file. Unlike on plain tmpfs, preallocated space uses no memory.
 fn allocate(
     thread: &mut Thread,
     file: &File,
@@ -224,7 +225,7 @@ fn allocate(
 
 fn punch_hole(file: &File, bytes: &Range<u64>) -> io::Result<()> {
     let mode = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
-    // SAFETY: the call has no pointers.
+    // SAFETY: the call takes no pointers.
     match unsafe {
         libc::fallocate(file.as_raw_fd(), mode, bytes.start as i64, (bytes.end - bytes.start) as i64)
     } {

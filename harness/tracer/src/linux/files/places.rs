@@ -1,6 +1,6 @@
-//! The directories at the top of a disk, and the paths at which programs see them.
+//! Maps a disk's top-level directories to their mount points in the sandbox.
 //!
-//! Programs see most of them as they are. The others hold the changes to a directory of the host, which an overlay shows.
+//! Most are mounted directly. The rest are overlayfs upper directories that hold changes to a host directory.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use crate::linux::machine::layout::DATA_DIRECTORY;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Places {
     on_disk: Vec<Place>,
-    /// The directories that every boot empties: the name on the stage, and the path on the machine.
+    /// The directories cleared on every boot, as (name on the volatile file system, path in the sandbox).
     pub(crate) volatile: Vec<(PathBuf, PathBuf)>,
 }
 
@@ -17,7 +17,7 @@ pub(crate) struct Places {
 struct Place {
     /// The name of the directory on the disk.
     directory: PathBuf,
-    /// Its path on the machine.
+    /// The directory's mount point in the sandbox.
     path: PathBuf,
     is_overlay: bool,
 }
@@ -31,15 +31,15 @@ impl Places {
         self.on_disk.push(Place { directory: directory.into(), path: path.into(), is_overlay: true });
     }
 
-    /// Returns the path on the machine for one on the disk.
+    /// Translates a path on the disk to the path in the sandbox.
     pub(super) fn shown(&self, on_disk: &Path) -> PathBuf {
         let shown = |place: &Place| Some(place.path.join(on_disk.strip_prefix(&place.directory).ok()?));
         self.on_disk.iter().find_map(shown).unwrap_or_else(|| "/".into()).components().collect()
     }
 
-    /// Returns the path at which the disk keeps the changes to a file of the host; `None` if no overlay shows that file.
+    /// Returns the disk path that holds changes to a host file, or `None` if the file is not under an overlay.
     pub(super) fn changed(&self, shown: &Path) -> Option<PathBuf> {
-        // Later mounts cover earlier ones.
+        // Later mounts shadow earlier ones.
         let changed = |place: &Place| Some(place.directory.join(shown.strip_prefix(&place.path).ok()?));
         self.on_disk
             .iter()
@@ -49,7 +49,7 @@ impl Places {
             .map(|path| path.components().collect())
     }
 
-    /// Returns the paths at which overlays show their own directories and these files of the disk.
+    /// Returns the sandbox paths of all overlay mount points, and of the given disk files that are inside an overlay.
     pub(crate) fn in_overlays<'a>(&self, on_disk: impl Iterator<Item = &'a Path>) -> Vec<PathBuf> {
         let overlays = || self.on_disk.iter().filter(|place| place.is_overlay);
         let changed = on_disk.filter(|path| overlays().any(|place| path.starts_with(&place.directory)));
@@ -57,7 +57,7 @@ impl Places {
     }
 }
 
-/// Returns the name by which messages call the file at a path of a machine: the path below the data directory, or else all of it.
+/// Formats a sandbox path for messages: relative to the data directory if inside it, otherwise absolute.
 pub(super) fn name_of(shown: &Path) -> String {
     shown.strip_prefix(DATA_DIRECTORY).unwrap_or(shown).display().to_string()
 }

@@ -1,7 +1,8 @@
-//! The calls that change a disk in a way that its machine has seldom seen: the steps of a compaction, a snapshot or a recovery.
+//! Detects crash points: infrequent file operations, such as the steps of a compaction, snapshot or recovery.
 //!
-//! Two calls are of one kind if they do the same to files whose names differ only in their numbers. The place in the code would not
-//! do, because all calls of Java or Python come from a few places in their runtimes.
+//! Two syscalls are of the same kind if they perform the same operation on files whose names differ only in numbers.
+//! Grouping by call site would not work, because Java and Python issue all syscalls from a few places in their
+//! runtimes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,17 +18,17 @@ use crate::{DiskAct, RareCall};
 
 use super::{paths, places};
 
-/// The most kinds that a machine counts. Calls of further kinds are not rare.
+/// The maximum number of operation kinds tracked per machine. Further kinds never count as crash points.
 const KINDS_MAX: usize = 256;
-/// The directories whose files are on no disk.
+/// Directories that are not on the simulated disk.
 const OFF_THE_DISK: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
 
-/// The number of calls of each kind that a machine has made, over all its boots.
+/// Counts a machine's file operations by kind, across reboots.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CallCounts(BTreeMap<(&'static str, String), u32>);
 
 impl CallCounts {
-    /// Counts a call. Returns true if it is rare.
+    /// Counts a file operation. Returns true if it is still infrequent enough to be a crash point.
     fn count(&mut self, act: &DiskAct, file: &str) -> bool {
         let kind = (act.verb(), without_numbers(file));
         if self.0.len() == KINDS_MAX && !self.0.contains_key(&kind) {
@@ -39,23 +40,24 @@ impl CallCounts {
     }
 }
 
-/// Returns a path without the words that have a digit, such as `0000001f` and `tmp4x7`.
+/// Removes words that contain a digit, such as `0000001f` and `tmp4x7`, from a path.
 fn without_numbers(path: &str) -> String {
     let words = path.split(|letter: char| !letter.is_alphanumeric());
     words.filter(|word| !word.contains(char::is_numeric)).collect::<Vec<_>>().join(" ")
 }
 
-/// Reports the rare calls of one program to its machine.
+/// Reports a program's crash points to its machine.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RareCalls {
-    /// True if the program halts before and after each, so that a fault can begin exactly there.
+    /// True if the program pauses before and after each crash point, so that a fault can be injected exactly there.
     pub(crate) halts: bool,
-    /// The rare call that each thread has made last, until its next stop.
+    /// The crash point that each thread is executing. An entry is kept until the thread's next stop.
     in_progress: BTreeMap<pid_t, RareCall>,
 }
 
 impl RareCalls {
-    /// Notes that a thread has stopped before a call, and so has ended its last one. Returns true if the program is to halt.
+    /// Handles a syscall-entry stop, which also means that the thread's previous syscall has returned. Returns true if
+    /// the program should pause.
     pub(crate) fn note_stop(
         &mut self,
         thread: &Thread,
@@ -86,7 +88,8 @@ impl RareCalls {
     }
 }
 
-/// Returns the change that the call of a thread is about to make, and the path of its file. `None` if it changes nothing but bytes.
+/// Returns the file operation that the thread's syscall is about to perform, and its path. Plain data writes return
+/// `None`.
 fn disk_act(thread: &Thread) -> Option<(DiskAct, PathBuf)> {
     let Request::File(request) = *thread.call.request() else { return None };
     let named = |name| paths::absolute(thread.id, name);

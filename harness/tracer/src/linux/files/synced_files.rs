@@ -1,9 +1,9 @@
-//! What a power loss would leave of the files of a program that has no sandbox, and so no simulated disk.
+//! A simple power loss model for programs that run outside a sandbox and therefore have no simulated disk.
 //!
-//! Whenever a program makes a file durable, the tracer copies it into memory. [`restore`](SyncedFiles::restore) gives every file
-//! the content of its copy, as after a power loss. Of what was written behind that content, any part may be left, because the
-//! operating system writes to the disk at times of its own. Names are durable at once, as on file systems with a journal, and a file
-//! that was renamed keeps its content.
+//! Whenever a program fsyncs a file, the tracer copies it into memory. [`restore`](SyncedFiles::restore) simulates a
+//! power loss by resetting each file to its copy. Any amount of the data appended since may survive, because the OS can
+//! write back at any time. Directory operations are durable immediately, as on a journaling file system, and a renamed
+//! file keeps its contents.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -20,31 +20,30 @@ use libc::{c_int, pid_t};
 use crate::linux::calls::requests::SyncRequest;
 use crate::linux::tracing::copies::open_numbers;
 
-/// The most data of a file that is copied. Larger files lose nothing.
+/// The maximum amount of data copied per file. Larger files never lose data.
 const COPIED_BYTES_MAX: u64 = 64 << 20;
-/// The size of the pieces of a copy, in bytes: that of a page. Reading another page of a hole would make it data.
+/// The chunk size of a copy, in bytes. It is one page, because reading on into a hole would turn the hole into data.
 const PIECE_BYTES: usize = 1 << 12;
-/// The number of pieces that are read at once.
+/// The number of chunks read at once.
 const READ_PIECES: usize = 32;
 
-/// The files of a program, with a copy of each as it was synced last.
+/// A program's files, with a copy of each as of its last fsync.
 #[derive(Clone, Debug)]
 pub struct SyncedFiles {
     folder: PathBuf,
     copies: Arc<Mutex<BTreeMap<FileId, Copy>>>,
 }
 
-/// The identity of a file, which it keeps when it is renamed: its number, and the time of its creation, because numbers are used
-/// again.
+/// Identifies a file across renames: its inode number and, because inode numbers are reused, its creation time.
 type FileId = (u64, Option<SystemTime>);
 
-/// The content of a file.
+/// An in-memory copy of a file's contents.
 #[derive(Clone, Debug, Default)]
 struct Copy {
     length: u64,
-    /// The pieces by their places. Where there is none, the file has zeros.
+    /// The data chunks, keyed by offset. Gaps read as zeros.
     pieces: BTreeMap<u64, Vec<u8>>,
-    /// True if the file was too large for a copy.
+    /// True if the file was too large to copy.
     is_left_out: bool,
 }
 
@@ -64,8 +63,8 @@ impl SyncedFiles {
         self.copies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives every file the content that it had when it was synced last. `surviving` decides how many bytes remain of those that
-    /// were appended since then: it gets the name of the file in its directory, and their number.
+    /// Resets every file to its contents as of its last fsync. `surviving` receives a file's relative path and the
+    /// number of bytes appended since then, and returns how many of them to keep.
     ///
     /// # Errors
     ///
@@ -88,7 +87,7 @@ impl SyncedFiles {
         self.keep_all()
     }
 
-    /// Copies the files that a process makes durable.
+    /// Copies the files that a sync request covers.
     pub(super) fn sync(&self, process: pid_t, request: SyncRequest) -> io::Result<()> {
         match request {
             SyncRequest::File { descriptor, .. } | SyncRequest::Range { descriptor } => {
@@ -98,7 +97,7 @@ impl SyncedFiles {
         }
     }
 
-    /// Copies the files that are durable with every write, before their process is killed.
+    /// Copies the files that a process has open for synchronous writes. Called before the process is killed.
     pub(super) fn keep_written_through(&self, process: pid_t) {
         for descriptor in open_numbers(process) {
             let information =
@@ -109,7 +108,7 @@ impl SyncedFiles {
             if flags & libc::O_DSYNC != 0
                 && let Ok(file) = open(process, descriptor)
             {
-                // An error leaves an older copy.
+                // On error, the older copy is kept.
                 let _ = self.keep(&file);
             }
         }
@@ -119,7 +118,7 @@ impl SyncedFiles {
         for_each(&self.folder, &mut |path| self.keep(&File::open(path)?))
     }
 
-    /// Copies a file as it is now.
+    /// Copies a file's current contents.
     fn keep(&self, file: &File) -> io::Result<()> {
         let metadata = file.metadata()?;
         if !metadata.is_file() {
@@ -130,7 +129,7 @@ impl SyncedFiles {
 }
 
 impl Copy {
-    /// Takes over the content of the file. Most of it is the same as before.
+    /// Updates the copy from the file, which is usually mostly unchanged.
     fn update(&mut self, file: &File, metadata: &Metadata) -> io::Result<()> {
         self.length = metadata.len();
         self.is_left_out = metadata.blocks().saturating_mul(512) > COPIED_BYTES_MAX;
@@ -162,14 +161,14 @@ impl Copy {
         Ok(())
     }
 
-    /// Forgets the pieces in a range, which is a hole of the file now.
+    /// Removes the chunks in a range that has become a hole.
     fn clear(&mut self, hole: Range<u64>) {
         while let Some((&at, _)) = self.pieces.range(hole.clone()).next() {
             self.pieces.remove(&at);
         }
     }
 
-    /// Returns true if a file begins with this content.
+    /// Returns true if this copy is a prefix of `file`.
     fn is_beginning_of(&self, file: &File) -> io::Result<bool> {
         let (zeros, mut buffer) = ([0; PIECE_BYTES], [0; PIECE_BYTES]);
         for at in (0..self.length).step_by(PIECE_BYTES) {
@@ -182,7 +181,7 @@ impl Copy {
         Ok(true)
     }
 
-    /// Gives a file this content.
+    /// Overwrites `file` with this copy.
     fn write_to(&self, file: &File) -> io::Result<()> {
         file.set_len(0)?;
         file.set_len(self.length)?;
@@ -190,7 +189,7 @@ impl Copy {
     }
 }
 
-/// Opens the file that a process has under a number.
+/// Reopens a file descriptor of another process.
 fn open(process: pid_t, descriptor: c_int) -> io::Result<File> {
     File::open(format!("/proc/{process}/fd/{descriptor}"))
 }
@@ -199,7 +198,7 @@ fn id_of(metadata: &Metadata) -> FileId {
     (metadata.ino(), metadata.created().ok())
 }
 
-/// Calls a function for every file in a directory, and in those below it.
+/// Calls `visit` for every file in a directory tree.
 fn for_each(folder: &Path, visit: &mut impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
@@ -213,7 +212,7 @@ fn for_each(folder: &Path, visit: &mut impl FnMut(&Path) -> io::Result<()>) -> i
     Ok(())
 }
 
-/// Reads the piece of a file at a place. Returns the number of bytes, which is smaller at the end of the file.
+/// Fills `buffer` from offset `at`. Returns the number of bytes read, which is smaller at the end of the file.
 fn read_piece(file: &File, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
     let mut count = 0;
     while count < buffer.len() {
@@ -225,9 +224,9 @@ fn read_piece(file: &File, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
     Ok(count)
 }
 
-/// Returns the place of the next data or hole in a file. `None` if there is none.
+/// Returns the offset of the next data region or hole in a file, if any.
 fn seek(file: &File, from: u64, what: c_int) -> Option<u64> {
-    // SAFETY: the call has no pointers. All reads name their places, so the position does not matter.
+    // SAFETY: the call takes no pointers. All reads use explicit offsets, so the file position does not matter.
     let place = unsafe { libc::lseek(file.as_raw_fd(), from.cast_signed(), what) };
     u64::try_from(place).ok()
 }

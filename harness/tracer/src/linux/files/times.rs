@@ -1,7 +1,7 @@
-//! The times of files in simulated time, and the calls that show or set them.
+//! Simulated file timestamps, and the syscalls that read or set them.
 //!
-//! The kernel stamps files with real time. So the tracer notes when a program changes a file, and corrects what `stat` returns.
-//! Files of the host keep their times.
+//! The kernel stamps files with real time, so the tracer records when a program changes a file and patches the results
+//! of `stat`. Host files keep their real timestamps.
 
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
@@ -19,24 +19,24 @@ use super::paths;
 
 const NS_PER_S: u64 = 1_000_000_000;
 
-/// The simulated times of the files of a machine.
+/// The simulated timestamps of a machine's files.
 #[derive(Clone, Debug)]
 pub(crate) struct FileTimes {
-    /// The real time at which the machine began, in seconds and nanoseconds.
+    /// The real time at which the machine was created, in seconds and nanoseconds.
     began: [u64; 2],
-    /// The wall clock at the last change of each file, by device and inode.
+    /// Each file's simulated modification time, keyed by device and inode.
     changed_ns: BTreeMap<(u64, u64), u64>,
-    /// The devices in the order in which programs have seen them. The kernel numbers them as they come on the host.
+    /// Real device numbers, in the order that programs first saw them. The numbers themselves depend on host activity.
     devices: Vec<u64>,
-    /// The first path that programs have seen on each of them, by which a snapshot finds the device again.
+    /// The first path seen on each device, which identifies the device when a snapshot is restored.
     examples: Vec<PathBuf>,
-    /// The newest inode that has changed on each device in this boot.
+    /// The highest inode number modified on each device since boot.
     newest: BTreeMap<u64, u64>,
 }
 
 impl FileTimes {
     pub(crate) fn new() -> Self {
-        // The clocks of this thread may be simulated, but the stamp that the kernel gives a new pipe is real.
+        // This thread's clocks may be simulated, but the kernel stamps a new pipe with real time.
         let stamped = std::io::pipe().and_then(|(end, _)| File::from(OwnedFd::from(end)).metadata());
         let began = stamped.map_or([0; 2], |pipe| [pipe.mtime() as u64, pipe.mtime_nsec() as u64]);
         Self {
@@ -48,14 +48,14 @@ impl FileTimes {
         }
     }
 
-    /// Lets the files on these devices keep their times in a new boot, by the old and the new number of each. The kernel may reuse
-    /// the numbers of all other devices.
+    /// Carries timestamps across a reboot for the devices in `kept`, which maps old device numbers to new ones. The
+    /// kernel may reuse all other device numbers.
     pub(crate) fn reboot(&mut self, kept: &BTreeMap<u64, u64>) {
         self.newest.clear();
         self.renumber(|device| kept.get(&device).copied());
     }
 
-    /// Gives devices their numbers on the copy of a machine. The others belong to the host, or are gone.
+    /// Renumbers devices for a restored machine. Devices not in `moved` belong to the host or are gone.
     pub(crate) fn move_to(&mut self, moved: &BTreeMap<u64, u64>) {
         let unless_reused = |device| moved.values().all(|new| *new != device).then_some(device);
         self.renumber(|device| moved.get(&device).copied().or_else(|| unless_reused(device)));
@@ -79,13 +79,13 @@ impl FileTimes {
         }
     }
 
-    /// Notes that a file has changed at this time of the wall clock.
+    /// Records that a file was modified at wall-clock time `wall_ns`.
     pub(super) fn note_change(&mut self, file: &Metadata, wall_ns: u64) {
         self.changed_ns.insert((file.dev(), file.ino()), wall_ns);
         self.newest.insert(file.dev(), file.ino().max(self.newest_inode(file.dev())));
     }
 
-    /// Returns the device and the time to show for a file that has this real time.
+    /// Maps a file's real device number and timestamp to the simulated values that programs see.
     fn show(
         &mut self,
         device: u64,
@@ -107,19 +107,19 @@ impl FileTimes {
     }
 }
 
-/// Handles a call that fills a `stat`.
+/// Handles a syscall that returns a `stat` struct.
 pub(super) fn describe(
     thread: &mut Thread,
     Description { file: named, place }: Description,
     follower: &DiskFollower,
     runner: &mut Runner<'_>,
 ) -> Handling {
-    // The indexes of the words of the structure. The times of access, modification and change have two words each.
+    // Word indexes into the struct. atime, mtime and ctime take two words each.
     const DEVICE: usize = 0;
     const INODE: usize = 1;
     const TIMES: usize = 9;
     const MODIFIED: usize = 11;
-    // The offset of the user and the group, in bytes.
+    // The byte offset of the UID and GID.
     const OWNER: u64 = 28;
 
     if runner.execute(thread)? == 0 {
@@ -138,20 +138,20 @@ pub(super) fn describe(
     Ok(Handled::Continues)
 }
 
-/// Handles a call that fills a `statx`.
+/// Handles `statx`.
 pub(super) fn describe_extended(
     thread: &mut Thread,
     Description { file: named, place }: Description,
     follower: &DiskFollower,
     runner: &mut Runner<'_>,
 ) -> Handling {
-    // The indexes of the words of the structure. It also has the time of creation, and the device is its major and minor number.
+    // Word indexes into the struct. `statx` adds a birth time and splits the device into major and minor numbers.
     const INODE: usize = 4;
     const TIMES: usize = 8;
     const MODIFIED: usize = 14;
     const DEVICE: usize = 17;
     const MOUNT: usize = 18;
-    // The offset of the user and the group, in bytes.
+    // The byte offset of the UID and GID.
     const OWNER: u64 = 20;
 
     if runner.execute(thread)? == 0 {
@@ -171,7 +171,7 @@ pub(super) fn describe_extended(
     Ok(Handled::Continues)
 }
 
-/// Handles a call that sets the times of a file.
+/// Handles a syscall that sets a file's timestamps.
 pub(super) fn set(
     thread: &mut Thread,
     set: SetTimes,
@@ -187,7 +187,7 @@ pub(super) fn set(
         paths::absolute(thread.id, set.path).and_then(|path| paths::find(thread.id, &path))
     };
     let Some(Ok(file)) = file.map(|file| file.metadata()) else { return Ok(Handled::Continues) };
-    // A mark stands in place of the nanoseconds of the time of modification.
+    // `UTIME_NOW` and `UTIME_OMIT` are passed in the nanoseconds field of the mtime.
     let mark = if set.times.is_null() {
         Some(libc::UTIME_NOW)
     } else if set.may_have_marks {

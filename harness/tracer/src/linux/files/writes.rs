@@ -1,6 +1,7 @@
-//! The calls that write to regular files. The kernel executes them, and the disk notes which bytes are no longer durable.
+//! Syscalls that write to regular files. The kernel executes them, and the simulated disk records which bytes are
+//! dirty.
 //!
-//! A write to a file that was opened with `O_SYNC` or `O_DSYNC` includes a sync of its bytes.
+//! A write to a file opened with `O_SYNC` or `O_DSYNC` also syncs the written range.
 
 use std::fs::{File, Metadata};
 use std::io::{Seek, SeekFrom};
@@ -20,35 +21,37 @@ use crate::linux::tracing::memory::{Address, BadAddress, Buffer, Memory};
 
 use super::follower::{DiskFollower, OnDisk, lose_track};
 
-/// The most bytes that the kernel writes in one call, and the most requests of `io_submit`.
+/// The maximum number of bytes that the kernel writes in one syscall.
 const WRITTEN_BYTES_MAX: u64 = 1 << 31;
+/// The maximum number of requests per `io_submit`.
 const REQUESTS_MAX: u64 = 1 << 16;
-/// The unit of transfers that pass the page cache.
+/// The alignment required for direct I/O.
 const SECTOR_BYTES: u64 = 512;
 
-/// The operations of `io_submit`.
+/// `io_submit` opcodes.
 const READ: u16 = 0;
 const WRITE: u16 = 1;
 const SYNC: u16 = 2;
 const SYNC_DATA: u16 = 3;
 const WRITE_VECTOR: u16 = 8;
 
-/// A sync that a call includes.
+/// A sync that is performed as part of another syscall, such as an `O_SYNC` write.
 struct IncludedSync {
     bytes: Range<u64>,
     is_data_only: bool,
 }
 
-/// A write to a regular file that is about to happen.
+/// A pending write to a regular file.
 struct FileWrite {
     bytes: Range<u64>,
-    /// True if the write includes an `fdatasync` of its bytes, and an `fsync`.
+    /// True if the write implies an `fdatasync` of its range. `syncs_all` is true if it implies a full `fsync`.
     syncs_data: bool,
     syncs_all: bool,
 }
 
 impl FileWrite {
-    /// Finds the place of a write. `flags` are those of `pwritev2`. `None` if the kernel refuses it for its descriptor.
+    /// Determines the byte range of a write. `flags` are `pwritev2` flags. Returns `None` if the kernel would reject
+    /// the descriptor.
     fn new(
         mut file: &File,
         length: u64,
@@ -73,14 +76,14 @@ impl FileWrite {
         self.bytes.end - self.bytes.start
     }
 
-    /// Notes the write on the disk. Returns the sync that it includes.
+    /// Records the write on the simulated disk. Returns the sync that it implies, if any.
     fn note(self, (mut disk, file): OnDisk<'_>) -> Option<IncludedSync> {
         disk.note_write(file.metadata.ino(), &self.bytes);
         self.syncs_data.then_some(IncludedSync { bytes: self.bytes, is_data_only: !self.syncs_all })
     }
 }
 
-/// Handles a call that writes to a regular file.
+/// Handles a write to a regular file.
 pub(crate) fn write(
     thread: &mut Thread,
     transfer: Transfer,
@@ -89,7 +92,7 @@ pub(crate) fn write(
     follower: &DiskFollower,
     runner: &mut Runner<'_>,
 ) -> Handling {
-    // The kernel knows the right error for a vector that cannot be read.
+    // Let the kernel return the correct error for an unreadable `iovec` array.
     let Ok(buffers) = transfer.data.buffers(thread.memory()) else { return Ok(Handled::Continues) };
     follower.touch(metadata, runner.clock());
     if follower.disk().is_none() {
@@ -123,12 +126,12 @@ pub(crate) fn write(
     await_sync(file, &sync, follower)
 }
 
-/// Returns true if a transfer that passes the page cache may begin at this place of a file, with these buffers.
+/// Returns true if the file offset and buffer lengths are aligned for direct I/O.
 fn is_aligned(start: u64, buffers: &[Buffer]) -> bool {
     buffers.iter().map(|buffer| buffer.length).chain([start]).all(|bytes| bytes.is_multiple_of(SECTOR_BYTES))
 }
 
-/// Writes the beginning of some buffers to these bytes of a file, in the place of a thread's call.
+/// Performs a short write on the thread's behalf, copying a prefix of `buffers` to the given file range.
 fn write_part(
     thread: &Thread,
     mut file: &File,
@@ -149,7 +152,7 @@ fn write_part(
     Ok(())
 }
 
-/// Handles a call that copies bytes into a regular file from another descriptor.
+/// Handles a syscall that copies data from another descriptor into a regular file.
 pub(crate) fn copy_into(
     thread: &mut Thread,
     file: &File,
@@ -174,7 +177,7 @@ fn await_sync(file: &File, sync: &IncludedSync, follower: &DiskFollower) -> Hand
     Ok(sync.map_or(Handled::Continues, Handled::Syncs))
 }
 
-/// Handles a call that maps a file and shares the memory with it.
+/// Handles an `mmap` that creates a shared file mapping.
 pub(super) fn map(
     thread: &Thread,
     descriptor: c_int,
@@ -195,30 +198,30 @@ pub(super) fn map(
     Ok(Handled::Continues)
 }
 
-/// Handles a call that lets a program write to memory, which may be that of files.
+/// Handles a syscall that makes a memory range writable, since the range may include file mappings.
 pub(super) fn make_writable(thread: &Thread, range: Buffer, follower: &DiskFollower) -> Handling {
     if follower.disk().is_some_and(|disk| disk.has_protected_mapping) {
         for (file, _) in follower.mapped_files(thread, range)? {
-            follower.disk().expect("only a disk has mapped files").unnoted(file).is_mapped = true;
+            follower.disk().expect("mapped files imply a simulated disk").unnoted(file).is_mapped = true;
         }
     }
     Ok(Handled::Continues)
 }
 
-/// A request of `io_submit`: the fields of an `iocb`.
+/// One `io_submit` request, decoded from an `iocb`.
 struct Submission {
     address: Address,
     operation: u16,
     descriptor: c_int,
     /// The flags of `pwritev2`.
     flags: c_int,
-    /// The bytes, or the pieces of a vector and their number.
+    /// The data buffer or, for vectored I/O, the `iovec` array and its length.
     data: Buffer,
     offset: u64,
 }
 
 impl Submission {
-    /// Reads the request whose address stands at `pointer`.
+    /// Reads the `iocb` whose address is stored at `pointer`.
     fn read(memory: Memory, pointer: Address) -> Result<Self, BadAddress> {
         let [address] = memory.read_words(pointer)?.map(Address);
         let [_, key_and_flags, operation_and_descriptor, data, length, offset] =
@@ -234,12 +237,12 @@ impl Submission {
     }
 
     fn write_operation(&self, memory: Memory, operation: u16) {
-        // The kernel writes to the request, too, and refuses one for which that fails.
+        // The kernel also writes to the `iocb`, and rejects it if it is not writable.
         let _ = memory.write(self.address.plus(16), &operation.to_ne_bytes());
     }
 }
 
-/// Handles a call of `io_submit`. Its requests are complete when it returns, so its syncs take no time and never fail.
+/// Handles `io_submit`. All requests complete before it returns, so its fsyncs take no time and never fail.
 pub(super) fn submit(
     thread: &mut Thread,
     requests: Address,
@@ -266,7 +269,8 @@ pub(super) fn submit(
             SYNC | SYNC_DATA => {
                 let sync = IncludedSync { bytes: WHOLE, is_data_only: request.operation == SYNC_DATA };
                 if metadata.is_file() {
-                    // A thread of the kernel would complete it in real time. A transfer of no bytes has the same result.
+                    // A kernel thread would complete the fsync in real time. A zero-length transfer yields the same
+                    // result.
                     let is_read_only = open_flags(&file) & libc::O_ACCMODE == libc::O_RDONLY;
                     replaced.push((request, if is_read_only { READ } else { WRITE }));
                 }

@@ -1,7 +1,8 @@
-//! The files of the host that a sandbox shows.
+//! Selects the host files that are visible in a sandbox.
 //!
-//! A machine shows all of them at their own paths, except for the directories that it has for itself. Of those, it shows the entries
-//! that the commands name, so that a script in `/tmp/build` still runs. No write ever reaches the host.
+//! Host files appear at their usual paths, except in directories that are private to the sandbox. There, only the
+//! entries that the commands reference are visible, so that a script in `/tmp/build` still runs. Writes never reach the
+//! host.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -12,37 +13,39 @@ use std::path::{Path, PathBuf};
 
 use crate::Command;
 
-/// The directories for temporary files, of which each machine has its own.
+/// Temporary directories, which are private to each sandbox.
 const TEMPORARY: [&str; 3] = ["/tmp", "/run", "/dev/shm"];
-/// The other directories that a machine does not get from the host.
+/// Other directories that the sandbox replaces with its own.
 const REPLACED: [&str; 4] = ["/proc", "/sys", "/dev", "/squall"];
-/// The directories of the operating system, to which no program writes.
+/// System directories, which programs cannot write to.
 const SYSTEM: [&str; 9] = ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc", "/boot", "/nix", "/lost+found"];
-/// The bytes at the beginning of a file that are searched for paths, and the most files of a directory that are searched.
+/// How many leading bytes of a file are scanned for paths.
 const SEARCHED_BYTES_MAX: u64 = 64 << 10;
+/// The maximum number of files scanned per directory.
 const SEARCHED_FILES_MAX: usize = 100;
-/// The bytes that end a path in a text.
+/// The delimiters that end a path when scanning text.
 const SEPARATORS: &[u8] = b"\0\t\r\n \"'`:;,=()<>|&";
 
-/// The files of the host that the machines for some commands show.
+/// The host files to expose in sandboxes that run a given set of commands.
 #[derive(Clone, Debug)]
 pub struct HostFiles {
-    /// The paths that are shown, each after those above it.
+    /// The visible paths, parents before children.
     pub(crate) shown: BTreeSet<PathBuf>,
-    /// The directories in which programs may write. The changes belong to their machine.
+    /// The directories that programs may write to. Changes stay private to the sandbox.
     pub(crate) writable: BTreeSet<PathBuf>,
 }
 
 impl HostFiles {
-    /// Finds the files for these commands. An entry of `/tmp`, `/run` or `/dev/shm` is shown if its path stands in a command, in
-    /// its environment, in a file that it names, or in a file of a directory that it names.
+    /// Determines the host files for `commands`. An entry in `/tmp`, `/run` or `/dev/shm` is exposed if its path
+    /// appears in a command, in its environment, in a file that it references, or in any file of a directory that it
+    /// references.
     pub fn new(commands: &[Command]) -> Self {
         let named = named_paths(commands);
         let mounts = fs::read("/proc/thread-self/mountinfo").unwrap_or_default();
         let mounts = String::from_utf8_lossy(&mounts);
         let mounts: Vec<_> =
             mounts.lines().filter_map(|line| Some(line.split(' ').nth(4)?.replace("\\040", " "))).collect();
-        // An overlay cannot show what is mounted below its directory.
+        // overlayfs hides submounts of its lower directory.
         let is_plain =
             |path: &Path| !mounts.iter().map(Path::new).any(|mount| mount != path && mount.starts_with(path));
         let is_among = |path: &Path, paths: &[&str]| paths.iter().any(|other| path == Path::new(other));
@@ -54,7 +57,7 @@ impl HostFiles {
                 Some(temporary.join(path.strip_prefix(temporary).ok()?.iter().next().unwrap_or_default()))
             };
             let own: Vec<_> = named.iter().filter_map(entry).collect();
-            // A script there may import the files beside it.
+            // A script there may import sibling files.
             if own.iter().any(|entry| entry == temporary || entry.is_file()) && is_plain(temporary) {
                 shown.insert(temporary.to_owned());
             } else {
@@ -81,7 +84,7 @@ impl HostFiles {
     }
 }
 
-/// Returns the existing paths that commands name, directly or in the text of files.
+/// Returns the existing paths that the commands reference, directly or through file contents.
 fn named_paths(commands: &[Command]) -> BTreeSet<PathBuf> {
     let search_path = std::env::var_os("PATH").unwrap_or_default();
     let (mut named, mut searched) = (BTreeSet::new(), BTreeSet::new());
@@ -93,7 +96,7 @@ fn named_paths(commands: &[Command]) -> BTreeSet<PathBuf> {
         searched.extend(
             words.map(|word| folder.join(word)).chain(in_words).chain(installed).chain([folder.clone()]),
         );
-        // `HOME=/tmp` means the directory of the machine.
+        // `HOME=/tmp` refers to the sandbox's own `/tmp`.
         let in_variables = command.environment.iter().flat_map(|(_, value)| paths_in(value.as_bytes()));
         named.extend(in_variables.filter(|path| !TEMPORARY.iter().any(|own| path == Path::new(own))));
         named.insert(folder);
@@ -111,7 +114,7 @@ fn named_paths(commands: &[Command]) -> BTreeSet<PathBuf> {
             .chain(files.iter().filter(|file| file.is_symlink()).cloned()),
     );
     named.extend(searched.into_iter().chain(std::env::split_paths(&search_path)));
-    // A file that a program will create names its directory, unless the machine has that for itself.
+    // For a file that does not exist yet, use its directory, unless that is private to the sandbox.
     let existing = |path: &PathBuf| {
         let above = path.ancestors().find(|above| above.exists())?;
         (above == path || !TEMPORARY.iter().any(|own| above == Path::new(own))).then(|| above.to_owned())
@@ -123,13 +126,13 @@ fn named_paths(commands: &[Command]) -> BTreeSet<PathBuf> {
         .collect()
 }
 
-/// Returns the entries of a directory, in the order of their names.
+/// Returns a directory's entries, sorted by name.
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).collect::<BTreeSet<_>>().into_iter()
 }
 
-/// Returns the absolute paths in a text such as `--config=/tmp/a:/tmp/b` or `-I/tmp/c`.
+/// Extracts the absolute paths from a string such as `--config=/tmp/a:/tmp/b` or `-I/tmp/c`.
 fn paths_in(text: &[u8]) -> impl Iterator<Item = PathBuf> {
     let pieces = text.split(|byte| SEPARATORS.contains(byte)).chain([text]);
     pieces.filter_map(|piece| {
@@ -137,7 +140,7 @@ fn paths_in(text: &[u8]) -> impl Iterator<Item = PathBuf> {
     })
 }
 
-/// Returns the paths in temporary directories that stand at the beginning of a file.
+/// Scans the start of a file for paths under temporary directories.
 fn temporary_paths_in(file: &Path) -> Vec<PathBuf> {
     let mut bytes = Vec::new();
     if file.is_file() && !REPLACED[..2].iter().any(|own| file.starts_with(own)) {
@@ -154,9 +157,9 @@ fn temporary_paths_in(file: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Returns the place at which a text first has a part.
+/// Returns the index of the first occurrence of `part` in `text`.
 pub(super) fn position(text: &[u8], part: &[u8]) -> Option<usize> {
-    // SAFETY: both buffers have these lengths.
+    // SAFETY: the lengths match both buffers.
     let found = unsafe { libc::memmem(text.as_ptr().cast(), text.len(), part.as_ptr().cast(), part.len()) };
     (!found.is_null()).then(|| found.addr() - text.as_ptr().addr())
 }

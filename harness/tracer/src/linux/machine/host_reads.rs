@@ -1,4 +1,4 @@
-//! The files that a program has read or executed. If a run cannot be repeated later, one of them may have changed.
+//! Tracks the files that a program reads or executes. If a run later fails to reproduce, one of them may have changed.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use crate::linux::files::paths::path_of;
 
-/// The most files that are noted for a program.
+/// The maximum number of files recorded per program.
 const FILES_MAX: usize = 10_000;
 
 #[derive(Clone, Debug, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct HostReads {
 }
 
 impl HostReads {
-    /// Notes a regular file. Those of `/proc` seem to be empty, and are left out.
+    /// Records a regular file. Empty files are skipped, which excludes `/proc` files because they report a size of 0.
     pub(crate) fn note(&mut self, file: &File, metadata: &Metadata) {
         if metadata.len() > 0
             && self.known.len() < FILES_MAX

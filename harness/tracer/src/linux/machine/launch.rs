@@ -1,7 +1,7 @@
 //! Starts a process that is traced from its first instruction.
 //!
-//! The process belongs to the namespace of its machine, or else to one of its own, so that its number is the same in every run. Everything that it needs is
-//! prepared before it is created: between `clone` and `execve` it must not allocate memory.
+//! The process runs in its sandbox's PID namespace, or in a new one, so its PID is deterministic. Everything it needs
+//! is prepared in advance, because it must not allocate between `clone` and `execve`.
 
 use std::ffi::{CString, NulError, OsString};
 use std::fs::File;
@@ -20,31 +20,32 @@ use crate::{Command, LaunchError};
 
 use super::steps::{Step, take_all};
 
-/// The capacity of the pipes of a program, in bytes: the most that an ordinary user may have.
+/// The capacity of a program's stdio pipes, in bytes. This is the maximum for unprivileged users.
 const PIPE_BYTES: c_int = 1 << 20;
-/// The first number for descriptors that a new process keeps.
+/// The lowest number used for the tracer's descriptors that a new process keeps open.
 const KEPT_MIN: c_int = 500;
-/// The least limit of open files. The descriptor of the time page lies below it.
+/// The minimum required `RLIMIT_NOFILE`. The time page's descriptor must be below it.
 const DESCRIPTORS_MIN: u64 = 1_024;
 
 /// The exit code of a process that could not execute its program.
 const NOT_PREPARED: c_int = 200;
-/// Variables for runtimes that use what the tracer does not simulate: OpenSSL draws random numbers from the CPU, and Java
-/// has a file for each number of a process, which all programs have in common.
+/// Environment variables that disable runtime features the tracer does not simulate: OpenSSL's use of the CPU's random
+/// number generator, and the JVM's per-PID performance data file, which would collide because programs have the same
+/// PID.
 const VARIABLES: [&str; 2] =
     ["OPENSSL_ia32cap=~0x4000000000000000:~0x40000", "JAVA_TOOL_OPTIONS=-XX:-UsePerfData"];
 
 /// A process at its first instruction, with the tracer's ends of its standard streams.
 #[derive(Debug)]
 pub(crate) struct Launched {
-    /// The process that has started a program without a machine. It is always stopped, and ends with the program. It is the first
-    /// process of the namespace, in whose place the program itself could not be killed by signals.
+    /// For a program outside a sandbox, the parent process, which stays stopped and dies with the program. It acts as
+    /// PID 1 of the namespace, because signals could not kill the program if it were PID 1 itself.
     pub(crate) ancestors: Vec<pid_t>,
     pub(crate) process: pid_t,
     pub(crate) streams: Streams,
 }
 
-/// The command in the form that `execve` wants.
+/// A command converted to C strings for `execve`.
 struct Prepared {
     program: CString,
     folder: CString,
@@ -72,16 +73,16 @@ impl Prepared {
     }
 }
 
-/// Returns pointers to texts, with a null pointer at the end.
+/// Builds a null-terminated array of pointers to the strings.
 fn pointers(texts: &[CString]) -> Vec<*const c_char> {
     texts.iter().map(|text| text.as_ptr()).chain([std::ptr::null()]).collect()
 }
 
-/// Starts a program and stops it at its first instruction. With an `entry`, it enters a sandbox.
+/// Starts a program and stops it at its first instruction. If `entry` is given, those steps move it into a sandbox.
 ///
 /// # Errors
 ///
-/// The reason why it does not start.
+/// If the program cannot be started.
 pub(crate) fn launch(
     command: &Command,
     entry: Option<&[Step]>,
@@ -109,7 +110,7 @@ pub(crate) fn launch(
         time: time.descriptor(),
     };
     let mut closing = Some(copy_descriptors());
-    // Only root may create a namespace of processes; others also need one of users. Without both, numbers of processes differ.
+    // Unprivileged users need a user namespace to create a PID namespace. Without one, PIDs are nondeterministic.
     let own = libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
     let choices = [own, libc::CLONE_NEWUSER | own, 0];
     let created = clone_process(if entry.is_some() { &[0] } else { &choices });
@@ -122,7 +123,7 @@ pub(crate) fn launch(
         end(process);
         return Err(untraceable("it does not allow ptrace", error));
     }
-    // The process waits for this byte. If the tracer ends before, so does the process.
+    // The child waits for this byte, and exits if the tracer dies first.
     let _ = open_gate.write_all(b"x");
     let mut ancestors = Vec::new();
     loop {
@@ -143,7 +144,7 @@ pub(crate) fn launch(
         }
     }
     if entry.is_some() {
-        // The first process of the machine adopts the program.
+        // The sandbox's init process adopts the program.
         ancestors.drain(..).for_each(end);
     }
     let streams =
@@ -151,7 +152,7 @@ pub(crate) fn launch(
     Ok(Launched { ancestors, process, streams })
 }
 
-/// Raises the limit of open files, which programs inherit, to the least that they need.
+/// Raises the open file limit, which programs inherit, to the required minimum.
 fn allow_descriptors() -> Result<(), LaunchError> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the calls read or write one `rlimit`.
@@ -168,7 +169,7 @@ fn allow_descriptors() -> Result<(), LaunchError> {
     })
 }
 
-/// The step at which a new process has failed, as it reports it through a pipe.
+/// A setup failure that a new process reports to the tracer through a pipe.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) step: usize,
@@ -178,9 +179,9 @@ pub(crate) struct Failure {
 impl Failure {
     const BYTES: usize = 8;
 
-    /// Reports a step with the last error, and ends the process. Allocates no memory.
+    /// Reports the failed step and `errno`, then exits. Does not allocate.
     pub(crate) fn report(pipe: c_int, step: usize) -> ! {
-        // SAFETY: the report has this length.
+        // SAFETY: `report` is `Self::BYTES` bytes long.
         unsafe {
             let report = [step as c_int, *libc::__errno_location()];
             libc::write(pipe, report.as_ptr().cast(), Self::BYTES);
@@ -207,42 +208,43 @@ impl Failure {
             SECCOMP => "does not allow seccomp".into(),
             ADDRESSES => "does not allow fixed addresses (personality)".into(),
             CLONE => "cannot create a process in a namespace".into(),
-            _ => format!("cannot {}", entry.expect("only an entry has further steps")[step]),
+            _ => format!("cannot {}", entry.expect("all other steps belong to the sandbox entry")[step]),
         };
         LaunchError::Untraceable(format!("it {what}: {error}"))
     }
 }
 
-/// Locked for writing while a new process has copies of this one's descriptors.
+/// Write-locked while a forked child still holds inherited copies of this process's descriptors.
 static CLOSING: RwLock<()> = RwLock::new(());
 
-/// Waits until no new process has copies of this one's descriptors, and prevents such copies for as long as the result lives.
+/// Waits until no forked child holds copies of this process's descriptors, and blocks new forks until the guard is
+/// dropped.
 pub(crate) fn keep_descriptors() -> RwLockReadGuard<'static, ()> {
     CLOSING.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Waits until no program runs, and prevents that for as long as the result lives. Until a new process has closed them, it has
-/// copies of all descriptors: a connection that a program closes would not end.
+/// Waits until no program is running, and keeps programs from running until the guard is dropped. A forked child
+/// briefly inherits all descriptors, which would keep a connection open after a program closes it.
 pub(crate) fn copy_descriptors() -> RwLockWriteGuard<'static, ()> {
     CLOSING.write().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Ends a process. If it is the first one of a namespace, all others there end with it.
+/// Kills and reaps a process. Killing a namespace's init process kills everything in that namespace.
 pub(crate) fn end(process: pid_t) {
     ptrace::send_signal(process, libc::SIGKILL);
     wait_for_end(process);
 }
 
-/// Waits until a thread that was killed is gone.
+/// Waits for a killed thread to exit.
 pub(crate) fn wait_for_end(thread: pid_t) {
     while !matches!(ptrace::wait(thread), Stop::Exited(_) | Stop::Killed(_) | Stop::Vanished) {
         ptrace::resume(thread, 0);
     }
 }
 
-/// Returns the tracer's end of a pipe, which never blocks.
+/// Enlarges a pipe and makes the tracer's end non-blocking.
 fn stream(pipe: OwnedFd) -> File {
-    // SAFETY: the descriptor is open. If the capacity stays as it is, the program only stops more often.
+    // SAFETY: the descriptor is open. If resizing fails, the program merely blocks more often.
     unsafe {
         libc::fcntl(pipe.as_raw_fd(), libc::F_SETPIPE_SZ, PIPE_BYTES);
         libc::fcntl(pipe.as_raw_fd(), libc::F_SETFL, libc::O_NONBLOCK);
@@ -250,12 +252,12 @@ fn stream(pipe: OwnedFd) -> File {
     pipe.into()
 }
 
-/// Creates a process as `fork` does, with the first of these sets of namespaces that the kernel allows. Returns its number, which
-/// is 0 in the new process, and that set.
+/// Forks with the first set of namespace flags in `choices` that the kernel allows. Returns the PID (0 in the child)
+/// and the flags used.
 pub(crate) fn clone_process(choices: &[c_int]) -> io::Result<(pid_t, c_int)> {
     for namespaces in choices {
         let flags = libc::c_long::from(namespaces | libc::SIGCHLD);
-        // SAFETY: without a new stack, the call is `fork`. The callers let the new process make only system calls.
+        // SAFETY: without a new stack, `clone` behaves like `fork`. Callers make only system calls in the child.
         let process = unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) };
         if process >= 0 {
             return Ok((process as pid_t, *namespaces));
@@ -264,7 +266,7 @@ pub(crate) fn clone_process(choices: &[c_int]) -> io::Result<(pid_t, c_int)> {
     Err(io::Error::last_os_error())
 }
 
-/// The steps that a new process reports if they fail. Those of an entry have their indexes.
+/// Codes for the setup steps that a new process can report as failed. Sandbox entry steps are reported by index.
 const FOLDER: usize = 1_001;
 const SECCOMP: usize = 1_002;
 const EXECUTE: usize = 1_003;
@@ -284,7 +286,7 @@ struct Child<'a> {
     environment: &'a [*const c_char],
     command: &'a Prepared,
     streams: [c_int; 3],
-    /// The end from which the process reads a byte before it continues, and the other end.
+    /// The read and write ends of a pipe on which the child waits for one byte before it continues.
     gate: [c_int; 2],
     report: c_int,
     time: c_int,
@@ -305,14 +307,14 @@ impl Child<'_> {
                 libc::_exit(NOT_PREPARED);
             }
             self.close_others();
-            // The kernel removes the processes that outlive their parents if the first one ignores their ends.
+            // If init ignores `SIGCHLD`, the kernel reaps orphans automatically.
             libc::signal(libc::SIGCHLD, libc::SIG_IGN);
             if let Some(entry) = self.entry {
                 if let Some(step) = take_all(entry) {
                     self.fail(step);
                 }
                 libc::umask(0o022);
-                // Only the children of this process belong to the machine, and only theirs are adopted there.
+                // Fork twice: only children enter the PID namespace, and only grandchildren are reparented to its init.
                 self.continue_in_child();
             }
             self.continue_in_child();
@@ -321,7 +323,7 @@ impl Child<'_> {
             libc::sigemptyset(&raw mut signals);
             libc::sigprocmask(libc::SIG_SETMASK, &raw const signals, std::ptr::null_mut());
             libc::signal(libc::SIGPIPE, libc::SIG_DFL);
-            // A machine has no terminal.
+            // A sandbox has no controlling terminal.
             if self.entry.is_some() {
                 libc::setsid();
             } else {
@@ -353,8 +355,8 @@ impl Child<'_> {
         }
     }
 
-    /// Closes the descriptors of the tracer that are no longer needed. The first process of the namespace would keep its copies
-    /// open, so connections would not end and ports would stay in use.
+    /// Closes unneeded descriptors inherited from the tracer. Otherwise the namespace's init process would keep
+    /// connections open and ports in use.
     fn close_others(&mut self) {
         // SAFETY: as above.
         unsafe {
@@ -369,7 +371,7 @@ impl Child<'_> {
         }
     }
 
-    /// Creates a process that continues in place of this one, which the tracer never lets run again.
+    /// Forks and continues in the child. The tracer never resumes the parent.
     fn continue_in_child(&self) {
         if !matches!(clone_process(&[0]), Ok((0, _))) {
             self.fail(CLONE);

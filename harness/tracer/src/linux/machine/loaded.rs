@@ -1,5 +1,5 @@
-//! A program that has just been loaded, before its first instruction: the tracer replaces what the kernel gave it of the
-//! machine's time and randomness.
+//! Patches a program after `execve`, before its first instruction, to replace the time and randomness that the kernel
+//! supplied.
 
 use std::io;
 use std::sync::OnceLock;
@@ -17,9 +17,9 @@ use super::random_instructions::RandomInstructions;
 
 /// The largest vDSO that is searched for functions, in bytes.
 const VDSO_BYTES_MAX: u64 = 64 << 10;
-/// The number of entries of the auxiliary vector that are searched.
+/// The maximum number of auxiliary vector entries to scan.
 const AUXILIARY_MAX: u64 = 64;
-/// The type of an ELF section that lists functions.
+/// The ELF section type of the dynamic symbol table.
 const DYNAMIC_SYMBOLS: u32 = 11;
 const SECTION_BYTES: usize = 64;
 const SYMBOL_BYTES: usize = 24;
@@ -28,7 +28,7 @@ const SYMBOL_BYTES: usize = 24;
 ///
 /// # Errors
 ///
-/// The step that the operating system refused.
+/// Returns the step that the operating system rejected.
 pub(crate) fn prepare(
     process: pid_t,
     time: &TimePage,
@@ -60,12 +60,12 @@ pub(crate) fn prepare(
     Ok(())
 }
 
-/// Returns the auxiliary vector, which stands on the stack behind the arguments and the environment.
+/// Reads the auxiliary vector, which follows the arguments and the environment on the stack.
 fn auxiliary_vector(process: pid_t) -> Result<Vec<(u64, Address)>, BadAddress> {
     let memory = Memory::of(process);
     let stack = Address(ptrace::registers(process).rsp);
     let [arguments] = memory.read_words(stack)?;
-    // The number of arguments comes first. They end with a null pointer, and so does the environment.
+    // `argc` comes first, followed by the null-terminated `argv` and `envp` arrays.
     let mut at = stack.plus(8 * (arguments + 2));
     while memory.read_words(at)? != [0] {
         at = at.plus(8);
@@ -80,7 +80,7 @@ fn auxiliary_vector(process: pid_t) -> Result<Vec<(u64, Address)>, BadAddress> {
     Ok(entries)
 }
 
-/// Returns the places of the vDSO's functions that are replaced, with their code. They are the same in all processes.
+/// Returns the offset and replacement code of each vDSO function to patch. These are the same for all processes.
 fn replaced_functions(memory: Memory, vdso: Address) -> &'static [(u64, Vec<u8>)] {
     static FUNCTIONS: OnceLock<Vec<(u64, Vec<u8>)>> = OnceLock::new();
     FUNCTIONS.get_or_init(|| {
@@ -90,7 +90,7 @@ fn replaced_functions(memory: Memory, vdso: Address) -> &'static [(u64, Vec<u8>)
     })
 }
 
-/// Returns the names and places of the functions that an ELF image exports.
+/// Returns the names and offsets of the functions that an ELF image exports.
 fn functions(image: &[u8]) -> Vec<(String, u64)> {
     let bytes = |at: usize, length: usize| image.get(at..at + length).unwrap_or(&[0; 8][..length]);
     let word = |at| u64::from_le_bytes(bytes(at, 8).try_into().expect("eight bytes"));

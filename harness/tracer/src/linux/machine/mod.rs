@@ -1,12 +1,12 @@
-//! The machine on which a program runs, and its start there.
+//! Sandboxes, and launching programs inside them.
 //!
-//! A program must see the same world in every run, and must leave nothing behind. A [`sealed`] machine gives it namespaces of its
-//! own, with a root directory in memory: [`layout`] says what is in it, and [`host_files`] what it shows of the host. What
-//! namespaces cannot hide is answered by the tracer: see [`resources`].
+//! A program must see the same environment in every run and leave nothing behind. The [`sealed`] module gives it
+//! private namespaces and an in-memory root: [`layout`] defines the root's contents, and [`host_files`] selects the
+//! visible host files. The tracer emulates what namespaces cannot isolate; see [`resources`].
 //!
-//! [`launch`] creates the process, which enters the machine by prepared [`steps`], installs the filter and executes the program.
-//! Before its first instruction, and after each later `execve`, the program that was [`loaded`] gets its clocks and random bytes,
-//! and loses its [`random_instructions`]. A machine runs from one [`boot`] to its next power loss.
+//! [`launch`] creates the process, which enters the sandbox through prepared [`steps`], installs the seccomp filter and
+//! executes the program. After every `execve`, the newly [`loaded`] program is given simulated clocks and random bytes,
+//! and its [`random_instructions`] are patched to trap. Each [`boot`] lasts until the next power loss.
 
 pub(crate) mod boot;
 pub(crate) mod host_files;

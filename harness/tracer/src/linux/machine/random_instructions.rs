@@ -1,9 +1,11 @@
-//! The instructions RDRAND and RDSEED, by which a program gets random numbers from the CPU.
+//! Emulates the RDRAND and RDSEED instructions, which read hardware random numbers.
 //!
-//! No setting of the kernel traps them, and only some CPUs let CPUID hide them. So the tracer finds them in the files that
-//! a program maps, and makes them invalid in its memory. It then answers the `SIGILL` with a number that follows from the seed.
+//! The kernel cannot trap these instructions, and only some CPUs can hide them from CPUID. The tracer therefore finds
+//! them in mapped files and replaces them in memory with an invalid opcode. It handles the resulting `SIGILL` by
+//! returning a number derived from the seed.
 //!
-//! The bytes of these instructions also occur within others. So a place counts only if decoding its function leads to it.
+//! The same bytes can occur inside other instructions, so each match is confirmed by disassembling its function from
+//! the start.
 
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
@@ -24,32 +26,33 @@ use crate::linux::tracing::ptrace;
 
 use super::host_files::position;
 
-/// The code of both instructions. The byte behind it names the instruction and the register.
+/// The opcode shared by RDRAND and RDSEED. The following ModR/M byte selects the instruction and the register.
 const CODE: [u8; 2] = [0x0f, 0xc7];
 
-/// The least value of that byte.
+/// The lowest ModR/M byte that encodes RDRAND or RDSEED.
 const OPERAND_MIN: u8 = 0xf0;
 
-/// The second byte of a code that is invalid on every CPU, and that no compiler writes.
+/// The second byte of an opcode that is invalid on every CPU and that no compiler emits.
 const INVALID: u8 = 0x0a;
 
-/// The flag of success, and the other flags that the instructions clear.
+/// The carry flag, which signals success, and the flags that RDRAND and RDSEED clear.
 const CARRY: u64 = 1;
 const CLEARED_FLAGS: u64 = 0x8d4;
 
-/// A text of libraries that compare their own code with a checksum. A variable keeps them from using the instructions.
+/// A string that identifies libraries that checksum their own code and so must not be patched. An environment variable
+/// stops them from using RDRAND and RDSEED.
 const INTEGRITY_TEST: &[u8] = b"FIPS integrity test";
 
-/// The instructions in a file, each by the offset of the byte that makes it invalid.
+/// The RDRAND and RDSEED instructions in a file, each stored as the offset of the byte to patch.
 #[derive(Debug, Default)]
 pub(crate) struct RandomInstructions(Vec<u64>);
 
 impl RandomInstructions {
-    /// Returns those of a file, which is searched once per process.
+    /// Finds the RDRAND and RDSEED instructions in a file. The result is cached for the whole process.
     pub(crate) fn of(file: &File, metadata: &Metadata) -> Arc<Self> {
         type Identity = (u64, u64, i64);
         static KNOWN: Mutex<BTreeMap<Identity, Arc<RandomInstructions>>> = Mutex::new(BTreeMap::new());
-        // Each machine shows the files of the host on a device of its own.
+        // Leave out the device number, which differs between sandboxes for the same host file.
         let identity = (metadata.ino(), metadata.len(), metadata.mtime());
         let search = || Self(File::open(path_of(file)).ok().and_then(find).unwrap_or_default()).into();
         Arc::clone(
@@ -61,7 +64,7 @@ impl RandomInstructions {
         self.0.is_empty()
     }
 
-    /// Makes the instructions invalid in a private mapping of these bytes of the file.
+    /// Patches the instructions to trap, in a private mapping of the file range `bytes`.
     pub(crate) fn trap(&self, memory: Memory, start: Address, bytes: &Range<u64>) -> io::Result<()> {
         let mut mapped = self.0.iter().filter(|offset| bytes.contains(offset));
         mapped.try_for_each(|offset| memory.write_code(start.plus(offset - bytes.start), &[INVALID]))
@@ -86,14 +89,14 @@ fn find(file: File) -> Option<Vec<u64>> {
     (!found.is_empty() && !checks_itself()).then_some(found)
 }
 
-/// Returns the places at which code has the bytes of one of the instructions.
+/// Returns the offsets in `code` whose bytes look like RDRAND or RDSEED.
 fn candidates(code: &[u8]) -> impl Iterator<Item = usize> {
     let next = |from: usize| Some(from + position(&code[from..], &CODE)?);
     let all = std::iter::successors(next(0), move |last| next(last + CODE.len()));
     all.filter(|at| code.get(at + CODE.len()).is_some_and(|operand| *operand >= OPERAND_MIN))
 }
 
-/// Returns the start of the function at an address, by the tables for unwinding.
+/// Uses the unwind tables to find the start of the function that contains `address`.
 fn function_start<'a>(object: &impl Object<'a>, address: u64) -> Option<u64> {
     let section = object.section_by_name(".eh_frame")?;
     let frames = EhFrame::new(section.data().ok()?, LittleEndian);
@@ -109,7 +112,7 @@ fn function_start<'a>(object: &impl Object<'a>, address: u64) -> Option<u64> {
     entry.ok().map(|entry| entry.initial_address())
 }
 
-/// Returns true if decoding a function leads to one of the instructions, whose code stands at this place.
+/// Returns true if disassembling `function` yields an RDRAND or RDSEED whose opcode is at the given offset.
 fn is_instruction(function: &[u8], place: usize) -> bool {
     let mut instructions =
         Decoder::new(64, function, DecoderOptions::NONE).into_iter().take_while(|one| !one.is_invalid());
@@ -118,11 +121,12 @@ fn is_instruction(function: &[u8], place: usize) -> bool {
     })
 }
 
-/// Answers a thread that has got `SIGILL` for one of the instructions. Returns false if the signal had another reason.
+/// Emulates a patched RDRAND or RDSEED for a thread that received `SIGILL`. Returns false if the signal had another
+/// cause.
 pub(crate) fn answer(thread: &Thread, random: &mut Random) -> bool {
     let mut registers = ptrace::registers(thread.id);
     let bytes = thread.memory().read_available(Address(registers.rip), 5);
-    // One prefix selects 16 bits. The other one, REX, selects 64 bits and the upper eight registers.
+    // The 0x66 prefix selects 16-bit operands. REX selects 64-bit operands and the upper eight registers.
     let is_short = bytes.first() == Some(&0x66);
     let rex = bytes.get(usize::from(is_short)).copied().filter(|byte| byte & 0xf0 == 0x40);
     let prefixes = usize::from(is_short) + usize::from(rex.is_some());

@@ -1,7 +1,7 @@
-//! The resources of a machine as its programs see them: one CPU, fixed memory and disk space, and no load.
+//! The virtual hardware that programs see: one CPU, fixed memory and disk space, and no load.
 //!
-//! The host's figures differ from run to run, so the tracer answers the calls and the reads of `/proc` that would show them.
-//! The same holds for its random bytes.
+//! The host's values vary between runs, so the tracer emulates the syscalls and `/proc` reads that would expose them.
+//! It does the same for random bytes.
 
 use std::fs::{self, File, Metadata};
 use std::io::{Seek, SeekFrom};
@@ -17,27 +17,27 @@ use crate::linux::time::clock::Clock;
 use crate::linux::tracing::memory::{BadAddress, Buffer};
 
 const NS_PER_S: u64 = 1_000_000_000;
-/// The memory of a machine, half of which is free, and that of each process, in KiB.
+/// The reported total memory (half of it free) and resident size per process, in KiB.
 const MEMORY_KIB: u64 = 8 << 20;
 const RESIDENT_KIB: u64 = 64 << 10;
-/// The blocks of a disk, half of which are free.
+/// The reported number of disk blocks, half of which are free.
 const BLOCKS: u64 = 1 << 24;
-/// The longest file of `/proc` that is corrected.
+/// The maximum size of a `/proc` file that the tracer rewrites.
 const TEXT_BYTES_MAX: usize = 1 << 14;
-/// The most random bytes that a call returns, as on Linux before 5.18.
+/// The maximum number of random bytes returned per syscall, as on Linux before 5.18.
 const RANDOM_BYTES_MAX: u64 = 32 << 20;
-/// The time between two ticks of the call `times`.
+/// The length of a clock tick as reported by `times`.
 const TICK_NS: u64 = 10_000_000;
 
-/// Handles a call that shows resources.
+/// Handles a syscall that queries system resources.
 pub(crate) fn show(thread: &mut Thread, resource: Resource, runner: &mut Runner<'_>) -> Handling {
     let memory = thread.memory();
-    // Programs seem to compute for a tenth of the time.
+    // Report a CPU usage of 10%.
     let used_ns = runner.clock().now_ns() / 10;
     let up_ns = runner.clock().show_ns(libc::CLOCK_MONOTONIC);
     let result = match resource {
         Resource::Usage(place) => {
-            // A `rusage` begins with the times of the user and of the system, and the most resident memory.
+            // `rusage` starts with user time, system time and maximum resident set size.
             let mut usage = [0; size_of::<libc::rusage>() / 8];
             usage[..5].copy_from_slice(&[used_ns / NS_PER_S, used_ns % NS_PER_S / 1_000, 0, 0, RESIDENT_KIB]);
             memory.write_words(place, &usage)?;
@@ -51,7 +51,7 @@ pub(crate) fn show(thread: &mut Thread, resource: Resource, runner: &mut Runner<
         }
         Resource::System(place) => {
             let (total, free) = (MEMORY_KIB << 10, MEMORY_KIB << 9);
-            // The two ones are the number of processes and the unit of memory.
+            // The two fields set to 1 are `procs` and `mem_unit`.
             memory.write_words(place, &[up_ns / NS_PER_S, 0, 0, 0, total, free, 0, 0, 0, 0, 1, 0, 0, 1])?;
             0
         }
@@ -68,7 +68,7 @@ pub(crate) fn show(thread: &mut Thread, resource: Resource, runner: &mut Runner<
         }
         Resource::FileSystem(place) => {
             if runner.execute(thread)? == 0 {
-                // All, free and available blocks; all and free inodes; the number of the file system.
+                // Total, free and available blocks; total and free inodes; the file system ID.
                 let counts = [BLOCKS, BLOCKS / 2, BLOCKS / 2, BLOCKS, BLOCKS / 2, 0];
                 memory
                     .write_words(place.plus(std::mem::offset_of!(libc::statfs, f_blocks) as u64), &counts)?;
@@ -79,7 +79,7 @@ pub(crate) fn show(thread: &mut Thread, resource: Resource, runner: &mut Runner<
     Ok(thread.skip(result as i64))
 }
 
-/// The source of everything that a program would otherwise learn from the host: random bytes, and the files of `/proc`.
+/// Deterministic replacements for data that would otherwise come from the host: random bytes and `/proc` files.
 #[derive(Clone, Debug)]
 pub(crate) struct Sources {
     seed: u64,
@@ -96,12 +96,12 @@ impl Sources {
         self.seed
     }
 
-    /// Returns the generator from which the program's random bytes and the lengths of its syncs come.
+    /// Returns the generator for the program's random bytes and fsync latencies.
     pub(crate) fn random(&mut self) -> &mut Random {
         &mut self.random
     }
 
-    /// Answers a call with random bytes in these buffers.
+    /// Completes a syscall by filling `buffers` with random bytes.
     pub(crate) fn fill_randomly(&mut self, thread: &Thread, buffers: &[Buffer]) -> Handling {
         let mut count = 0;
         for buffer in buffers {
@@ -115,7 +115,7 @@ impl Sources {
         Ok(thread.skip(count as i64))
     }
 
-    /// Answers a read of a device or a file that would show the host. `None` for all others.
+    /// Emulates a read from a device or file that would expose host state. Returns `None` for all other files.
     pub(crate) fn read(
         &mut self,
         thread: &Thread,
@@ -127,7 +127,7 @@ impl Sources {
         if is_random_device(metadata) {
             return self.fill_randomly(thread, &transfer.data.buffers(thread.memory())?).map(Some);
         }
-        // The files of `/proc` seem to be empty.
+        // `/proc` files report a size of 0.
         if !metadata.is_file() || metadata.len() > 0 {
             return Ok(None);
         }
@@ -147,9 +147,9 @@ impl Sources {
         Ok(Some(thread.skip(count as i64)))
     }
 
-    /// Returns the content that a file of `/proc` has for programs; `None` if the kernel's is right, and for other files.
+    /// Returns the simulated contents of a `/proc` file, or `None` if the file is outside `/proc` or needs no changes.
     fn content_of(&mut self, file: &File, clock: &Clock) -> Option<String> {
-        // SAFETY: the structure is valid with zeros, and the descriptor is open.
+        // SAFETY: all zeros is a valid `statfs`, and the descriptor is open.
         let system = unsafe {
             let mut system: libc::statfs = std::mem::zeroed();
             libc::fstatfs(file.as_raw_fd(), &raw mut system);
@@ -164,7 +164,7 @@ impl Sources {
         self.content(&name, file, clock)
     }
 
-    /// Returns the content of a file by the parts of its path below `/proc`; `None` if the kernel's is right.
+    /// Returns a file's simulated contents, given its path components under `/proc`, or `None` if it needs no changes.
     fn content(&mut self, name: &[&str], file: &File, clock: &Clock) -> Option<String> {
         let real = || {
             let mut bytes = vec![0; TEXT_BYTES_MAX];
@@ -179,7 +179,7 @@ impl Sources {
         let (up_s, free_kib) = (clock.show_ns(libc::CLOCK_MONOTONIC) / NS_PER_S, MEMORY_KIB / 2);
         Some(match name {
             ["PID", "net", "dev" | "netstat" | "snmp" | "snmp6" | "sockstat"] => {
-                // The counters are missing, and the headings stay.
+                // Keep the headers and drop the counters.
                 real()?.split_inclusive('\n').filter(|line| line.contains('|')).collect()
             }
             ["PID", .., "stat"] => process_statistics(&real()?)?,
@@ -246,13 +246,13 @@ fn is_random_device(file: &Metadata) -> bool {
         && matches!((libc::major(file.rdev()), libc::minor(file.rdev())), (1, 8 | 9))
 }
 
-/// Returns the line of `/proc/PID/stat` without the figures of the host. The fields have the numbers of proc(5).
+/// Replaces the host-dependent values in a `/proc/PID/stat` line. Fields are numbered as in proc(5).
 fn process_statistics(real: &str) -> Option<String> {
     let (name, fields) = real.rsplit_once(") ")?;
     let correct = |(field, number): (&str, u32)| match number {
         3 if field != "Z" => "S".to_owned(),
         10..=17 | 35 | 39 | 42..=44 => "0".into(),
-        // Every process seems to have started a second after the boot.
+        // Report that every process started one second after boot.
         22 => "100".into(),
         24 => (RESIDENT_KIB / 4).to_string(),
         _ => field.into(),

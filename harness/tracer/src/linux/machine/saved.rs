@@ -1,4 +1,4 @@
-//! A machine as the tracer knows it, in a snapshot.
+//! Saves and restores the tracer's own state for a sandbox.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,7 +31,7 @@ pub(crate) struct SavedMachine {
 
 impl SavedMachine {
     pub(crate) fn of(machine: &SealedMachine) -> Self {
-        // Every field is named, so that a new one cannot be forgotten.
+        // Destructure exhaustively, so that a new field cannot be forgotten.
         let Machine { layout, network, identity, provided, boot, times, disk, stalls, users } = &*machine.0;
         let boot = lock(boot);
         Self {
@@ -49,7 +49,7 @@ impl SavedMachine {
         }
     }
 
-    /// Starts the same boot again. It has only the files of its layout.
+    /// Recreates the saved boot. Its file system contains only the initial layout.
     pub(crate) fn boot(&self) -> io::Result<SealedMachine> {
         let mut boot = Boot::start(&self.layout, self.network, self.identity, self.earlier_boots)
             .map_err(io::Error::other)?;

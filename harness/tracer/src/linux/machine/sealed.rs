@@ -1,7 +1,7 @@
-//! A sandbox: the files, the name and the user that the programs of one node have, for as long as a run lasts.
+//! A sandbox: the file system, hostname and user that one node's programs share for the duration of a run.
 //!
-//! Its programs share a [boot](super::boot), and with it the numbers of processes and IPC. A power loss ends that boot. The next one
-//! begins with what the disk has kept.
+//! The programs share a [boot](super::boot), and with it the PID and IPC namespaces. A power loss ends that boot, and
+//! the next one starts from the disk's durable state.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -27,57 +27,57 @@ use super::host_files::HostFiles;
 use super::layout::{self, Layout};
 use super::steps::Step;
 
-/// A machine with its own files, processes, IPC, host name and user, on which programs run in simulated time.
+/// A sandbox with its own files, processes, IPC, hostname and user, in which programs run in simulated time.
 ///
-/// It ends with its last clone, or with the thread that has created it.
+/// It is destroyed when the last clone is dropped or the thread that created it exits.
 #[derive(Clone, Debug)]
 pub struct SealedMachine(pub(super) Arc<Machine>);
 
 #[derive(Debug)]
 pub(super) struct Machine {
-    /// The things from which each boot is made.
+    /// The setup steps that are executed on every boot.
     pub(super) layout: Vec<Step>,
     pub(super) network: c_int,
     pub(super) identity: u64,
-    /// The files that each boot gets besides its layout, by their paths.
+    /// Extra files written on every boot, keyed by path.
     pub(super) provided: Mutex<BTreeMap<PathBuf, String>>,
     pub(super) boot: Mutex<Arc<Boot>>,
     pub(super) times: Arc<Mutex<FileTimes>>,
     pub(super) disk: Mutex<Disk>,
     pub(super) stalls: Mutex<Option<Stalls>>,
-    /// `None` unless the machine is a container.
+    /// Simulated users and file owners. `None` unless the sandbox is a container.
     pub(super) users: Option<Mutex<Users>>,
 }
 
 pub(super) fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
-    part.lock().expect("no panic while a part of a machine is in use")
+    part.lock().expect("the sandbox lock is not poisoned")
 }
 
 impl SealedMachine {
-    /// Creates a machine whose network reaches nothing but itself.
+    /// Creates a sandbox with a loopback-only network.
     ///
     /// # Errors
     ///
-    /// The step that the operating system refused.
+    /// Returns the setup step that the operating system rejected.
     pub fn new(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
         Self::create(name, Layout::new(name, files, Disk::size_for(DISK_BYTES)), libc::CLONE_NEWNET, None)
     }
 
-    /// Creates a machine in the network of the current thread: see [`isolate_network`](crate::isolate_network). Its files may
-    /// take so many bytes.
+    /// Creates a sandbox in the current thread's network namespace (see [`isolate_network`](crate::isolate_network)),
+    /// with a disk quota of `disk_bytes`.
     ///
     /// # Errors
     ///
-    /// The step that the operating system refused.
+    /// Returns the setup step that the operating system rejected.
     pub fn in_current_network(name: &str, files: &HostFiles, disk_bytes: u64) -> Result<Self, LaunchError> {
         Self::create(name, Layout::new(name, files, Disk::size_for(disk_bytes)), 0, None)
     }
 
-    /// Like [`in_current_network`](Self::in_current_network), but with the files and the users of an image.
+    /// Like [`in_current_network`](Self::in_current_network), but uses a container image's files and users.
     ///
     /// # Errors
     ///
-    /// The step that the operating system refused.
+    /// Returns the setup step that the operating system rejected.
     pub fn container(name: &str, files: &ContainerFiles, disk_bytes: u64) -> Result<Self, LaunchError> {
         let layout = Layout::of_container(name, files, Disk::size_for(disk_bytes));
         Self::create(name, layout, 0, Some(Users::new(files).into()))
@@ -93,7 +93,7 @@ impl SealedMachine {
         let Layout { steps: layout, places } = layout;
         let identity = layout::identity(name);
         let boot = Boot::start(&layout, network, identity, 0)?;
-        let unreachable = |error| LaunchError::Untraceable(format!("it cannot reach a disk: {error}"));
+        let unreachable = |error| LaunchError::Untraceable(format!("it cannot access the simulated disk: {error}"));
         let disk = Disk::new(boot.file_systems(), places).map_err(unreachable)?.into();
         let boot = Mutex::new(Arc::new(boot));
         let (provided, stalls) = Default::default();
@@ -111,7 +111,7 @@ impl SealedMachine {
         self.describe_interface("lo", &interfaces::loopback())
     }
 
-    /// Shows the [network card](crate::NetworkCard) with this address in `/sys/class/net`.
+    /// Adds the [network interface](crate::NetworkCard) with this address to `/sys/class/net`.
     ///
     /// # Errors
     ///
@@ -127,7 +127,7 @@ impl SealedMachine {
         properties.iter().try_for_each(provide)
     }
 
-    /// Writes a file outside of the disk, now and at each later boot.
+    /// Writes a file outside the simulated disk, and rewrites it after every reboot.
     fn provide(&self, path: impl Into<PathBuf>, content: impl Into<String>) -> io::Result<()> {
         let (path, content) = (path.into(), content.into());
         write_file(&self.path(&path), &content)?;
@@ -135,7 +135,7 @@ impl SealedMachine {
         Ok(())
     }
 
-    /// Ends the boot, and starts the next one with the durable files.
+    /// Reboots the machine, keeping only the durable files.
     fn reboot(&self, disk: &mut Disk) -> io::Result<()> {
         let Machine { layout, network, identity, provided, boot, times, .. } = &*self.0;
         let next =
@@ -149,7 +149,7 @@ impl SealedMachine {
         lock(provided).iter().try_for_each(|(path, content)| write_file(&self.path(path), content))
     }
 
-    /// Boots the machine again, with a state of the disk that a power loss may leave, as `seed` decides. No program may run on
+    /// Simulates a power loss and reboots. `seed` selects which unsynced changes survive. No program may be running on
     /// the machine.
     ///
     /// # Errors
@@ -161,31 +161,31 @@ impl SealedMachine {
         self.reboot(&mut disk)
     }
 
-    /// Lets these changes survive every power loss from now on.
+    /// Exempts `changes` from all future power losses.
     pub fn spare(&self, changes: Spared) {
         self.disk().spared = Some(changes);
     }
 
-    /// Removes and returns the rare calls of the programs that [report](crate::Program::report_rare_calls) them.
+    /// Drains the crash points reached by programs that [report](crate::Program::report_rare_calls) them.
     pub fn take_rare_calls(&self) -> Vec<RareCall> {
         std::mem::take(&mut self.disk().rare_calls)
     }
 
-    /// Removes and returns the changes that the last power loss has taken.
+    /// Removes and returns the changes lost in the most recent power loss.
     pub fn take_lost_changes(&self) -> Vec<Loss> {
         std::mem::take(&mut self.disk().losses)
     }
 
-    /// Like [`take_lost_changes`](Self::take_lost_changes), but returns a phrase for each change, such as "bytes 3 to 6 of log",
-    /// with the words that stood there.
+    /// Like [`take_lost_changes`](Self::take_lost_changes), but returns each change as a description, such as "bytes 3
+    /// to 6 of log", and the lost text.
     pub fn take_losses(&self) -> Vec<(String, String)> {
         let words =
             |loss: &Loss| loss.text().replace('\0', " ").split_whitespace().collect::<Vec<_>>().join(" ");
         self.take_lost_changes().iter().map(|loss| (loss.to_string(), words(loss))).collect()
     }
 
-    /// Makes the files of the disk durable as they are now, also those that it has not followed, and sets its rules. No program
-    /// may run on the machine.
+    /// Makes all files durable in their current state, including untracked ones, and sets the durability rules. No
+    /// program may be running on the machine.
     ///
     /// # Errors
     ///
@@ -194,7 +194,7 @@ impl SealedMachine {
         self.disk().settle(rules)
     }
 
-    /// Makes the changes of the disk durable, while programs run on the machine.
+    /// Makes all pending disk changes durable. Programs may keep running.
     ///
     /// # Errors
     ///
@@ -204,8 +204,8 @@ impl SealedMachine {
         self.disk().write_back()
     }
 
-    /// Damages the files of the disk, as `seed` decides. No program may run on the machine. Returns the damage in words; `None`
-    /// if there was nothing to damage.
+    /// Corrupts files on the disk, using `seed` to choose where. No program may be running on the machine. Returns a
+    /// human-readable description, or `None` if there was nothing to corrupt.
     ///
     /// # Errors
     ///
@@ -223,17 +223,17 @@ impl SealedMachine {
         }
     }
 
-    /// Sets the faults of the disk that are active.
+    /// Sets the active disk faults.
     pub fn set_disk_conditions(&self, conditions: DiskConditions) {
         self.disk().conditions = conditions;
     }
 
-    /// Returns true if the [one sync](crate::FailingSyncs::One) of this fault has failed.
+    /// Returns true if this [one-shot fsync fault](crate::FailingSyncs::One) has fired.
     pub fn has_failed_sync(&self, fault: u64) -> bool {
         self.disk().spent_failure == Some(fault)
     }
 
-    /// Sets the fault that stalls the threads of the programs that [allow](crate::Program::allow_stalls) it.
+    /// Sets the active thread stall fault, which applies to programs that [allow](crate::Program::allow_stalls) stalls.
     pub fn set_stalls(&self, stalls: Option<Stalls>) {
         *lock(&self.0.stalls) = stalls;
     }
@@ -242,19 +242,19 @@ impl SealedMachine {
         *lock(&self.0.stalls)
     }
 
-    /// Removes and returns the stalls that a fault has caused. Programs that [describe](crate::Program::describe_spans) their
-    /// waits add all other stalls, and their syncs.
+    /// Drains the stalls caused by faults. For programs with [wait reporting](crate::Program::describe_spans) enabled,
+    /// the result also includes all other stalls and fsyncs.
     pub fn take_waits(&self) -> Vec<Wait> {
         std::mem::take(&mut self.disk().waits)
     }
 
-    /// Removes and returns the first error that the [conditions](DiskConditions) of the disk have caused since the last call.
+    /// Removes and returns the first error that [disk faults](DiskConditions) have caused since the last call.
     pub fn take_disk_error(&self) -> Option<DiskError> {
         self.disk().error.take()
     }
 
-    /// Returns the events on the machine since the last call. It includes, in words, whatever [`take_waits`](Self::take_waits) and
-    /// [`take_disk_error`](Self::take_disk_error) have not taken.
+    /// Drains the machine's events since the last call. Anything not yet consumed by [`take_waits`](Self::take_waits)
+    /// or [`take_disk_error`](Self::take_disk_error) is included as text.
     pub fn take_activity(&self) -> MachineActivity {
         let spans = self.take_waits().iter().map(span_of).collect();
         let disk_error = self.take_disk_error().map(|error| error.to_string());
@@ -270,7 +270,7 @@ impl SealedMachine {
         self.provide("/squall/etc/hosts", hosts)
     }
 
-    /// Closes the descriptors that the disk keeps. They belong to the thread of the programs, and the machine may outlive that.
+    /// Closes the disk's cached descriptors. They belong to the tracer thread, which the machine may outlive.
     pub(crate) fn close_files(&self) {
         if let Ok(mut disk) = self.0.disk.lock() {
             disk.close_files();
@@ -281,12 +281,12 @@ impl SealedMachine {
         lock(&self.0.disk)
     }
 
-    /// Returns the path by which this process reaches a file of the machine, until the next power loss.
+    /// Translates a path inside the sandbox into one that this process can open. It is valid until the next power loss.
     pub fn path(&self, inside: &Path) -> PathBuf {
         self.boot().path(inside)
     }
 
-    /// Returns the users of a container.
+    /// Returns the simulated users and file owners, if the sandbox is a container.
     pub(crate) fn users(&self) -> Option<MutexGuard<'_, Users>> {
         self.0.users.as_ref().map(lock)
     }

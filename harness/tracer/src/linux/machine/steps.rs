@@ -1,5 +1,5 @@
-//! The steps by which a new process builds or enters a machine. They are prepared before `clone`, because the new process must
-//! neither allocate memory nor take a lock.
+//! The setup steps that a new process executes to build or enter a sandbox. They are prepared before `clone`, because
+//! the child must not allocate or take locks.
 
 use std::ffi::{CString, OsStr};
 use std::fmt;
@@ -10,58 +10,58 @@ use libc::{c_int, c_ulong, pid_t};
 
 use crate::linux::network::isolation::raise_loopback;
 
-/// The capability by which root passes the permissions of files, `CAP_DAC_OVERRIDE`, as a set.
+/// The bit mask for `CAP_DAC_OVERRIDE`, which bypasses file permission checks.
 pub(super) const FILE_ACCESS: u32 = 1 << 1;
-/// The capability by which root drops others, `CAP_SETPCAP`, as a set.
+/// The bit mask for `CAP_SETPCAP`, which allows dropping other capabilities.
 pub(super) const DROPPING: u32 = 1 << 8;
-/// The version of the structures of `capset`.
+/// The `capset` ABI version (`_LINUX_CAPABILITY_VERSION_3`).
 const CAPABILITIES_VERSION: u32 = 0x2008_0522;
 
-/// One change to the namespaces or the files of a new process.
+/// One step in setting up a new process's namespaces or file system.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     /// Creates a directory, unless it exists.
     Directory(CString),
-    /// Creates a symbolic link: its target and its path.
+    /// Creates a symbolic link, given as (target, path).
     Link(CString, CString),
-    /// Creates a file, or writes to one of the kernel.
+    /// Creates a file with these contents, or writes them to a kernel control file.
     Write(CString, Vec<u8>),
-    /// Mounts a new file system: its type, its path and its options.
+    /// Mounts a new file system, given as (type, mount point, options).
     Mount(&'static std::ffi::CStr, CString, CString),
-    /// Shows a path at another one, with everything that is mounted below.
+    /// Recursively bind-mounts the first path at the second.
     Bind(CString, CString),
-    /// Makes a mount read-only, with all below it.
+    /// Makes a mount and all its submounts read-only.
     ReadOnly(CString),
     /// Makes one mount read-only.
     Protect(CString),
-    /// Sets the times of a file, so that an overlay copies it.
+    /// Updates a file's timestamps to force an overlayfs copy-up.
     Touch(CString),
-    /// Keeps later mounts from reaching the host.
+    /// Stops later mounts from propagating to the host.
     Detach,
     /// Makes a directory the root.
     Enter(CString),
     HostName(CString),
     Loopback,
     Unshare(c_int),
-    /// Enters these namespaces of a process.
+    /// Joins the given namespaces of another process.
     Join(pid_t, c_int),
-    /// Opens a directory under this descriptor, by which it can still be reached when its mount is gone.
+    /// Opens a directory as the given descriptor, so that it stays accessible after it is unmounted.
     Keep(CString, c_int),
 
-    /// Lets the process and its programs keep this set of capabilities.
+    /// Retains this capability set, including across `execve`.
     KeepCapabilities(u32),
-    /// Takes the first steps as far as they succeed, and the others if one fails.
+    /// Runs the first list of steps, and falls back to the second list as soon as one fails.
     Try(Vec<Step>, Vec<Step>),
 }
 
-/// Returns a path or another text of this crate for the kernel.
+/// Converts a path or other internal string to a C string.
 pub(crate) fn text(text: impl AsRef<OsStr>) -> CString {
-    CString::new(text.as_ref().as_bytes()).expect("paths have no zero bytes")
+    CString::new(text.as_ref().as_bytes()).expect("paths contain no NUL bytes")
 }
 
-/// Returns the steps that give the only user and group of a new namespace these numbers.
+/// Returns the steps that map the current user and group to these IDs in a new user namespace.
 pub(crate) fn map_user(user: u32, group: u32) -> [Step; 3] {
-    // SAFETY: the calls have no arguments.
+    // SAFETY: these calls take no arguments.
     let (own_user, own_group) = unsafe { (libc::geteuid(), libc::getegid()) };
     [
         Step::Write(text("/proc/self/setgroups"), "deny".into()),
@@ -70,7 +70,7 @@ pub(crate) fn map_user(user: u32, group: u32) -> [Step; 3] {
     ]
 }
 
-/// Takes steps. Returns the index of the first one that fails; `errno` then has the reason.
+/// Executes the steps in order. On failure, returns the index of the failed step and leaves the reason in `errno`.
 pub(crate) fn take_all(steps: &[Step]) -> Option<usize> {
     steps.iter().position(|step| !step.take())
 }
@@ -78,10 +78,10 @@ pub(crate) fn take_all(steps: &[Step]) -> Option<usize> {
 impl Step {
     fn take(&self) -> bool {
         let mount = |from, to: &CString, kind, flags: c_ulong, options: *const libc::c_char| {
-            // SAFETY: each pointer is null or a text that ends with a zero.
+            // SAFETY: each pointer is null or a NUL-terminated string.
             unsafe { libc::mount(from, to.as_ptr(), kind, flags, options.cast()) == 0 }
         };
-        // SAFETY: these are system calls whose texts end with zeros, and whose buffers have the given lengths.
+        // SAFETY: all strings passed to these system calls are NUL-terminated, and all lengths match their buffers.
         unsafe {
             match self {
                 Self::Directory(path) => {
@@ -127,7 +127,8 @@ impl Step {
                     directory >= 0 && libc::dup2(directory, *number) >= 0 && libc::close(directory) == 0
                 }
                 Self::KeepCapabilities(set) => {
-                    // The version and the process; then the effective, permitted and inheritable capabilities, in two halves.
+                    // The version and PID, then the low and high halves of the effective, permitted and inheritable
+                    // sets.
                     let (header, sets) = ([CAPABILITIES_VERSION, 0], [*set, *set, *set, 0, 0, 0]);
                     let raise = |number: c_ulong| {
                         libc::prctl(libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_RAISE, number, 0_u64, 0_u64)
@@ -148,7 +149,7 @@ impl fmt::Display for Step {
             Self::Directory(path) | Self::Link(_, path) | Self::Write(path, _) | Self::Touch(path) => {
                 write!(f, "write {path:?}")
             }
-            Self::Mount(kind, path, _) => write!(f, "mount a file system of the type {kind:?} at {path:?}"),
+            Self::Mount(kind, path, _) => write!(f, "mount a {kind:?} file system at {path:?}"),
             Self::Bind(path, _) => write!(f, "bind-mount {path:?}"),
             Self::ReadOnly(_) | Self::Protect(_) => {
                 f.write_str("make a mount read-only, which needs Linux 5.12")

@@ -1,4 +1,4 @@
-//! The addresses of sockets, in the form that system calls have, and the calls that the tracer makes on a program's socket.
+//! `sockaddr` encoding, and the socket syscalls that the tracer makes on a program's behalf.
 
 use std::fs::File;
 use std::io;
@@ -7,14 +7,15 @@ use std::os::fd::AsRawFd;
 
 use libc::{c_int, sockaddr, socklen_t};
 
-/// The longest address of a socket.
+/// The maximum size of a socket address.
 const ADDRESS_BYTES_MAX: u64 = 128;
-/// The connections that may wait at every listener. With a full queue, the kernel would try again in real time.
+/// The backlog of every listener. If the queue filled up, the kernel would retry in real time.
 const BACKLOG: c_int = 4_096;
-/// The most ticks of the tracer that may interrupt a call. A program must never see one.
+/// How many times a syscall is retried when the tracer's timer signal interrupts it. Programs must never see these
+/// interruptions.
 const TICKS_MAX: usize = 200;
 
-/// Returns the address of IPv4 or IPv6 that these bytes stand for.
+/// Parses an IPv4 or IPv6 `sockaddr`.
 pub(crate) fn internet(bytes: &[u8]) -> Option<SocketAddr> {
     let [family, _, high, low] = *bytes.first_chunk()?;
     let ip = match family.into() {
@@ -25,13 +26,13 @@ pub(crate) fn internet(bytes: &[u8]) -> Option<SocketAddr> {
     Some(SocketAddr::new(ip, u16::from_be_bytes([high, low])))
 }
 
-/// Returns the path of a Unix socket that these bytes stand for, or its abstract name with the zero before it.
+/// Parses a `sockaddr_un` and returns its path, or its abstract name including the leading NUL.
 pub(crate) fn unix(bytes: &[u8]) -> Option<&[u8]> {
     let name = bytes.strip_prefix(&[libc::AF_UNIX as u8, 0])?;
     if *name.first()? == 0 { Some(name) } else { name.split(|byte| *byte == 0).next() }
 }
 
-/// Returns the bytes of an address.
+/// Encodes a socket address as a `sockaddr`.
 pub(crate) fn bytes_of(address: SocketAddr) -> Vec<u8> {
     let port = address.port().to_be_bytes();
     match address.ip() {
@@ -40,50 +41,50 @@ pub(crate) fn bytes_of(address: SocketAddr) -> Vec<u8> {
     }
 }
 
-/// Returns the bytes of an address of IPv4 or IPv6 with another port.
+/// Returns a copy of an IPv4 or IPv6 `sockaddr` with the port replaced.
 pub(super) fn with_port(bytes: &[u8], port: u16) -> Vec<u8> {
-    assert!(internet(bytes).is_some(), "only an address of IPv4 or IPv6 has a port");
+    assert!(internet(bytes).is_some(), "only IPv4 and IPv6 addresses have a port");
     [&bytes[..2], &port.to_be_bytes(), &bytes[4..]].concat()
 }
 
-/// Calls `bind` or `connect`. Returns the error; 0 for none.
+/// Calls `bind` or `connect`. Returns 0 on success, or the errno.
 pub(crate) fn apply(
     call: unsafe extern "C" fn(c_int, *const sockaddr, socklen_t) -> c_int,
     socket: &File,
     address: &[u8],
 ) -> c_int {
     let mut errors = (0..TICKS_MAX).map(|_| {
-        // SAFETY: the address has this length, and both calls only read it.
+        // SAFETY: the length matches `address`, and both calls only read it.
         let result = unsafe { call(socket.as_raw_fd(), address.as_ptr().cast(), address.len() as socklen_t) };
         if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) }
     });
     errors.find(|error| *error != libc::EINTR).unwrap_or(libc::ETIMEDOUT)
 }
 
-/// Lets a socket listen. Returns the error; 0 for none.
+/// Calls `listen`. Returns 0 on success, or the errno.
 pub(crate) fn listen(socket: &File) -> c_int {
-    // SAFETY: the call has no pointers.
+    // SAFETY: the call takes no pointers.
     let result = unsafe { libc::listen(socket.as_raw_fd(), BACKLOG) };
     if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) }
 }
 
-/// Calls `getsockname` or `getpeername`. Returns the address; no bytes if there is none.
+/// Calls `getsockname` or `getpeername`. Returns the raw address, or an empty vector if there is none.
 pub(crate) fn query(
     call: unsafe extern "C" fn(c_int, *mut sockaddr, *mut socklen_t) -> c_int,
     socket: &File,
 ) -> Vec<u8> {
     let (mut address, mut length) = (vec![0; ADDRESS_BYTES_MAX as usize], ADDRESS_BYTES_MAX as socklen_t);
-    // SAFETY: the address has this length.
+    // SAFETY: `length` matches the buffer.
     let result = unsafe { call(socket.as_raw_fd(), address.as_mut_ptr().cast(), &raw mut length) };
     address.truncate(if result == 0 { length as usize } else { 0 });
     address
 }
 
-/// Sends a datagram without waiting, to an address or, without one, to the socket's peer.
+/// Sends a datagram without blocking. An empty `address` sends it to the socket's connected peer.
 pub(crate) fn send_to(socket: &File, bytes: &[u8], address: &[u8]) -> io::Result<()> {
     let (to, length) =
         (if address.is_empty() { std::ptr::null() } else { address.as_ptr() }, address.len() as socklen_t);
-    // SAFETY: both buffers have these lengths.
+    // SAFETY: the lengths match both buffers.
     let sent = unsafe {
         libc::sendto(
             socket.as_raw_fd(),
@@ -97,9 +98,9 @@ pub(crate) fn send_to(socket: &File, bytes: &[u8], address: &[u8]) -> io::Result
     if sent < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-/// Sets an option of a socket that is a number. A socket that does not have it stays as it is.
+/// Sets an integer socket option. Does nothing if the socket does not support it.
 pub(super) fn set_option(socket: &impl AsRawFd, level: c_int, name: c_int, value: c_int) {
     let length = size_of::<c_int>() as socklen_t;
-    // SAFETY: the value is a number of this length.
+    // SAFETY: `length` is the size of `value`.
     unsafe { libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const value).cast(), length) };
 }

@@ -1,7 +1,7 @@
-//! The network of one machine, with an address of its own. Every packet that leaves it ends at the test, and nothing else arrives.
+//! A private network for one machine, with its own IP address. All packets in both directions go through the simulator.
 //!
-//! The network is a namespace with a virtual Ethernet device. The other end of that device has no address, and lies in the
-//! [isolated network](crate::isolate_network) of the thread, where a packet socket reads and writes it.
+//! The network is a namespace with a veth device. The device's peer has no address and lives in the tracer thread's
+//! [isolated network](crate::isolate_network), where a packet socket reads and writes it.
 
 use std::cell::{Cell, RefCell};
 use std::fs::{self, File};
@@ -19,8 +19,8 @@ use super::interfaces::hardware_address;
 use super::isolation::{isolate_network, note_packet, raise_loopback, settle_once};
 use super::netlink::{self, PACKET_BYTES_MAX};
 
-/// The settings of a machine's network, below `/proc/sys/net/ipv4`. With them, no result of a call depends on real time: buffers
-/// have a fixed size, nothing is given up, and nothing outlives its socket.
+/// Sysctls under `/proc/sys/net/ipv4` that make syscall results independent of real time: buffer sizes are fixed,
+/// connections never time out, and no state outlives its socket.
 const SETTINGS: [(&str, &str); 17] = [
     ("ip_unprivileged_port_start", "0"),
     ("icmp_ratemask", "0"),
@@ -40,17 +40,17 @@ const SETTINGS: [(&str, &str); 17] = [
     ("tcp_wmem", "262144 262144 262144"),
     ("tcp_rmem", "262144 262144 262144"),
 ];
-/// The index of the first device at the test's side.
+/// The interface index of the first veth device on the simulator's side.
 const FIRST_INDEX: u32 = 100;
-/// Options of packet sockets that the crate `libc` does not name.
+/// Packet socket options that the `libc` crate does not define.
 const PACKET_STATISTICS: libc::c_int = 6;
 const PACKET_QDISC_BYPASS: libc::c_int = 20;
-/// The bytes of packets that may wait at the cable, if the kernel allows so many.
+/// The requested receive buffer size of the packet socket. The kernel may cap it.
 const WAITING_BYTES_MAX: libc::c_int = 4 << 20;
-/// The number of waiting packets from which the kernel may have dropped some.
+/// The number of queued packets at which the kernel may have started dropping them.
 const MANY_PACKETS: usize = 2;
 
-/// The network device of a machine, seen from the cable. Its clones are the same device.
+/// The simulator's end of a machine's network interface. Clones refer to the same interface.
 #[derive(Clone, Debug)]
 pub struct NetworkCard(Rc<Card>);
 
@@ -58,22 +58,23 @@ pub struct NetworkCard(Rc<Card>);
 struct Card {
     address: Ipv4Addr,
     network: File,
-    /// The network of the thread.
+    /// The tracer thread's own network namespace.
     home: File,
     cable: File,
-    /// The address of the cable, with the hardware address of the machine.
+    /// The link-layer address for the packet socket, which includes the machine's MAC address.
     link: libc::sockaddr_ll,
     buffer: RefCell<Box<[u8]>>,
-    /// The packets that were taken from the cable.
+    /// Packets read from the packet socket but not yet returned to the caller.
     collected: RefCell<Vec<Vec<u8>>>,
 }
 
 impl NetworkCard {
-    /// Creates a network whose only device has this address. The current thread is [isolated](isolate_network) first.
+    /// Creates a network namespace with a single interface at `address`. The current thread is
+    /// [isolated](isolate_network) first.
     ///
     /// # Errors
     ///
-    /// The step that the operating system refused.
+    /// Returns the setup step that the operating system rejected.
     pub fn new(address: Ipv4Addr) -> Result<Self, LaunchError> {
         thread_local!(static NEXT_INDEX: Cell<u32> = const { Cell::new(FIRST_INDEX) });
         isolate_network()?;
@@ -107,11 +108,11 @@ impl NetworkCard {
             buffer,
             collected: RefCell::default(),
         }));
-        card.enter(|| netlink::raise(address)).map_err(refused("give a network device its address"))?;
+        card.enter(|| netlink::raise(address)).map_err(refused("assign an address to a network device"))?;
         Ok(card)
     }
 
-    /// Calls a function in the machine's network. The programs that it starts stay there.
+    /// Runs `act` inside the machine's network namespace. Programs that it starts remain in that namespace.
     pub fn enter<R>(&self, act: impl FnOnce() -> R) -> R {
         join(&self.0.network);
         let result = act();
@@ -119,22 +120,22 @@ impl NetworkCard {
         result
     }
 
-    /// Passes a packet of IPv4 to the machine.
+    /// Delivers an IPv4 packet to the machine.
     ///
     /// # Errors
     ///
-    /// If the kernel has not taken it.
+    /// If the kernel rejects the packet.
     pub fn send(&self, packet: &[u8]) -> io::Result<()> {
         note_packet();
         addresses::send_to(&self.0.cable, packet, bytes_of(&self.0.link)).inspect(|()| self.collect())
     }
 
-    /// Returns the packets of IPv4 that the machine has sent, its answers to all earlier packets included. Their checksums may be
-    /// missing.
+    /// Drains the IPv4 packets that the machine has sent, including its replies to all packets delivered so far.
+    /// Checksums may be missing.
     ///
     /// # Errors
     ///
-    /// If packets were lost, because the machine has sent too many at once.
+    /// If packets were dropped because the machine sent too many at once.
     pub fn receive(&self) -> io::Result<Vec<Vec<u8>>> {
         settle_once();
         self.collect();
@@ -147,7 +148,7 @@ impl NetworkCard {
         Ok(packets)
     }
 
-    /// Makes room at the cable. The kernel drops what does not fit there.
+    /// Drains the packet socket into memory, so that the kernel does not drop packets on overflow.
     pub(crate) fn collect(&self) {
         let mut buffer = self.0.buffer.borrow_mut();
         while let Ok(length) = (&self.0.cable).read(&mut buffer) {
@@ -158,7 +159,7 @@ impl NetworkCard {
     fn has_dropped(&self) -> bool {
         let (mut counts, mut length) = ([0_u32; 2], 8);
         let (cable, place) = (self.0.cable.as_raw_fd(), counts.as_mut_ptr().cast());
-        // SAFETY: the counts have this length.
+        // SAFETY: `length` is the size of `counts`.
         unsafe { libc::getsockopt(cable, libc::SOL_PACKET, PACKET_STATISTICS, place, &raw mut length) };
         counts[1] > 0
     }
@@ -171,7 +172,7 @@ impl NetworkCard {
         Rc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Returns true if the test has received all packets of the machine.
+    /// Returns true if the simulator has received every packet that the machine sent.
     pub(crate) fn is_idle(&self) -> bool {
         settle_once();
         self.collect();
@@ -179,11 +180,11 @@ impl NetworkCard {
     }
 }
 
-/// Opens the socket that reads and writes the packets of a device.
+/// Opens a packet socket bound to a network device.
 fn open_cable(link: &libc::sockaddr_ll) -> io::Result<File> {
     let cable = open_socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_NONBLOCK, 0)?;
     addresses::set_option(&cable, libc::SOL_SOCKET, libc::SO_RCVBUF, WAITING_BYTES_MAX);
-    // The queue of a new device drops packets for a while.
+    // A new device's qdisc drops packets for a while, so bypass it.
     addresses::set_option(&cable, libc::SOL_PACKET, PACKET_QDISC_BYPASS, 1);
     match addresses::apply(libc::bind, &cable, bytes_of(link)) {
         0 => Ok(cable),
@@ -191,13 +192,13 @@ fn open_cable(link: &libc::sockaddr_ll) -> io::Result<File> {
     }
 }
 
-/// Moves the current thread into a new network, and returns that.
+/// Moves the current thread into a new network namespace and returns a handle to it.
 fn create_network() -> io::Result<File> {
-    // SAFETY: the call has no pointers.
+    // SAFETY: the call takes no pointers.
     if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 || !raise_loopback() {
         return Err(io::Error::last_os_error());
     }
-    // The addresses of IPv6 appear at a time of the kernel's own. A kernel without IPv6 has no such setting.
+    // The kernel assigns IPv6 addresses asynchronously. Ignore errors, since it may not support IPv6.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
     SETTINGS.iter().try_for_each(|(name, value)| fs::write(format!("/proc/sys/net/ipv4/{name}"), value))?;
     current_network()
@@ -208,12 +209,12 @@ fn current_network() -> io::Result<File> {
 }
 
 fn join(network: &File) {
-    // SAFETY: the call has no pointers.
+    // SAFETY: the call takes no pointers.
     let result = unsafe { libc::setns(network.as_raw_fd(), libc::CLONE_NEWNET) };
     assert_eq!(result, 0, "a thread may enter the networks that it has created");
 }
 
 fn bytes_of(link: &libc::sockaddr_ll) -> &[u8] {
-    // SAFETY: the structure consists of numbers, without gaps between them.
+    // SAFETY: the struct contains only integers and has no padding.
     unsafe { std::slice::from_raw_parts(std::ptr::from_ref(link).cast(), size_of_val(link)) }
 }

@@ -1,27 +1,28 @@
-//! The datagrams that a call sends, read from the memory of its program.
+//! Reads outgoing datagrams from tracee memory.
 
 use libc::c_int;
 
 use crate::linux::calls::requests::{Data, MESSAGE_BYTES, Transfer, read_vector};
 use crate::linux::tracing::memory::{Address, BadAddress, Buffer, Memory};
 
-/// The longest datagram of UDP over IPv4.
+/// The maximum UDP payload size over IPv4.
 pub(super) const DATAGRAM_BYTES_MAX: u64 = 65_507;
-/// The most bytes of control messages that are searched for the size of segments.
+/// The maximum amount of ancillary data scanned for `UDP_SEGMENT`.
 const CONTROL_BYTES_MAX: u64 = 512;
 
-/// A datagram, as a call describes it.
+/// An outgoing datagram, as described by a syscall's arguments.
 #[derive(Debug)]
 pub(super) struct Datagram {
-    /// The bytes of the receiver's address; none for the peer of the socket.
+    /// The raw destination address, or empty for the socket's connected peer.
     pub(super) address: Vec<u8>,
     buffers: Vec<Buffer>,
-    /// The length of the datagrams into which the kernel would split it; 0 if it would not.
+    /// The `UDP_SEGMENT` size at which the kernel would split the datagram, or 0 for no segmentation.
     pub(super) segment_bytes: usize,
 }
 
 impl Datagram {
-    /// Reads the datagrams of a call. Like the kernel, it stops before a message that cannot be read, and fails if that is the first.
+    /// Reads the datagrams that a syscall sends. Like the kernel, it stops at an unreadable message, and fails only if
+    /// that is the first one.
     pub(super) fn read_all(transfer: Transfer, memory: Memory) -> Result<Vec<Self>, BadAddress> {
         match transfer.data {
             Data::Messages { first, count, .. } => {
@@ -46,7 +47,7 @@ impl Datagram {
         let name_bytes =
             if name == 0 { 0 } else { (name_bytes as u32 as usize).min(size_of::<libc::sockaddr_storage>()) };
         let control = memory.read(Address(control), control_bytes.min(CONTROL_BYTES_MAX))?;
-        // A control message has its length, its level and type, and then its value.
+        // A control message consists of a length, a level, a type and a value.
         let kind = [libc::SOL_UDP, libc::UDP_SEGMENT].map(c_int::to_ne_bytes).concat();
         let segment = control.windows(10).step_by(8).find(|message| message.starts_with(&kind));
         Ok(Self {
@@ -56,7 +57,7 @@ impl Datagram {
         })
     }
 
-    /// Reads the bytes; of a datagram that is too long, only enough to show that.
+    /// Reads the payload. An oversized datagram is truncated to one byte past the limit.
     pub(super) fn bytes(&self, memory: Memory) -> Result<Vec<u8>, BadAddress> {
         let mut bytes = Vec::new();
         for buffer in &self.buffers {

@@ -1,10 +1,10 @@
-//! The network interfaces of a machine, as `/sys/class/net` shows them.
+//! The simulated contents of `/sys/class/net`.
 
 use std::net::Ipv4Addr;
 
 use super::netlink::{INDEX, PACKET_BYTES_MAX};
 
-/// The files of an interface, with their contents.
+/// The names and contents of an interface's sysfs files.
 pub(crate) type Properties = Vec<(&'static str, String)>;
 
 pub(crate) fn loopback() -> Properties {
@@ -13,7 +13,7 @@ pub(crate) fn loopback() -> Properties {
     properties([0; 6], &fixed)
 }
 
-/// Describes the card with this address.
+/// Returns the sysfs files for the network interface with this IP address.
 pub(crate) fn card(address: Ipv4Addr) -> Properties {
     let (index, packet_bytes) = (INDEX.to_string(), PACKET_BYTES_MAX.to_string());
     let own = [
@@ -27,7 +27,7 @@ pub(crate) fn card(address: Ipv4Addr) -> Properties {
     properties(hardware_address(address), &own)
 }
 
-/// Returns the hardware address of the card with this address.
+/// Derives an interface's MAC address from its IP address.
 pub(super) fn hardware_address(address: Ipv4Addr) -> [u8; 6] {
     let [a, b, c, d] = address.octets();
     [2, 0, a, b, c, d]

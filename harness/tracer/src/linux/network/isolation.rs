@@ -1,6 +1,6 @@
-//! The network of programs: one for each run, which reaches nothing else.
+//! Network isolation: each run gets its own network namespace, with no outside connectivity.
 //!
-//! Nodes either share its loopback interface, or have a [network card](crate::NetworkCard) each.
+//! Nodes either share its loopback interface or each have their own [network interface](crate::NetworkCard).
 
 use std::cell::Cell;
 use std::io;
@@ -15,46 +15,47 @@ use crate::linux::tracing::ptrace::REQUESTS;
 
 use super::addresses;
 
-/// The bytes that a connection holds for the test, so that programs seldom wait for it.
+/// The receive buffer size of the simulator's sockets, large enough that programs rarely block.
 const RECEIVED_BYTES_MAX: c_int = 8 << 20;
-/// The port of the socket that waits for packets. One that the kernel chooses might be one that a program gets.
+/// The port of the probe socket that detects packet delivery. It is fixed because an ephemeral port could collide with
+/// a program's.
 const PROBE_PORT: u16 = 23_000;
-/// The time in which a thread that has ended is gone, in milliseconds.
+/// How long to wait for a joined thread to disappear from the kernel, in milliseconds.
 const THREAD_END_MS_MAX: u64 = 500;
-/// The longest time that a packet may take on this machine.
+/// The timeout for local packet delivery, in real time.
 const ARRIVAL_MAX: Duration = Duration::from_secs(1);
 
-/// Gives the current thread, and the programs that it starts, a network that reaches nothing but itself. Later calls of the thread
-/// change nothing.
+/// Moves the current thread, and any programs it starts, into a loopback-only network namespace. Repeated calls on the
+/// same thread have no effect.
 ///
-/// The thread also gets a table of descriptors of its own, with only the standard streams. Otherwise a process that another thread
-/// starts would hold copies of its sockets for a moment, and connections would end late. So call this on a new thread, which has
-/// opened nothing and shares no files with other threads.
+/// The thread also gets a private file descriptor table that contains only the standard streams. Otherwise, a process
+/// forked by another thread would briefly inherit its sockets and delay the closing of connections. Call this on a
+/// fresh thread that has no open files and shares none with other threads.
 ///
 /// # Errors
 ///
-/// If this needs rights that the process does not have: see [`gain_network_rights`].
+/// If the process does not have the required privileges. See [`gain_network_rights`].
 pub fn isolate_network() -> Result<(), LaunchError> {
     thread_local!(static IS_ISOLATED: Cell<bool> = const { Cell::new(false) });
     if IS_ISOLATED.get() {
         return Ok(());
     }
-    // SAFETY: the call has no pointers.
+    // SAFETY: the call takes no pointers.
     if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 || !raise_loopback() {
         let error = io::Error::last_os_error();
-        return Err(LaunchError::Untraceable(format!("it allows no network namespaces: {error}")));
+        return Err(LaunchError::Untraceable(format!("it does not allow network namespaces: {error}")));
     }
-    // The user of a sandbox has no privileges. An error only keeps servers from the ports below 1024.
+    // The sandbox user is unprivileged. If this fails, servers just cannot bind ports below 1024.
     let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-    // SAFETY: the call has no pointers. It closes only this thread's copies, which the thread does not use.
+    // SAFETY: the call takes no pointers. It closes only this thread's copies, which are unused.
     unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, libc::CLOSE_RANGE_UNSHARE) };
     IS_ISOLATED.set(true);
     Ok(())
 }
 
-/// Switches on the loopback interface of a new network. Returns false if that fails. Allocates no memory.
+/// Brings up the loopback interface in a new network namespace. Returns false on failure. Does not allocate.
 pub(crate) fn raise_loopback() -> bool {
-    // SAFETY: the calls get values and a structure that is valid with zeros; the descriptor is new.
+    // SAFETY: the arguments are integers and a struct for which all zeros is valid. The descriptor is newly opened.
     unsafe {
         let socket = libc::socket(libc::AF_INET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0);
         let mut interface: libc::ifreq = std::mem::zeroed();
@@ -66,22 +67,22 @@ pub(crate) fn raise_loopback() -> bool {
     }
 }
 
-/// Gives this process the right to [isolate networks](isolate_network), if its user does not have it. Only a process with one thread
-/// can gain it, so this comes first in a program. It changes nothing if it fails.
+/// Acquires the privileges to [isolate networks](isolate_network), if necessary, by entering a user namespace. This
+/// works only in a single-threaded process, so call it at the start of `main`. Does nothing on failure.
 pub fn gain_network_rights() {
     let isolated = std::thread::spawn(isolate_network).join();
     if matches!(isolated, Ok(Ok(()))) {
         return;
     }
-    // SAFETY: the calls have no pointers.
+    // SAFETY: these calls take no pointers.
     let (user, group) = unsafe { (libc::getuid(), libc::getgid()) };
-    // The kernel counts a thread for a moment after it was joined.
+    // The kernel briefly keeps counting a thread after it has been joined.
     let has_thread = |result: &io::Result<()>| {
         result.as_ref().is_err_and(|error| error.raw_os_error() == Some(libc::EINVAL))
     };
     let mut attempts = (0..THREAD_END_MS_MAX).map(|nth| {
         std::thread::sleep(Duration::from_millis(nth.min(1)));
-        // SAFETY: the call has no pointers. It fails if there are other threads.
+        // SAFETY: the call takes no pointers. It fails if other threads exist.
         if unsafe { libc::unshare(libc::CLONE_NEWUSER) } == 0 {
             Ok(())
         } else {
@@ -89,40 +90,41 @@ pub fn gain_network_rights() {
         }
     });
     if attempts.find(|result| !has_thread(result)).is_some_and(|result| result.is_ok()) {
-        // These keep the owners of files as they are. An error changes nothing else.
+        // Identity mappings preserve file ownership. A failure has no other effect.
         let _ = std::fs::write("/proc/self/setgroups", "deny");
         let _ = std::fs::write("/proc/self/uid_map", format!("{user} {user} 1"));
         let _ = std::fs::write("/proc/self/gid_map", format!("{group} {group} 1"));
     }
 }
 
-/// Lets a socket hold many bytes that were not read yet. Connections inherit this from their listener.
+/// Enlarges a socket's receive buffer. Accepted connections inherit the size from their listener.
 pub fn widen(socket: &impl AsFd) {
-    // If it is refused, programs only wait sooner.
+    // If this fails, programs just block sooner.
     addresses::set_option(&socket.as_fd(), libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, RECEIVED_BYTES_MAX);
 }
 
 thread_local! {
-    /// The number of requests to traced threads when everything had last arrived; `None` if a packet was sent since.
+    /// The ptrace request count when the network was last flushed, or `None` if a packet has been sent since.
     static SETTLED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// Notes that the current thread has sent a packet.
+/// Records that the current thread sent a packet.
 pub(crate) fn note_packet() {
     SETTLED.set(None);
 }
 
-/// Does the same as [`settle`], unless neither this thread nor its programs can have sent anything since.
+/// Like [`settle`], but does nothing if neither this thread nor its programs can have sent a packet since the last
+/// call.
 pub(crate) fn settle_once() {
     if SETTLED.get() != Some(REQUESTS.get()) {
         settle();
     }
 }
 
-/// Waits until everything that was sent on this machine by the current CPU has arrived.
+/// Waits until the kernel has delivered all local packets sent from the current CPU.
 ///
-/// The kernel may leave packets to a thread of its own if there are many. It delivers those of a CPU in order, so the others
-/// have arrived when one that is sent now has.
+/// Under load, the kernel may defer delivery to a kernel thread. Each CPU's packets are delivered in order, so once a
+/// probe packet arrives, all earlier ones have arrived too.
 pub fn settle() {
     thread_local!(static PROBE: io::Result<UdpSocket> = probe());
     SETTLED.set(Some(REQUESTS.get()));
@@ -135,7 +137,7 @@ pub fn settle() {
     });
 }
 
-/// Returns a socket that sends to itself.
+/// Creates a UDP socket connected to itself.
 fn probe() -> io::Result<UdpSocket> {
     let probe = UdpSocket::bind([PROBE_PORT, 0].map(|port| (Ipv4Addr::LOCALHOST, port).into()).as_slice())?;
     probe.connect(probe.local_addr()?)?;

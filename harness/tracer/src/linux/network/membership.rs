@@ -1,7 +1,8 @@
-//! The calls by which programs reach each other. Nothing passes between two nodes without the simulated network.
+//! Intercepts socket syscalls so that all traffic between nodes goes through the simulated network.
 //!
-//! Where nodes share a network, a connection to another node ends at a relay of the test instead, and a datagram is handed to the
-//! test. A Unix socket of another node is unsupported. A node with a network of its own needs only ports that repeat.
+//! When nodes share a network namespace, connections to another node are redirected to a relay in the simulator, and
+//! datagrams are handed to the simulator. Connecting to another node's Unix socket is unsupported. A node with its own
+//! namespace needs only deterministic port assignment.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -25,35 +26,35 @@ use super::datagrams::{DATAGRAM_BYTES_MAX, Datagram};
 use super::routes::{Protocol, Routes};
 use super::{addresses, isolation};
 
-/// The way from a node to the others.
+/// How a node's traffic reaches other nodes.
 #[derive(Debug)]
 pub(crate) enum Uplink {
-    /// The nodes share a network, and connections to the others end at this port.
+    /// Nodes share a network namespace, and connections to other nodes are redirected to this port.
     Relay(u16),
-    /// The node has a network of its own.
+    /// The node has its own network namespace and interface.
     Card(NetworkCard),
 }
 
-/// The place of a program in a network of nodes.
+/// A program's attachment to the simulated network: its node, routes and uplink.
 #[derive(Debug)]
 pub(crate) struct Membership {
     routes: Routes,
     node: u32,
     uplink: Uplink,
-    /// The traffic to other nodes since it was taken last.
+    /// Outgoing traffic to other nodes that the caller has not collected yet.
     traffic: Vec<Traffic>,
-    /// The progress of the program at which all packets had last arrived.
+    /// The program's progress counter when the network was last flushed.
     settled: Option<u64>,
 }
 
-/// Lets a socket send everything at once. Otherwise the kernel may hold back a short piece until the other end has confirmed the
-/// one before, which that does at a time of its own. The connections that are accepted have the options of their listener.
+/// Sets `TCP_NODELAY`. Otherwise Nagle's algorithm could hold back a small segment until an ACK arrives, whose timing
+/// is nondeterministic. Accepted connections inherit the option from their listener.
 pub(crate) fn forbid_delays(socket: &File) {
     addresses::set_option(socket, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1);
 }
 
 impl Membership {
-    /// Returns a membership that has the traffic which an earlier one has left.
+    /// Creates a network attachment. `traffic` is any uncollected traffic from a previous attachment.
     pub(crate) fn new(routes: &Routes, node: u32, uplink: Uplink, traffic: Vec<Traffic>) -> Self {
         Self { routes: routes.clone(), node, uplink, traffic, settled: None }
     }
@@ -62,21 +63,21 @@ impl Membership {
         std::mem::take(&mut self.traffic)
     }
 
-    /// Notes that the test may have written to the sockets of the program. A card notes that by itself.
+    /// Records that the simulator may have written to the program's sockets. A private interface tracks this itself.
     pub(crate) fn expect_packets(&self) {
         if matches!(self.uplink, Uplink::Relay(_)) {
             isolation::note_packet();
         }
     }
 
-    /// Waits until everything that was sent to the program, and by it, has arrived, unless nothing has happened since the last call.
+    /// Waits until all packets to and from the program are delivered, unless nothing has happened since the last call.
     pub(crate) fn settle(&mut self, progress: &Progress) {
         if self.settled.replace(progress.events()) != Some(progress.events()) {
             isolation::settle_once();
         }
     }
 
-    /// Handles a call of `bind`, `listen` or `connect`. `None` if the kernel may execute the call.
+    /// Handles `bind`, `listen` or `connect`. Returns `None` to pass the syscall to the kernel.
     pub(crate) fn handle(
         &mut self,
         thread: &Thread,
@@ -121,8 +122,8 @@ impl Membership {
         })
     }
 
-    /// Leads a connection to the relay if it is meant for another node, and returns the error; 0 for none. `None` if the kernel may
-    /// execute the call.
+    /// Redirects a connection to the relay if its destination is another node. Returns 0 or an errno, or `None` to pass
+    /// the syscall to the kernel.
     fn connect(&mut self, socket: &File, protocol: Protocol, address: &[u8]) -> Option<c_int> {
         let to = addresses::internet(address)?;
         self.make_room();
@@ -138,8 +139,9 @@ impl Membership {
         Some(error)
     }
 
-    /// Returns the address by which the tracer reaches a Unix socket on another machine of this node: a client connects to its
-    /// server so. `None` if the kernel finds the socket by itself, or there is none. The socket of another node ends the program.
+    /// Returns the tracer's address for a Unix socket in another sandbox of the same node, which is how a client
+    /// reaches its server. Returns `None` if no redirection is needed or the socket does not exist. Using another
+    /// node's socket kills the program.
     fn redirect_name(&self, thread: &Thread, address: &[u8]) -> Handling<Option<Vec<u8>>> {
         let Some(name) = addresses::unix(address) else { return Ok(None) };
         let owners = self.routes.name_owners(name);
@@ -155,7 +157,7 @@ impl Membership {
         Ok((!is_abstract).then(|| [&address[..2], own.as_os_str().as_bytes()].concat()))
     }
 
-    /// Handles a call that writes to a socket, if it sends datagrams. `None` if the kernel may execute the call.
+    /// Handles a socket write that sends datagrams. Returns `None` to pass the syscall to the kernel.
     pub(crate) fn send(
         &mut self,
         thread: &Thread,
@@ -189,7 +191,8 @@ impl Membership {
         }))
     }
 
-    /// Sends the datagrams of `sendmmsg`, whose entries begin at `first`. Returns the number that was sent, or the error of the first.
+    /// Sends the `sendmmsg` datagrams whose headers start at `first`. Returns the number sent, or the error if the
+    /// first one fails.
     fn send_each(
         &mut self,
         memory: Memory,
@@ -212,7 +215,7 @@ impl Membership {
         Ok(datagrams.len())
     }
 
-    /// Gives a datagram to the kernel. Returns its length, or the error.
+    /// Sends a datagram through the kernel. Returns its length or an errno.
     fn send_here(&self, memory: Memory, socket: &File, datagram: &Datagram) -> Result<usize, c_int> {
         self.make_room();
         let bytes = datagram.bytes(memory).map_err(|_| libc::EFAULT)?;
@@ -221,7 +224,8 @@ impl Membership {
         Ok(bytes.len())
     }
 
-    /// Hands a datagram to the test. Returns its length, or the error. `None` if it is not meant for another node.
+    /// Queues a datagram for the simulator. Returns its length or an errno, or `None` if it is not addressed to another
+    /// node.
     fn hand_over(
         &mut self,
         memory: Memory,
@@ -246,19 +250,19 @@ impl Membership {
         Some(Ok(bytes.len()))
     }
 
-    /// Returns the node at which traffic to an address arrives, unless it is this one.
+    /// Returns the node that owns `address`, unless it is this program's own node.
     fn other_owner(&self, protocol: Protocol, address: SocketAddr) -> Option<u32> {
         self.routes.owner(protocol, address).filter(|node| *node != self.node)
     }
 
-    /// Makes room for the packets of the next call.
+    /// Drains the interface's packet queue to make room for the next syscall's packets.
     fn make_room(&self) {
         if let Uplink::Card(card) = &self.uplink {
             card.collect();
         }
     }
 
-    /// Returns true if a socket may not bind an address, because an old connection there is in `TIME_WAIT`.
+    /// Returns true if `bind` must fail because an old connection on that address is in `TIME_WAIT`.
     fn meets_time_wait(&self, socket: &File, address: &[u8], now_ns: u64) -> bool {
         let may_reuse =
             [libc::SO_REUSEADDR, libc::SO_REUSEPORT].into_iter().any(|name| option(socket, name)[0] != 0);
@@ -266,7 +270,7 @@ impl Membership {
         !may_reuse && address.is_some_and(|address| self.routes.is_in_time_wait(address.port(), now_ns))
     }
 
-    /// Binds a socket. Returns the error; 0 for none.
+    /// Binds a socket. Returns 0 on success, or the errno.
     fn bind(&self, socket: &File, protocol: Protocol, address: &[u8]) -> c_int {
         let error = self.routes.bind(socket, address);
         if error == 0 && protocol == Protocol::Udp {
@@ -276,7 +280,7 @@ impl Membership {
         error
     }
 
-    /// Binds a socket that has no port yet.
+    /// Assigns a deterministic ephemeral port to a socket that is not bound yet.
     fn give_port(&self, socket: &File, protocol: Protocol) {
         let address = addresses::query(libc::getsockname, socket);
         if addresses::internet(&address).is_some_and(|address| address.port() == 0) {
@@ -284,14 +288,14 @@ impl Membership {
         }
     }
 
-    /// Returns the node, its routes and its card; `None` if it shares its network.
+    /// Returns the node ID, routes and network interface, or `None` if the node uses a shared network.
     pub(crate) fn own_network(&self) -> Option<(u32, &Routes, &NetworkCard)> {
         let Uplink::Card(card) = &self.uplink else { return None };
         Some((self.node, &self.routes, card))
     }
 }
 
-/// Returns the protocol of a socket of IPv4 or IPv6.
+/// Returns the transport protocol of an IPv4 or IPv6 socket.
 fn protocol_of(socket: &File) -> Option<Protocol> {
     if ![libc::AF_INET, libc::AF_INET6].contains(&(option(socket, libc::SO_DOMAIN)[0] as c_int)) {
         return None;

@@ -1,14 +1,15 @@
-//! The network of programs. Nothing passes between two nodes without the test, which delays, drops and delivers it.
+//! Networking for traced programs. All traffic between nodes goes through the simulator, which delays, drops or
+//! delivers it.
 //!
-//! Programs use real sockets, in a namespace that reaches nothing else: see [`isolation`]. There are two ways to connect nodes.
+//! Programs use real sockets in an isolated network namespace (see [`isolation`]). Nodes can be connected in two ways:
 //!
-//! - Each machine has a network and an address of its own. The test reads and writes the packets at its [`card`], which [`netlink`]
-//!   creates.
-//! - All nodes share one loopback interface. The [`routes`] know which node has bound which port. A program's [`membership`] then
-//!   leads its connections to a relay of the test, and hands its [`datagrams`] over.
+//! - Each machine has its own namespace and IP address. The simulator reads and writes packets on its [`card`], which
+//!   [`netlink`] creates.
+//! - All nodes share one loopback interface, and the [`routes`] track which node has bound which port. A program's
+//!   [`membership`] redirects its connections to a relay in the simulator and hands over its [`datagrams`].
 //!
-//! In both, the tracer binds sockets in the program's place, because the kernel would choose ports at random. [`addresses`] has
-//! those calls.
+//! In both cases, the tracer binds sockets on the program's behalf, because the kernel would pick ephemeral ports at
+//! random. See [`addresses`].
 
 pub(crate) mod addresses;
 pub(crate) mod card;

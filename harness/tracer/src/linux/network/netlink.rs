@@ -1,6 +1,6 @@
-//! The requests by which the kernel creates a network device and gives it an address and a route (rtnetlink).
+//! rtnetlink requests that create a network device and assign its address and route.
 //!
-//! A request concerns the network of the current thread.
+//! Requests apply to the current thread's network namespace.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -9,15 +9,15 @@ use std::os::fd::AsRawFd;
 
 use crate::linux::tracing::copies::open_socket;
 
-/// The largest packet. With it, no datagram is split.
+/// The MTU, which is large enough that datagrams are never fragmented.
 pub(super) const PACKET_BYTES_MAX: u32 = 65_535;
-/// The name and the index of a machine's device.
+/// The name and index of a machine's network interface.
 const NAME: &[u8] = b"eth0\0";
 pub(super) const INDEX: u32 = 2;
 
 const HEADER_BYTES: usize = 16;
 const CREATE: u16 = (libc::NLM_F_CREATE | libc::NLM_F_EXCL) as u16;
-/// Attributes that the crate `libc` does not name.
+/// Netlink attributes that the `libc` crate does not define.
 const VETH_INFO_PEER: u16 = 1;
 const RTAX_LOCK: u16 = 1;
 const RTAX_INITCWND: u16 = 11;
@@ -25,7 +25,8 @@ const RTAX_RTO_MIN: u16 = 13;
 const RTAX_INITRWND: u16 = 14;
 const RTAX_QUICKACK: u16 = 15;
 
-/// Creates two joined devices: one that is up and has this index here, and `eth0` with a hardware address in another network.
+/// Creates a veth pair. The local end gets `index` and is brought up. The peer becomes `eth0` in `network`, with the
+/// given MAC address.
 pub(super) fn create_pair(index: u32, network: &File, hardware: [u8; 6]) -> io::Result<()> {
     let size = number(libc::IFLA_MTU, PACKET_BYTES_MAX);
     let peer = [
@@ -33,7 +34,7 @@ pub(super) fn create_pair(index: u32, network: &File, hardware: [u8; 6]) -> io::
         attribute(libc::IFLA_IFNAME, NAME),
         attribute(libc::IFLA_ADDRESS, &hardware),
         number(libc::IFLA_NET_NS_FD, network.as_raw_fd() as u32),
-        // The kernel splits what a program sends as several datagrams in one call.
+        // Make the kernel split GSO sends into individual datagrams.
         number(libc::IFLA_GSO_MAX_SEGS, 1),
         size.clone(),
     ];
@@ -45,10 +46,10 @@ pub(super) fn create_pair(index: u32, network: &File, hardware: [u8; 6]) -> io::
     request(libc::RTM_NEWLINK, CREATE, &[own, size, attribute(libc::IFLA_LINKINFO, &kind.concat())])
 }
 
-/// Switches `eth0` on with an address, and leads all traffic to it.
+/// Brings up `eth0`, assigns it `address`, and adds a default route through it.
 pub(super) fn raise(address: Ipv4Addr) -> io::Result<()> {
     request(libc::RTM_NEWLINK, 0, &[device(INDEX, libc::IFF_UP | libc::IFF_NOARP)])?;
-    // The kernel would otherwise report the carrier at a time of its own.
+    // Otherwise the kernel would update the carrier state asynchronously.
     request(libc::RTM_GETLINK, 0, &[device(INDEX, 0)])?;
     let subnet = [[libc::AF_INET as u8, 16, 0, libc::RT_SCOPE_UNIVERSE], INDEX.to_ne_bytes()].concat();
     let flags = number(libc::IFA_FLAGS, libc::IFA_F_NOPREFIXROUTE);
@@ -58,7 +59,7 @@ pub(super) fn raise(address: Ipv4Addr) -> io::Result<()> {
         [libc::RT_TABLE_MAIN, libc::RTPROT_STATIC, libc::RT_SCOPE_LINK, libc::RTN_UNICAST],
         [0; 4],
     ];
-    // Nothing is repeated, held back or confirmed late, because the kernel would do that in real time.
+    // Avoid retransmissions, slow start and delayed ACKs, which the kernel would run in real time.
     let metrics = [
         number(RTAX_LOCK, 1 << RTAX_RTO_MIN),
         number(RTAX_RTO_MIN, 100_000),
@@ -71,7 +72,7 @@ pub(super) fn raise(address: Ipv4Addr) -> io::Result<()> {
     request(libc::RTM_NEWROUTE, CREATE, &parts)
 }
 
-/// Returns the beginning of a request about a device, which sets these flags.
+/// Builds the `ifinfomsg` header of a request that sets `flags` on a device.
 fn device(index: u32, flags: libc::c_int) -> Vec<u8> {
     [0, index, flags as u32, flags as u32].map(u32::to_ne_bytes).concat()
 }
@@ -86,7 +87,7 @@ fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Sends a request, and returns the kernel's error. The kernel has answered when the call that sends returns.
+/// Sends a netlink request and returns the kernel's result. The reply is ready as soon as the send returns.
 fn request(kind: u16, flags: u16, parts: &[Vec<u8>]) -> io::Result<()> {
     let mut socket = open_socket(libc::AF_NETLINK, libc::SOCK_RAW, libc::NETLINK_ROUTE)?;
     let (body, flags) = (parts.concat(), flags | (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16);

@@ -1,4 +1,4 @@
-//! The routes of a run: which node has bound which address, and so which traffic must pass through the simulated network.
+//! Tracks which node has bound which address, and hence which traffic must go through the simulated network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -11,7 +11,7 @@ use crate::linux::tracing::copies::open_socket;
 
 use super::addresses::{self, bytes_of};
 
-/// The ports of sockets that leave the choice to the kernel, which would choose at random.
+/// The ephemeral port range. The tracer assigns these ports itself, because the kernel would pick them at random.
 const CHOSEN_PORTS: std::ops::Range<u16> = 33_000..61_000;
 const UDP_HEADER_BYTES: usize = 8;
 
@@ -22,43 +22,43 @@ pub(super) enum Protocol {
     Udp,
 }
 
-/// The addresses of the nodes that share a network.
+/// Maps socket addresses to the nodes that own them within one network namespace.
 #[derive(Clone, Debug, Default)]
 pub struct Routes(Arc<Mutex<Table>>);
 
 #[derive(Clone, Debug, Default)]
 struct Table {
-    /// The nodes that have ports from the beginning, with all protocols and addresses.
+    /// Preassigned ports and their nodes. A reservation covers all protocols and addresses.
     reserved: BTreeMap<u16, u32>,
-    /// The node that has bound each address last.
+    /// The node that most recently bound each address.
     bound: BTreeMap<(Protocol, u16), BTreeMap<IpAddr, u32>>,
-    /// The nodes with the ports at which they have listened.
+    /// Every (node, port) pair that has ever had a listener.
     listening: BTreeSet<(u32, u16)>,
-    /// The nodes that have bound each name of a Unix socket, and the path by which the tracer reaches it.
+    /// For each Unix socket name, the nodes that have bound it and the tracer's path to each socket.
     names: BTreeMap<Vec<u8>, BTreeMap<u32, PathBuf>>,
-    /// The number of ports that were chosen.
+    /// The number of ephemeral ports assigned so far.
     chosen: usize,
-    /// The ports of TCP that have connections in `TIME_WAIT`, each with the time of the run at which the last of them ends.
+    /// TCP ports with connections in `TIME_WAIT`, each with the simulated time at which the last one expires.
     lingering: BTreeMap<u16, u64>,
 }
 
 impl Routes {
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().expect("no panic while the routes are in use")
+        self.0.lock().expect("the routes lock is not poisoned")
     }
 
-    /// Gives a port to a node, also while it does not listen there.
+    /// Reserves a port for a node, whether or not the node is listening on it.
     pub fn reserve(&self, node: u32, port: u16) {
         self.table().reserved.insert(port, node);
     }
 
-    /// Notes that a connection at a port of TCP stays in `TIME_WAIT` until a time of the run. The kernel would count that in real
-    /// time.
+    /// Records that a TCP port is in `TIME_WAIT` until the simulated time `until_ns`. The kernel's own timer would run
+    /// in real time.
     pub fn note_time_wait(&self, port: u16, until_ns: u64) {
         self.table().lingering.insert(port, until_ns);
     }
 
-    /// Ends every `TIME_WAIT`, as a new boot does.
+    /// Clears all `TIME_WAIT` state, as a reboot does.
     pub fn end_time_waits(&self) {
         self.table().lingering.clear();
     }
@@ -67,7 +67,7 @@ impl Routes {
         self.table().lingering.get(&port).is_some_and(|until_ns| now_ns < *until_ns)
     }
 
-    /// Returns true if a node has ever listened at this port or, without one, at any port.
+    /// Returns true if the node has ever listened on `port`, or on any port if `port` is `None`.
     pub fn has_listened(&self, node: u32, port: Option<u16>) -> bool {
         self.table()
             .listening
@@ -76,7 +76,7 @@ impl Routes {
             .is_some()
     }
 
-    /// Returns true if a port of TCP was bound, but only at addresses that other machines cannot reach.
+    /// Returns true if a TCP port is bound only to addresses that other machines cannot reach.
     pub fn is_only_local(&self, port: u16) -> bool {
         self.table()
             .bound
@@ -84,15 +84,15 @@ impl Routes {
             .is_some_and(|bound| bound.keys().all(IpAddr::is_loopback))
     }
 
-    /// Delivers a datagram in the network of the current thread, with the address of its true sender.
+    /// Delivers a datagram in the current thread's network namespace, preserving the original source address.
     ///
     /// # Errors
     ///
-    /// If this process may not open raw sockets there.
+    /// If the process is not allowed to open raw sockets in that namespace.
     pub fn deliver(from: SocketAddr, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
         let family = if to.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
         let socket = open_socket(family, libc::SOCK_RAW, libc::IPPROTO_UDP)?;
-        // IPv6 requires the checksum, at this place of the header. Without a source, the kernel takes that of the loopback.
+        // IPv6 requires a checksum, at offset 6 of the header. If binding fails, the source is the loopback address.
         addresses::set_option(&socket, libc::IPPROTO_IPV6, libc::IPV6_CHECKSUM, 6);
         addresses::apply(libc::bind, &socket, &bytes_of(SocketAddr::new(from.ip(), 0)));
         let header =
@@ -104,7 +104,7 @@ impl Routes {
         )
     }
 
-    /// Returns the node at which traffic to an address arrives; `None` if none has bound it.
+    /// Returns the node that receives traffic for `address`, or `None` if no node has bound it.
     pub(super) fn owner(&self, protocol: Protocol, address: SocketAddr) -> Option<u32> {
         let table = self.table();
         let bound = table.bound.get(&(protocol, address.port()));
@@ -119,7 +119,7 @@ impl Routes {
         exact.or_else(any).or_else(|| table.reserved.get(&address.port())).copied().filter(|_| is_local)
     }
 
-    /// Notes that a node receives at the address of a socket. `is_service` says that it waits for others there.
+    /// Records that a node owns a socket's local address. `is_service` is true for a server socket.
     pub(super) fn note_bound(&self, node: u32, protocol: Protocol, socket: &File, is_service: bool) {
         let Some(address) = addresses::internet(&addresses::query(libc::getsockname, socket)) else { return };
         let mut table = self.table();
@@ -129,7 +129,8 @@ impl Routes {
         }
     }
 
-    /// Binds a socket to an address, with the next free port if it names none. Returns the error; 0 for none.
+    /// Binds a socket, using the next free ephemeral port if the address has port 0. Returns 0 on success, or the
+    /// errno.
     pub(super) fn bind(&self, socket: &File, address: &[u8]) -> libc::c_int {
         if addresses::internet(address).is_none_or(|address| address.port() != 0) {
             return addresses::apply(libc::bind, socket, address);
@@ -147,7 +148,7 @@ impl Routes {
         self.table().names.entry(name.to_owned()).or_default().insert(node, path);
     }
 
-    /// Returns the nodes that have bound a name of a Unix socket, each with the path by which the tracer reaches it.
+    /// Returns the nodes that have bound a Unix socket name, each with the tracer's path to its socket.
     pub(super) fn name_owners(&self, name: &[u8]) -> BTreeMap<u32, PathBuf> {
         self.table().names.get(name).cloned().unwrap_or_default()
     }
@@ -156,7 +157,7 @@ impl Routes {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Returns equal routes that share nothing with these. `roots` has the old and the new path of each machine that has moved.
+    /// Returns a deep copy of the routes. `roots` lists the old and new root paths of each relocated machine.
     pub(crate) fn copy(&self, roots: &[(PathBuf, PathBuf)]) -> Self {
         let mut table = self.table().clone();
         for path in table.names.values_mut().flat_map(BTreeMap::values_mut) {

@@ -1,4 +1,4 @@
-//! Hands each system call to the parts that it concerns. For a read or a write, the kind of the descriptor decides.
+//! Dispatches each system call to the subsystems that handle it. Reads and writes are dispatched by descriptor type.
 
 use std::fs::Metadata;
 use std::os::unix::fs::FileTypeExt;
@@ -22,10 +22,10 @@ impl Program {
     pub(super) fn handle_call(&mut self, thread: &mut Thread) -> Handling {
         self.record.note_call(&thread.call);
         if thread.call.is_foreign(thread.id) {
-            return Ok(Handled::Unsupported("a system call of 32-bit x86".into()));
+            return Ok(Handled::Unsupported("a 32-bit x86 system call".into()));
         }
         match *thread.call.request() {
-            // A filter of the program itself has stopped it.
+            // The program's own seccomp filter caused this stop.
             Request::Passing => Ok(Handled::Continues),
             Request::Unsupported => {
                 Ok(Handled::Unsupported(format!("the system call {}", thread.call.name())))
@@ -65,7 +65,7 @@ impl Program {
     }
 
     fn read(&mut self, thread: &Thread, transfer: Transfer) -> Handling {
-        // Without a descriptor, the kernel fails the call.
+        // Let the kernel report the invalid descriptor.
         let Some(file) = thread.copy_descriptor(transfer.descriptor) else { return Ok(Handled::Continues) };
         let Ok(metadata) = file.metadata() else { return Ok(Handled::Continues) };
         if let Some(answered) = self.sources.read(thread, transfer, &file, &metadata, &self.clock)? {
@@ -105,7 +105,7 @@ impl Program {
             Ok(metadata) if metadata.is_file() => {
                 writes::copy_into(thread, &file, &metadata, &self.follower, runner!(self))
             }
-            // A look at a thread that seems to compute would cut this call short.
+            // Interrupting the thread to check for a busy loop would cut this syscall short.
             _ => runner!(self).execute(thread).map(|_| Handled::Continues),
         }
     }
@@ -123,7 +123,7 @@ impl Program {
             let trapped =
                 instructions.trap(thread.memory(), Address(start), &(offset..offset.saturating_add(length)));
             trapped.map_err(|error| {
-                Handled::Unsupported(format!("RDRAND in code that cannot be changed ({error})"))
+                Handled::Unsupported(format!("RDRAND in code that cannot be patched ({error})"))
             })?;
         }
         Ok(Handled::Continues)

@@ -1,6 +1,7 @@
-//! The beginning and the end of threads and processes.
+//! Thread and process creation and exit.
 //!
-//! The kernel keeps a traced thread until the tracer has waited for it, and reports the first thread of a process last.
+//! A traced thread remains a zombie until the tracer reaps it, and the kernel reports a thread group leader's exit
+//! last.
 
 use libc::pid_t;
 
@@ -15,7 +16,7 @@ use crate::{Cutoff, End, THREADS_MAX};
 use super::{Ending, Program};
 
 impl Program {
-    /// Handles a stop that is not the one before a system call.
+    /// Handles any ptrace stop other than a syscall entry.
     pub(super) fn handle_stop(&mut self, thread: &mut Thread, stop: Stop) -> Handled {
         match stop {
             Stop::NewThread(id) | Stop::NewProcess(id) => {
@@ -33,7 +34,7 @@ impl Program {
             }
             Stop::Executed => self.begin_program(thread),
             Stop::Vanished => self.find_executing(thread),
-            Stop::Call => unreachable!("the stop before a call is decoded and counted"),
+            Stop::Call => unreachable!("syscall-entry stops are handled separately"),
             Stop::Boundary | Stop::Interrupted | Stop::Passing => Handled::Continues,
             Stop::Suspended => Handled::Unsupported("job control (a signal has stopped a process)".into()),
             Stop::Signal(libc::SIGSEGV) if self.clock.read_counter(thread) => Handled::Continues,
@@ -53,7 +54,7 @@ impl Program {
         }
     }
 
-    /// Adds a thread that has just been created, in a known process or in a new one.
+    /// Registers a newly created thread, in either an existing or a new process.
     fn begin_thread(&mut self, parent: &Thread, id: pid_t) {
         ptrace::wait(id);
         let thread = self.processes.adopt(id);
@@ -64,11 +65,11 @@ impl Program {
         self.record.note_new_thread(self.scheduler.threads().len());
     }
 
-    /// Prepares a program that a process has just loaded. If that fails, the whole program ends.
+    /// Sets up a process after `execve`. If that fails, the whole program is killed.
     fn begin_program(&mut self, thread: &mut Thread) -> Handled {
         // The kernel has removed the breakpoints.
         thread.spin = Spin::default();
-        // The other threads of the process are gone.
+        // `execve` has killed the process's other threads.
         self.scheduler.retain(|other| other.process != thread.process);
         self.timers.forget_posix(thread.process);
         self.waits.forget(thread.process);
@@ -79,7 +80,7 @@ impl Program {
         }
     }
 
-    /// Finds the thread that has executed a program, and so has the number of its process now.
+    /// Finds a non-leader thread after its `execve`, which changed its thread ID to the process ID.
     fn find_executing(&mut self, thread: &mut Thread) -> Handled {
         let Some(own_id) = self.processes.own_id(thread.process).filter(|_| !thread.is_first()) else {
             return Handled::Ends;
@@ -93,17 +94,17 @@ impl Program {
         Handled::Becomes(State::Stopped(ptrace::wait(thread.id)))
     }
 
-    /// Handles a call that ends only its thread.
+    /// Handles `exit`, which terminates only the calling thread.
     pub(super) fn exit_thread(&self, thread: &Thread) -> Handled {
         if !thread.is_first() || !self.scheduler.has_thread_of(thread.process) {
             return Handled::Continues;
         }
-        // The first thread of a process stays until all others have ended.
+        // A thread group leader remains a zombie until all other threads have exited.
         ptrace::resume(thread.id, 0);
         Handled::Stops(State::Ended)
     }
 
-    /// Handles a call that sends a signal, which may end processes.
+    /// Handles a syscall that sends a signal, which may kill processes.
     pub(super) fn send_signal(&mut self, sender: &mut Thread, signal: Signal) -> Handling {
         if signals::mark_receivers(&mut self.scheduler, &self.processes, sender, signal)
             && let Some(boot) = &self.boot
@@ -113,9 +114,9 @@ impl Program {
         if signal.number != libc::SIGKILL {
             return Ok(Handled::Continues);
         }
-        // This signal takes effect at once, also on stopped threads.
+        // `SIGKILL` takes effect immediately, even on stopped threads.
         runner!(self).execute(sender)?;
-        // If the whole program ends, the sender must be waited for like all others.
+        // If the whole program dies, the sender must be reaped along with the other threads.
         self.scheduler.add(sender.with(State::Ended));
         self.end_killed(sender.process);
         if self.ending.is_some() {
@@ -125,7 +126,7 @@ impl Program {
         Ok(Handled::Continues)
     }
 
-    /// Looks for the signals that other programs of the machine may have sent since the last look.
+    /// Checks for signals that other programs on the machine may have sent since the last check.
     pub(super) fn receive_signals(&mut self) {
         let sent = self.boot.as_ref().map_or(0, |boot| boot.signals());
         if std::mem::replace(&mut self.signals_seen, sent) != sent && self.ending.is_none() {
@@ -134,7 +135,7 @@ impl Program {
         }
     }
 
-    /// Notes the end of the processes that `SIGKILL` has reached, except for one.
+    /// Cleans up all processes killed by `SIGKILL`, other than `except`.
     fn end_killed(&mut self, except: pid_t) {
         let is_killed = |thread: &&Thread| thread.process != except && thread.is_dying();
         loop {
@@ -145,18 +146,18 @@ impl Program {
         }
     }
 
-    /// Notes the end of a thread, and of its process if it was the last one.
+    /// Records a thread's exit, and its process's exit if it was the last thread.
     fn end_thread(&mut self, thread: &Thread, end: End) {
         let is_left =
             |other: &Thread| other.process == thread.process && !matches!(other.state, State::Ended);
         if thread.is_first() || !self.scheduler.threads().any(is_left) {
             return self.end_process(thread.process, end);
         }
-        // The kernel has cleared a word in memory, for those that wait for the end of the thread.
+        // The kernel has cleared the `clear_child_tid` word that joining threads wait on.
         futex::wake_joining(&mut self.scheduler);
     }
 
-    /// Ends a process whose thread is about to end it.
+    /// Resumes a thread that is about to terminate its whole process, and cleans up that process.
     pub(super) fn end_with_process(&mut self, thread: &Thread, end: End) -> Handled {
         ptrace::resume(thread.id, 0);
         self.scheduler.add(thread.with(State::Ended));
@@ -164,11 +165,11 @@ impl Program {
         Handled::Ends
     }
 
-    /// Notes the end of a process, whose threads are all gone or going.
+    /// Records the exit of a process whose threads have all exited or are exiting.
     fn end_process(&mut self, process: pid_t, end: End) {
         let may_pass_on = self.may_go_to_background && end == End::Exited(0);
         if process == self.processes.first() && !(may_pass_on && self.processes.pass_on()) {
-            // Writes through mappings reach the limit without a call.
+            // Writes through `mmap` can reach the disk quota without a syscall.
             let cutoff = (end != End::Exited(0) && self.follower.is_at_limit()).then_some(Cutoff::Disk);
             return self.finish(Ending { cutoff, ..end.into() });
         }
@@ -183,14 +184,14 @@ impl Program {
         self.end_killed(process);
     }
 
-    /// Ends the program while a thread has its turn.
+    /// Terminates the program in the middle of a thread's time slice.
     pub(super) fn give_up(&mut self, thread: &Thread, ending: Ending) {
-        // Like all others, it must be waited for.
+        // The running thread must be reaped too.
         self.scheduler.add(thread.with(State::Ended));
         self.finish(ending);
     }
 
-    /// Ends the whole program.
+    /// Records the exit reason and terminates the whole program.
     fn finish(&mut self, ending: Ending) {
         assert!(self.ending.is_none(), "a program ends once, and no thread runs afterwards");
         self.streams.collect();
@@ -198,10 +199,10 @@ impl Program {
         self.kill();
     }
 
-    /// Ends the program, if it still runs, and waits until all of its threads are gone.
+    /// Kills the program if it is still running, and reaps all its threads.
     pub(super) fn kill(&mut self) {
         for process in self.processes.take_all() {
-            // Without a thread that is traced, the number may be that of another process by now.
+            // If no traced thread remains, the PID may have been reused.
             if self.scheduler.has_thread_of(process) {
                 self.follower.note_kill(process);
                 ptrace::send_signal(process, libc::SIGKILL);

@@ -1,13 +1,14 @@
-//! A program in simulated time: its parts, and the interface to them.
+//! The public interface to a program that runs in simulated time.
 //!
-//! Each part owns its state, and none knows the [`Program`]. Four files join them:
+//! Each subsystem owns its state and does not depend on [`Program`]. Four modules connect them:
 //!
-//! - [`turns`] gives threads their turns until all wait.
-//! - [`dispatch`] hands each system call to the parts that it concerns.
-//! - [`lifetime`] lets all parts know when a thread or a process begins or ends.
-//! - [`saved`] copies them into a snapshot and back.
+//! - [`turns`] schedules threads until all are blocked.
+//! - [`dispatch`] routes each system call to the relevant subsystems.
+//! - [`lifetime`] notifies the subsystems when a thread or process starts or exits.
+//! - [`saved`] saves the subsystems to a snapshot and restores them.
 
-/// Lends the parts of a program that let a thread run. Unlike a method, a macro leaves the other parts free to be borrowed.
+/// Borrows the program's fields that are needed to run a thread. Unlike a method, a macro leaves the other fields
+/// borrowable.
 macro_rules! runner {
     ($program:ident) => {
         &mut $crate::linux::threads::runner::Runner::new(
@@ -20,7 +21,7 @@ macro_rules! runner {
     };
 }
 
-/// Lends the parts of a program that attempt a call which may block.
+/// Borrows the program's fields that are needed to attempt a blocking syscall.
 macro_rules! attempts {
     ($program:ident) => {
         &mut $crate::linux::threads::blocking::Attempts::new(
@@ -71,14 +72,15 @@ use super::time::timers::Timers;
 use super::tracing::status::Status;
 use super::tracing::{processor, ptrace};
 
-/// A program in simulated time, with its threads and children. It ends when this value is dropped.
+/// A program that runs in simulated time, including its threads and child processes. Dropping this value kills it.
 #[derive(Debug)]
 pub struct Program {
     machine: Option<SealedMachine>,
-    /// The boot of that machine, and the number of its signals that the program has looked for.
+    /// The machine boot during which the program was started.
     boot: Option<Arc<Boot>>,
+    /// The boot's signal count when the program last checked for signals from other programs.
     signals_seen: u64,
-    /// True if the program outlives its first process when that succeeds.
+    /// True if the program may daemonize, that is, keep running after its main process exits successfully.
     may_go_to_background: bool,
     output_bytes_max: u64,
     processes: Processes,
@@ -90,33 +92,33 @@ pub struct Program {
     streams: Streams,
     readiness: Readiness,
     follower: DiskFollower,
-    /// `None` unless the program is a part of a node.
+    /// The attachment to the simulated network, or `None` if the program does not belong to a node.
     membership: Option<Membership>,
-    /// `None` unless the program allows stalls.
+    /// Injects thread stalls. `None` unless stalls are enabled.
     staller: Option<Staller>,
     stalls_anywhere: bool,
     waits: WaitReporter,
-    /// `None` unless the program reports them.
+    /// Detects crash points. `None` unless crash point reporting is enabled.
     rare_calls: Option<RareCalls>,
     record: CallRecord,
     reads: HostReads,
-    /// The loops in which threads wait, in the order of their times. `None` if the run cannot begin again for a new one.
+    /// The known spin loops, sorted by start time. `None` if the run cannot be restarted when a new loop is found.
     expected_loops: Option<Vec<WaitingLoop>>,
-    /// The first one, if there was any.
+    /// The first nondeterministic preemption, if any.
     preemption: Option<Preemption>,
-    /// The last call that has failed because Squall does not offer it.
+    /// The most recent syscall that failed because Squall does not provide it.
     absent_call: Option<&'static str>,
-    /// `None` while the program runs.
+    /// How the program terminated, or `None` while it is running.
     ending: Option<Ending>,
-    /// Only the thread that has started a program can conduct it.
+    /// Makes the type `!Send`, because only the thread that launched a program can trace it.
     thread: PhantomData<*const ()>,
 }
 
-/// The way in which a program has ended.
+/// How a program terminated, including why the tracer killed it, if it did.
 #[derive(Debug)]
 struct Ending {
     end: End,
-    /// The thing that the program has used and the tracer cannot simulate.
+    /// The feature that the program used but the tracer cannot simulate.
     unsupported: Option<String>,
     cutoff: Option<Cutoff>,
 }
@@ -129,33 +131,35 @@ impl From<End> for Ending {
 
 impl From<Cutoff> for Ending {
     fn from(cutoff: Cutoff) -> Self {
-        Self { cutoff: Some(cutoff), ..End::Stuck("Squall has ended it".into()).into() }
+        Self { cutoff: Some(cutoff), ..End::Stuck("Squall killed it".into()).into() }
     }
 }
 
-// A release offered these, so they do not depend on the fields.
+// These impls are part of the released API, so they must not depend on the field types.
 impl std::panic::UnwindSafe for Program {}
 impl std::panic::RefUnwindSafe for Program {}
 
 impl Program {
-    /// Starts a program, which runs only in [`run`](Self::run).
+    /// Launches a program. It stays stopped except during calls to [`run`](Self::run).
     ///
-    /// The programs of a thread share a CPU with it, and the thread stays there.
+    /// The calling thread is permanently pinned to one CPU, which it shares with all programs that it launches.
     ///
-    /// `seed` decides its random numbers, and `now_ns` is the simulated time since the start of the run, in nanoseconds.
+    /// `seed` determines the program's random numbers. `now_ns` is the simulated time since the start of the run, in
+    /// nanoseconds.
     ///
     /// # Errors
     ///
-    /// The reason why the program does not start.
+    /// If the program cannot be started.
     pub fn launch(command: &Command, seed: u64, now_ns: u64) -> Result<Self, LaunchError> {
         Self::start(None, command, seed, now_ns)
     }
 
-    /// Starts a program like [`launch`](Self::launch), but on a sandbox. The directory of the command is a path there.
+    /// Like [`launch`](Self::launch), but runs the program in a sandbox. The working directory is a path inside the
+    /// sandbox.
     ///
     /// # Errors
     ///
-    /// The reason why the program does not start.
+    /// If the program cannot be started.
     #[doc(hidden)]
     pub fn launch_on(
         machine: &SealedMachine,
@@ -216,7 +220,7 @@ impl Program {
             users.log_in(&thread, &command.account);
         }
         let refusal = thread.copy_descriptor(0).is_none().then(std::io::Error::last_os_error);
-        // From here on, dropping the program ends the thread.
+        // From here on, dropping the program kills the thread.
         program.scheduler.add(thread);
         if let Some(error) = refusal {
             return Err(LaunchError::Untraceable(format!("it does not allow pidfd_getfd: {error}")));
@@ -226,88 +230,91 @@ impl Program {
         Ok(program)
     }
 
-    /// Returns the simulated time at which the program continues without new input, in nanoseconds since the start of the run.
-    /// `None` if it waits for input only, or has ended.
+    /// Returns the simulated time at which the program next wakes without new input, in nanoseconds since the start of
+    /// the run. Returns `None` if it is waiting only for input or has terminated.
     pub fn next_deadline_ns(&self) -> Option<u64> {
         if self.ending.is_some() {
             return None;
         }
         let own_ns = self.clock.stopped_ns();
         let first_ns = self.scheduler.next_deadline_ns(own_ns).min(self.timers.next_deadline_ns());
-        // A program whose own time is ahead must not run before the others have come there.
+        // A program whose clock is ahead must wait for the simulation to catch up.
         let first_ns = if self.clock.is_ahead(own_ns) { first_ns.max(own_ns) } else { first_ns };
         (first_ns != u64::MAX).then_some(first_ns)
     }
 
-    /// Returns the way in which the program ended; `None` while it runs.
+    /// Returns how the program terminated, or `None` while it is running.
     pub fn end(&self) -> Option<&End> {
         self.ending.as_ref().map(|ending| &ending.end)
     }
 
-    /// Returns what the program has used that the tracer cannot simulate, such as `the system call ptrace`. The program was
-    /// ended there, so its [end](Self::end) says nothing about its correctness.
+    /// Returns the unsupported feature that the program used, such as `the system call ptrace`. The program was killed
+    /// at that point, so its [exit reason](Self::end) says nothing about its correctness.
     pub fn unsupported(&self) -> Option<&str> {
         self.ending.as_ref()?.unsupported.as_deref()
     }
 
-    /// Returns true if the program was interrupted because it computed for too long. Its run may then not repeat.
+    /// Returns true if the program was preempted because it computed for too long. The run may then not be
+    /// reproducible.
     pub fn was_interrupted(&self) -> bool {
         self.preemption.is_some()
     }
 
-    /// Returns the first computation that was interrupted.
+    /// Returns the first nondeterministic preemption, if any.
     #[doc(hidden)]
     pub fn preemption(&self) -> Option<&Preemption> {
         self.preemption.as_ref()
     }
 
-    /// Returns the reason why the program was ended although it has done nothing wrong.
+    /// Returns why the tracer killed the program, if the program itself had not failed.
     #[doc(hidden)]
     pub fn cutoff(&self) -> Option<&Cutoff> {
         self.ending.as_ref()?.cutoff.as_ref()
     }
 
-    /// Returns the name of a system call that the program has missed, such as `io_uring_setup`.
+    /// Returns the name of an unavailable system call that the program tried to use, such as `io_uring_setup`.
     #[doc(hidden)]
     pub fn absent_call(&self) -> Option<&'static str> {
         self.absent_call
     }
 
-    /// Returns the files that the program has read or executed, by the paths that it sees.
+    /// Returns the paths, as seen by the program, of the files that it has read or executed.
     #[doc(hidden)]
     pub fn files_read(&self) -> &[PathBuf] {
         self.reads.paths()
     }
 
-    /// Lets threads pause in these loops. A thread that waits in another one ends the program with [`Cutoff::Loop`].
+    /// Registers known spin loops, in which threads will yield. Spinning in any other loop terminates the program with
+    /// [`Cutoff::Loop`].
     #[doc(hidden)]
     pub fn expect_loops(&mut self, loops: &[WaitingLoop]) {
         self.expected_loops.insert(loops.to_vec()).sort_by_key(|one| one.from_ns);
     }
 
-    /// Sets the bytes that the program may write to its standard streams.
+    /// Limits the total number of bytes that the program may write to stdout and stderr.
     #[doc(hidden)]
     pub fn limit_output(&mut self, bytes: u64) {
         self.output_bytes_max = bytes;
     }
 
-    /// Sets whether the program goes on in the oldest of its other processes when the first one exits with 0, as a daemon does.
+    /// Sets whether the program may daemonize. If so, when the main process exits with code 0, the oldest remaining
+    /// process takes its place.
     #[doc(hidden)]
     pub fn allow_background(&mut self, is_allowed: bool) {
         self.may_go_to_background = is_allowed;
     }
 
-    /// Adds bytes to the program's standard input. It reads them when it runs.
+    /// Queues bytes for the program's stdin, to be read when it next runs.
     pub fn write_input(&mut self, bytes: &[u8]) {
         self.streams.write_input(bytes);
     }
 
-    /// Returns what the program has written to its standard output since the last call.
+    /// Drains the program's buffered stdout.
     pub fn take_output(&mut self) -> Vec<u8> {
         self.streams.take_output()
     }
 
-    /// Returns what the program has written to its standard error since the last call.
+    /// Drains the program's buffered stderr.
     pub fn take_errors(&mut self) -> Vec<u8> {
         self.streams.take_errors()
     }
@@ -317,7 +324,7 @@ impl Program {
         self.clock.set_wall_offset_ns(offset_ns);
     }
 
-    /// Sends a signal to the first process of the program, which notices it when it runs.
+    /// Sends a signal to the program's main process. The signal is delivered when the program next runs.
     #[doc(hidden)]
     pub fn signal(&mut self, signal: i32) {
         if self.ending.is_none() {
@@ -326,73 +333,76 @@ impl Program {
         }
     }
 
-    /// Returns a digest of the system calls at which the program was stopped. Equal runs have equal ones.
+    /// Returns a digest of the trapped system calls. Identical runs have identical digests.
     pub fn digest(&self) -> u64 {
         self.record.digest()
     }
 
-    /// Returns the number of turns that threads of the program have had. Without a new one, it has done nothing.
+    /// Returns the number of time slices that the program's threads have run. If it is unchanged, the program has been
+    /// idle.
     pub fn turns(&self) -> u64 {
         self.progress.turns()
     }
 
-    /// Returns the number of system calls at which the program was stopped.
+    /// Returns the number of system calls trapped so far.
     pub fn stops(&self) -> u64 {
         self.record.stops()
     }
 
-    /// Logs all system calls from now on, also those at which the program does not stop otherwise.
+    /// Starts logging all system calls, including those that are not normally trapped.
     #[doc(hidden)]
     pub fn log_calls(&mut self) {
         self.record.begin_log();
     }
 
-    /// Returns a line for each system call that has returned since the last call.
+    /// Drains the syscall log, which has one line per completed system call.
     #[doc(hidden)]
     pub fn take_logged_calls(&mut self) -> Vec<String> {
         self.record.take_lines()
     }
 
-    /// Lets the disk of the program's machine follow what it writes. Each sync then takes a time in this range.
+    /// Starts tracking the program's writes on its machine's simulated disk. Each fsync then takes a time sampled from
+    /// `sync_ns`.
     #[doc(hidden)]
     pub fn follow_disk(&mut self, sync_ns: RangeInclusive<u64>) {
         let machine = self.machine.clone().expect("only a sandbox has a disk");
         self.follower.follow(machine, sync_ns);
     }
 
-    /// Keeps copies of the files that the program syncs. Without this, a sync does nothing.
+    /// Keeps copies of the files that the program fsyncs. Without this, an fsync does nothing.
     pub fn watch_files(&mut self, files: SyncedFiles) {
         self.follower.keep_copies(files);
     }
 
-    /// Lets the threads of the program stall, as its seed and the [faults of its machine](SealedMachine::set_stalls) decide.
+    /// Enables thread stalls, which are determined by the program's seed and the [machine's
+    /// faults](SealedMachine::set_stalls).
     #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
         assert!(self.machine.is_some(), "only a sandbox has faults");
         self.staller = Some(Staller::new(self.sources.seed(), self.stalls_anywhere));
     }
 
-    /// Lets the [waits](SealedMachine::take_waits) of the program's machine have every stall and sync, with its stack.
+    /// Reports every stall and fsync, with a stack trace, in the machine's [waits](SealedMachine::take_waits).
     #[doc(hidden)]
     pub fn describe_spans(&mut self) {
         self.waits.describe_all();
     }
 
-    /// Reports the [rare calls](SealedMachine::take_rare_calls) of the program to its machine. If it `halts`, all its threads stand
-    /// still for a step of the simulation before and after each.
+    /// Starts reporting the program's [crash points](SealedMachine::take_rare_calls) to its machine. If `halts` is
+    /// true, all threads pause for one simulation step before and after each crash point.
     #[doc(hidden)]
     pub fn report_rare_calls(&mut self, halts: bool) {
         assert!(self.machine.is_some(), "only a sandbox has a disk");
         self.rare_calls.get_or_insert_default().halts = halts;
     }
 
-    /// Reports no further rare calls.
+    /// Stops reporting crash points.
     #[doc(hidden)]
     pub fn ignore_rare_calls(&mut self) {
         self.rare_calls = None;
     }
 
-    /// Lets a key change the program's further random numbers, stalls and lengths of syncs.
+    /// Mixes `key` into the seed, which changes all future random numbers, stalls and fsync latencies.
     #[doc(hidden)]
     pub fn reseed(&mut self, key: u64) {
         let seed = mix(self.sources.seed() ^ key);
@@ -400,7 +410,7 @@ impl Program {
         self.staller.iter_mut().for_each(|staller| staller.reseed(seed));
     }
 
-    /// Sets whether the stalls that are drawn are left out. That changes no other decision.
+    /// Sets whether sampled stalls are skipped. Skipping does not affect any other random decision.
     #[doc(hidden)]
     pub fn skip_stalls(&mut self, skips: bool) {
         if let Some(staller) = &mut self.staller {
@@ -408,27 +418,28 @@ impl Program {
         }
     }
 
-    /// Makes the program a part of a node. Its connections to other nodes end at the port `relay`, where the caller listens.
+    /// Attaches the program to a node. Its connections to other nodes are redirected to port `relay`, on which the
+    /// caller listens.
     #[doc(hidden)]
     pub fn join_network(&mut self, routes: &Routes, node: u32, relay: u16) {
         self.membership = Some(Membership::new(routes, node, Uplink::Relay(relay), self.take_traffic()));
     }
 
-    /// Makes the program, which has started [in the network](NetworkCard::enter) of a card, a part of the node that has that
-    /// network to itself. The routes are those of this network.
+    /// Attaches the program to a node that has its own network namespace. The program must have been started [inside
+    /// that namespace](NetworkCard::enter), and `routes` must belong to it.
     #[doc(hidden)]
     pub fn join_own_network(&mut self, routes: &Routes, node: u32, card: &NetworkCard) {
         self.membership =
             Some(Membership::new(routes, node, Uplink::Card(card.clone()), self.take_traffic()));
     }
 
-    /// Returns the traffic to other nodes since the last call. Connections are in the order in which the relay gets them.
+    /// Drains the outgoing traffic to other nodes. Connections are listed in the order in which they reach the relay.
     #[doc(hidden)]
     pub fn take_traffic(&mut self) -> Vec<Traffic> {
         self.membership.as_mut().map(Membership::take_traffic).unwrap_or_default()
     }
 
-    /// Leads the connections that the program makes to one of `ports` to the port `to`, where the caller listens.
+    /// Redirects the program's connections from any of `ports` to port `to`, on which the caller listens.
     pub fn redirect_connections(&mut self, ports: Vec<u16>, to: u16) {
         let routes = Routes::default();
         for port in ports {
@@ -437,8 +448,8 @@ impl Program {
         self.join_network(&routes, 0, to);
     }
 
-    /// Returns the ports that the program wanted to reach by its redirected connections since the last call, in the order in which
-    /// the listener gets the connections.
+    /// Drains the redirected connections and returns their original destination ports, in the order in which they reach
+    /// the listener.
     pub fn take_connections(&mut self) -> Vec<u16> {
         let port = |traffic| match traffic {
             Traffic::Connection { to, .. } => Some(to.port()),
@@ -447,8 +458,8 @@ impl Program {
         self.take_traffic().into_iter().filter_map(port).collect()
     }
 
-    /// Ends the simulation of the program, and leaves its processes stopped as they are, so that a debugger can attach to them.
-    /// Returns their numbers, that of the first process first. They end when the program and its machine are dropped.
+    /// Detaches from the program and leaves its processes stopped, so that a debugger can attach. Returns their PIDs,
+    /// main process first. The processes are killed when the program and its machine are dropped.
     #[doc(hidden)]
     pub fn give_to_debugger(&mut self) -> Vec<u32> {
         self.scheduler.detach_all();
@@ -459,7 +470,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // A namespace does not end before each of its traced threads was waited for, so a panic would turn into a hang.
+        // A PID namespace cannot exit until all its tracees are reaped, so a panic would otherwise become a hang.
         if let Some(id) = self.scheduler.abandon_turn().filter(|id| Status::read(*id).process().is_some()) {
             self.scheduler.add(self.processes.adopt(id));
         }

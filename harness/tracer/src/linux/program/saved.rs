@@ -1,4 +1,4 @@
-//! A program as the tracer knows it, in a snapshot.
+//! Saves and restores the tracer's own state for a program.
 
 use std::fs::File;
 use std::io;
@@ -18,7 +18,7 @@ use crate::linux::threads::thread::State;
 use crate::linux::time::clock::SavedClock;
 use crate::{Command, WaitingLoop};
 
-/// The parts of a [`Program`]. `D` stands for a descriptor.
+/// The saved tracer state of a [`Program`]. `D` represents a file descriptor.
 pub(crate) struct SavedProgram<D> {
     pub(crate) seat: Seat,
     pub(crate) clock: SavedClock,
@@ -43,13 +43,13 @@ pub(crate) struct SavedProgram<D> {
 }
 
 impl Program {
-    /// Finds the program in some equipment, if it can be saved at all.
+    /// Locates the program's machine, network interface and routes. Fails if the program cannot be snapshotted.
     pub(crate) fn seat_in(&self, Equipment { machines, cards, routes }: &Equipment) -> io::Result<Seat> {
         if self.ending.is_some() || self.scheduler.threads().any(|thread| thread.is_dying()) {
-            return refuse("just ended");
+            return refuse("just exited");
         }
         if self.preemption.is_some() {
-            return refuse("computed for so long that its run may not repeat");
+            return refuse("computed for so long that its run may not be reproducible");
         }
         let find = || {
             let (machine, (node, own_routes, card)) =
@@ -61,10 +61,10 @@ impl Program {
                 routes: routes.iter().position(|other| other.is(own_routes))?,
             })
         };
-        find().map_or_else(|| refuse("no machine and address of its own"), Ok)
+        find().map_or_else(|| refuse("no sandbox and IP address of its own"), Ok)
     }
 
-    /// Returns true if a thread is held up in its work, and does not wait for more.
+    /// Returns true if any thread is runnable or in an uninterruptible wait, rather than idle.
     pub(crate) fn is_at_work(&self) -> bool {
         self.scheduler.threads().any(|thread| {
             thread.can_run()
@@ -105,7 +105,7 @@ impl Program {
 }
 
 impl<D> SavedProgram<D> {
-    /// Starts a process in the place of the program, and stops it before its first instruction.
+    /// Launches a placeholder process to restore the program from, stopped before its first instruction.
     pub(crate) fn launch(
         &self,
         executable: &Path,

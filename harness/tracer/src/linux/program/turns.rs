@@ -1,4 +1,5 @@
-//! The loop of a program: it chooses a thread, lets it run from stop to stop until its turn is over, and ends when all threads wait.
+//! The scheduling loop: picks a thread, runs it from stop to stop until its time slice ends, and repeats until all
+//! threads are blocked.
 
 use crate::linux::SealedMachine;
 use crate::linux::calls::Call;
@@ -15,13 +16,14 @@ use crate::{Cutoff, End, Preemption, are_programs_interrupted};
 
 use super::{Ending, Program};
 
-/// The number of turns between two looks at the memory of the program. A look reads a file of `/proc` for each process.
+/// The number of time slices between memory usage checks. Each check reads one `/proc` file per process.
 const TURNS_PER_LOOK: u64 = 1_000;
 
 impl Program {
-    /// Lets the program run at this time until every thread waits, or the program's own time is too far ahead.
+    /// Runs the program until all its threads are blocked, or its clock gets too far ahead of `now_ns`.
     ///
-    /// `now_ns` is the simulated time since the start of the run. Time never goes back: an earlier one counts as the latest.
+    /// `now_ns` is the simulated time since the start of the run. Time never goes backward: an earlier value is clamped
+    /// to the latest one seen.
     pub fn run(&mut self, now_ns: u64) {
         self.clock.begin_run(now_ns);
         self.receive_signals();
@@ -30,7 +32,7 @@ impl Program {
         }
         let _descriptors = launch::keep_descriptors();
         let _ticking = Ticking::begin();
-        // A thread that goes on may ask for what has arrived without waiting.
+        // A resumed thread may poll for incoming data without blocking.
         self.progress.note_event();
         if let Some(membership) = &mut self.membership {
             membership.expect_packets();
@@ -55,8 +57,8 @@ impl Program {
         self.streams.collect_if_written(&mut self.progress);
     }
 
-    /// Returns the index of the thread whose turn it is: one that a signal wakes, the first that can go on, or the first whose
-    /// wait is over.
+    /// Returns the index of the next thread to run. In order of preference, this is a thread woken by a signal, the
+    /// first runnable thread, or the first thread whose wait has finished.
     fn next_thread(&mut self) -> Option<usize> {
         if let Some(index) = signals::wake_signalled(&mut self.scheduler, attempts!(self)) {
             return Some(index);
@@ -66,7 +68,7 @@ impl Program {
             return ready;
         }
         self.timers.fire(self.clock.conductor_ns(), &mut self.scheduler, &mut self.progress);
-        // An attempt that transfers a part wakes no thread, but may let the attempt of an earlier one succeed.
+        // A partial transfer wakes no thread, but may unblock a thread that was retried earlier.
         loop {
             self.streams.collect_if_written(&mut self.progress);
             if let Some(membership) = &mut self.membership {
@@ -102,7 +104,7 @@ impl Program {
         self.progress.note_event();
     }
 
-    /// Returns the end of a program that may have no further turn.
+    /// Returns the reason to terminate the program if it was interrupted or has exceeded a resource limit.
     fn reached_limit(&self) -> Option<Ending> {
         if are_programs_interrupted() {
             return Some(Cutoff::Interrupt.into());
@@ -114,7 +116,7 @@ impl Program {
         is_look_due.then(|| self.processes.excess())?.map(|reason| End::Stuck(reason).into())
     }
 
-    /// Lets a thread run until its turn is over. Returns the thread, unless it has ended.
+    /// Runs a thread for one time slice. Returns the thread, or `None` if it exited.
     fn take_turn(&mut self, mut thread: Thread) -> Option<Thread> {
         let mut handled = Handled::Becomes(std::mem::replace(&mut thread.state, State::Ready(0)));
         loop {
@@ -127,7 +129,7 @@ impl Program {
                 }
                 Handled::Becomes(State::Stopped(Stop::Call)) => self.arrive_at_call(&mut thread),
                 Handled::Becomes(State::Stopped(stop)) => self.handle_stop(&mut thread, stop),
-                Handled::Becomes(state) => unreachable!("a thread cannot go on from {state:?}"),
+                Handled::Becomes(state) => unreachable!("a thread cannot resume from {state:?}"),
                 Handled::Syncs(sync) => self.await_sync(&thread, sync),
                 Handled::Slept => self.take_out_of_kernel(&mut thread),
                 Handled::Stops(state) => {
@@ -158,7 +160,7 @@ impl Program {
         }
     }
 
-    /// Decodes the call before which a thread has stopped. The thread may lose its turn before that call is handled.
+    /// Decodes the syscall at a syscall-entry stop. The thread may be descheduled before the syscall is handled.
     fn arrive_at_call(&mut self, thread: &mut Thread) -> Handled {
         self.record.count_stop();
         thread.interruptions = 0;
@@ -185,7 +187,7 @@ impl Program {
         Handled::Becomes(State::AtCall)
     }
 
-    /// Lets a thread wait for the end of its sync.
+    /// Blocks a thread until its fsync completes.
     fn await_sync(&mut self, thread: &Thread, sync: PendingSync) -> Handled {
         let follows_stall =
             self.staller.as_mut().is_some_and(|staller| staller.note_sync(self.clock.now_ns(), sync.file));
@@ -196,7 +198,8 @@ impl Program {
         Event::Sync(sync).until(self.clock.after_ns(length_ns))
     }
 
-    /// Handles a thread that slept in the kernel and was interrupted. If the call can finish after all, nothing shows that.
+    /// Handles a thread that was interrupted while blocked in the kernel. If the syscall can complete after all, the
+    /// interruption leaves no trace.
     fn take_out_of_kernel(&mut self, thread: &mut Thread) -> Handled {
         thread.call = Call::read(thread.id);
         let attempts = attempts!(self);

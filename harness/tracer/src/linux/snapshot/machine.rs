@@ -1,4 +1,4 @@
-//! A machine without its programs: what the tracer knows of it, and what its kernel has.
+//! Saves and restores a machine's tracer state and kernel state, excluding its programs.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -19,11 +19,11 @@ use crate::linux::machine::saved::SavedMachine;
 
 pub(super) struct MachineImage {
     known: SavedMachine,
-    /// The path by which the tracer reached the machine's files.
+    /// The tracer's path to the machine's root when the snapshot was taken.
     pub(super) root: PathBuf,
     disk: Tree,
     stage: Tree,
-    /// A path on each device. The kernel gives the same mounts other numbers next time.
+    /// A sample path for each device number, because the same mounts get different numbers after a restore.
     devices: BTreeMap<u64, PathBuf>,
     segments: Vec<Segment>,
     pub(super) last_number: pid_t,
@@ -36,7 +36,7 @@ impl MachineImage {
         let (disk, stage) = machine.boot().file_systems();
         let newest = |device| known.times.newest_inode(device);
         let (disk, stage) = (Tree::save(&disk, newest, store)?, Tree::save(&stage, newest, store)?);
-        // An overlay shows its changed files on a device of their own.
+        // overlayfs reports a separate device number for modified files.
         let followed = disk.regular_files().filter_map(|path| path.strip_prefix(FOLLOWED).ok());
         let paths = known.times.examples().iter().cloned().chain(known.disk.places().in_overlays(followed));
         Ok(Self {
@@ -65,7 +65,7 @@ impl MachineImage {
         }
         devices
             .extend(self.devices.iter().filter_map(|(old, path)| Some((*old, device_at(&machine, path)?))));
-        machine.times().lock().expect("no panic while the times are in use").move_to(&devices);
+        machine.times().lock().expect("the file times lock is not poisoned").move_to(&devices);
         segments::restore(&self.segments, &machine, store)?;
         Ok(machine)
     }

@@ -1,16 +1,16 @@
-//! Snapshots: machines, their networks and their programs as plain data, from which any thread can make them again.
+//! Checkpoint and restore: saves machines, networks and programs as plain data that any thread can restore.
 //!
-//! A snapshot is no fork. A fork cannot give a child the memory of another process, so it could not copy a server with several.
-//! Plain data also needs no process and no file that could be left behind, and several threads can resume it at once.
+//! Snapshots do not use `fork`, which cannot give a child another process's memory and so cannot copy a multi-process
+//! server. Plain data also leaves no processes or files to leak, and several threads can restore it concurrently.
 //!
 //! | module | saves |
 //! |---|---|
-//! | [`processes`] | their family, memory, signals and threads |
-//! | [`descriptors`], [`sockets`] | everything that is open |
-//! | [`machine`] | the files ([`tree`]), System V's memory ([`segments`]) and the next of the [`numbers`] of processes |
-//! | [`sources`] | the files behind descriptors and mappings, also those without a name |
+//! | [`processes`] | the process tree, memory, signals and threads |
+//! | [`descriptors`], [`sockets`] | open files |
+//! | [`machine`] | file systems ([`tree`]), System V shared memory ([`segments`]) and the next PID ([`numbers`]) |
+//! | [`sources`] | the files that back descriptors and mappings, including unlinked ones |
 //!
-//! Taking a snapshot does not change the run. A state that is not known here is an error which names it.
+//! Taking a snapshot does not affect the run. Unsupported state causes an error that describes it.
 
 mod descriptors;
 mod kernel;
@@ -39,18 +39,18 @@ use self::store::Store;
 use crate::linux::program::saved::SavedProgram;
 use crate::linux::{NetworkCard, Program, Routes, SealedMachine};
 
-/// The machines and the networks of a run.
+/// A run's machines, network interfaces and routes.
 #[derive(Debug)]
 pub struct Equipment {
-    /// All machines, also those on which nothing runs.
+    /// All machines, including those with no running programs.
     pub machines: Vec<SealedMachine>,
-    /// The networks of the programs.
+    /// The network interfaces that the programs use.
     pub cards: Vec<NetworkCard>,
-    /// The routes in these networks.
+    /// The routing tables for the programs' networks.
     pub routes: Vec<Routes>,
 }
 
-/// The state of programs and their equipment at one moment.
+/// A point-in-time copy of programs, along with their machines and networks.
 pub struct Snapshot {
     machines: Vec<MachineImage>,
     cards: Vec<Ipv4Addr>,
@@ -61,7 +61,7 @@ pub struct Snapshot {
     store: Store,
 }
 
-/// The node of a program, and the indexes of its machine, card and routes in the equipment.
+/// Where a program runs: its node ID, and the indexes of its machine, network interface and routes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seat {
     pub(crate) node: u32,
@@ -70,29 +70,29 @@ pub(crate) struct Seat {
     pub(crate) routes: usize,
 }
 
-/// Turns the descriptors and the numbers of threads in the tracer's own state into those of a snapshot, or back.
+/// Maps the file descriptors and thread IDs in the tracer's state to or from their snapshot representation.
 pub(crate) struct Translation<'a, From, To> {
     pub(crate) descriptor: &'a dyn Fn(&From) -> io::Result<To>,
     pub(crate) thread: &'a dyn Fn(pid_t) -> pid_t,
 }
 
-/// Returns the error for a state that no snapshot can hold.
+/// Returns the error for program state that snapshots do not support.
 pub(crate) fn refuse<T>(what: impl std::fmt::Display) -> io::Result<T> {
     Err(io::Error::other(format!("a program has {what}")))
 }
 
 impl Snapshot {
-    /// Saves all programs of some equipment in at most so many bytes.
+    /// Takes a snapshot of the given machines and all their programs, using at most `bytes_max` bytes.
     ///
     /// # Errors
     ///
-    /// The state that cannot be saved. Much of that passes, so a later attempt may succeed.
+    /// If some state cannot be saved. Such state is often transient, so a later attempt may succeed.
     pub fn take(equipment: &Equipment, programs: &[&Program], bytes_max: u64) -> io::Result<Self> {
         // The cheap steps that often fail come first.
         let seats =
             programs.iter().map(|program| program.seat_in(equipment)).collect::<io::Result<Vec<_>>>()?;
         if !equipment.cards.iter().all(NetworkCard::is_idle) {
-            return refuse("packets under way");
+            return refuse("packets in flight");
         }
         let (mut store, mut nameless) = (Store::new(bytes_max)?, NamelessFiles::default());
         let collector = RefCell::new(descriptors::Collector::default());
@@ -126,21 +126,21 @@ impl Snapshot {
         })
     }
 
-    /// Returns the memory that the snapshot takes.
+    /// Returns the snapshot's memory usage in bytes.
     pub fn bytes(&self) -> u64 {
         self.store.bytes()
     }
 
-    /// Makes the equipment and the programs again on the current thread, in their old order.
+    /// Restores the machines, networks and programs on the current thread, in their original order.
     ///
     /// # Errors
     ///
-    /// The step that the operating system refused.
+    /// Returns the step that the operating system rejected.
     pub fn resume(&self) -> io::Result<(Equipment, Vec<Program>)> {
         crate::linux::isolate_network().map_err(io::Error::other)?;
         let cards = self.cards.iter().map(|address| NetworkCard::new(*address).map_err(io::Error::other));
         let cards = cards.collect::<io::Result<Vec<_>>>()?;
-        // A socket of Unix gets its name while the files of its machine are made.
+        // Create sockets first, because Unix sockets are bound while the machine's files are restored.
         let sockets = self.open_files.sockets.create(&cards)?;
         let mut files = self.nameless.begin();
         let mut machines = Vec::new();
@@ -178,7 +178,7 @@ impl Snapshot {
             numbers.set_last(image.last_number)?;
         }
 
-        // The files of `/proc` exist only now.
+        // Files in `/proc` can be opened only now that the processes exist.
         let opened = self.open_files.open(sockets, equipment, files)?;
         let mut programs = Vec::new();
         for ((program, family), (newborn, clock)) in self.programs.iter().zip(born) {

@@ -1,6 +1,7 @@
-//! Reads and sets the number that the last process of a machine has got, so that the next one gets a certain number.
+//! Reads and sets a sandbox's `ns_last_pid`, which controls the PID of the next process.
 //!
-//! Only a process on the machine can do that, and only with the rights of the tracer, which programs lack.
+//! This requires a process that is inside the PID namespace and has the tracer's privileges, which programs do not
+//! have.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -13,13 +14,13 @@ use super::kernel::{about, number};
 use crate::linux::SealedMachine;
 use crate::linux::machine::launch;
 
-/// The first of a few numbers for processes that only help. Machines seldom count so far, and every kernel allows them.
+/// The first of a few PIDs used for helper processes. Sandboxes rarely reach it, and it is valid on every kernel.
 pub(super) const SPARE: pid_t = 32_760;
 const FILE: &str = "/proc/sys/kernel/ns_last_pid";
-/// The request that sets nothing. Any other is a number.
+/// The request that only reads the last PID. Any other request is a PID to set.
 const READ: &str = "?";
 
-/// The process that does it, for as long as this value lives.
+/// A helper process that reads and writes `ns_last_pid` inside a sandbox. It exits when this value is dropped.
 pub(super) struct Numbers {
     helper: pid_t,
     line: UnixStream,
@@ -50,20 +51,20 @@ impl Numbers {
         let length = (&self.line).write_all(request.as_bytes()).and_then(|()| (&self.line).read(&mut answer));
         let last = length.and_then(|length| number(str::from_utf8(answer[..length].trim_ascii()).ok(), 10));
         let refusal =
-            "the kernel does not let Squall choose the numbers of processes (clone3 and ns_last_pid)";
+            "the kernel does not let Squall choose process IDs (clone3 and ns_last_pid)";
         last.map(|last| last as pid_t).map_err(|_| io::Error::other(refusal))
     }
 }
 
 impl Drop for Numbers {
     fn drop(&mut self) {
-        // The helper ends with its line.
+        // The helper exits when its socket closes.
         let _ = self.line.shutdown(std::net::Shutdown::Both);
         launch::wait_for_end(self.helper);
     }
 }
 
-/// Creates a process in a namespace, which answers requests until the line ends or one fails.
+/// Forks a process into the PID namespace to serve requests until the socket closes or a request fails.
 fn serve(namespace: c_int, file: c_int, line: c_int) -> ! {
     // SAFETY: these are system calls whose buffers have the given lengths. Nothing allocates memory or takes a lock.
     unsafe {
@@ -75,7 +76,7 @@ fn serve(namespace: c_int, file: c_int, line: c_int) -> ! {
         libc::dup2(line, 0);
         libc::dup2(file, 1);
         libc::syscall(libc::SYS_close_range, 2, c_int::MAX, 0);
-        // A process that chooses its number leaves the count as it is.
+        // Requesting an explicit PID leaves `ns_last_pid` unchanged.
         let own_number = SPARE;
         let arguments = [0, 0, 0, 0, libc::SIGCHLD as u64, 0, 0, 0, &raw const own_number as u64, 1];
         if libc::syscall(libc::SYS_clone3, arguments.as_ptr(), size_of_val(&arguments)) != 0 {

@@ -1,5 +1,5 @@
-//! Lets a stopped thread make system calls for the tracer. A few instructions in its time page work through a list of them, so
-//! that most need no stop. Afterwards the thread stands before a call, as threads do that wait.
+//! Injects system calls into a stopped tracee. A small stub in the time page executes them in batches, so most need no
+//! ptrace stop. Afterward, the tracee is stopped at syscall entry, like any waiting thread.
 
 use std::arch::global_asm;
 use std::io;
@@ -14,14 +14,14 @@ use crate::linux::time::page::{SPARE_CODE, SPARE_DATA};
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace::{self, Stop};
 
-/// The room for the instructions. The list follows them.
+/// The space reserved for the stub's code. The syscall list follows it.
 const CODE_BYTES: usize = 64;
 const LIST: u64 = SPARE_CODE.start + CODE_BYTES as u64;
-/// The most calls in the list, without the one that ends it.
+/// The maximum number of syscalls per batch, excluding the terminating one.
 const CALLS_MAX: usize = (SPARE_CODE.end - LIST) as usize / size_of::<Entry>() - 1;
 const DATA_BYTES_MAX: usize = (SPARE_DATA.end - SPARE_DATA.start) as usize;
 
-/// The number of a call, which its result replaces, and its arguments.
+/// A syscall number and its six arguments. The stub overwrites the number with the result.
 type Entry = [u64; 7];
 
 global_asm!(
@@ -45,13 +45,13 @@ unsafe extern "C" {
     safe static squall_tracer_calls: [u8; CODE_BYTES];
 }
 
-/// A thread that makes calls. It loses its registers and blocks all signals. The threads of a program share the list, so the calls
-/// of one must be [made](Self::flush) before those of another.
+/// A thread that executes injected syscalls. Its registers are clobbered and all signals are blocked. A program's
+/// threads share one batch buffer, so [flush](Self::flush) one thread before using another.
 pub(super) struct Remote {
     pub(super) id: pid_t,
     calls: Vec<Entry>,
     data: Vec<u8>,
-    /// The thread that a call has created.
+    /// The thread created by an injected syscall, if any.
     pub(super) born: Option<pid_t>,
 }
 
@@ -61,7 +61,7 @@ impl Remote {
         Self { id, calls: Vec::new(), data: Vec::new(), born: None }
     }
 
-    /// Returns the address at which the next call finds these bytes.
+    /// Stages `bytes` for the next syscall and returns their address in the tracee.
     pub(super) fn place(&mut self, bytes: &[u8]) -> u64 {
         let at = self.data.len();
         self.data.extend(bytes);
@@ -83,7 +83,7 @@ impl Remote {
         self.calls.push(entry);
     }
 
-    /// Adds a call to the list. The error may be that of an earlier one.
+    /// Queues a syscall. This may flush the batch, so an error can come from an earlier syscall.
     pub(super) fn queue(&mut self, number: c_long, arguments: &[u64]) -> io::Result<()> {
         self.push(number, arguments);
         if self.calls.len() == CALLS_MAX || self.data.len() > DATA_BYTES_MAX / 2 {
@@ -92,13 +92,14 @@ impl Remote {
         Ok(())
     }
 
-    /// Makes a call now, and returns its result.
+    /// Executes a syscall immediately, after any queued ones, and returns its result.
     pub(super) fn call(&mut self, number: c_long, arguments: &[u64]) -> io::Result<u64> {
         self.push(number, arguments);
         self.flush()
     }
 
-    /// Makes a call that writes to the address which `arguments` gets, and returns what it has written.
+    /// Executes a syscall with an output buffer and returns the buffer's contents. `arguments` receives the buffer's
+    /// address.
     pub(super) fn ask<const WORDS: usize, const COUNT: usize>(
         &mut self,
         number: c_long,
@@ -109,13 +110,13 @@ impl Remote {
         Ok(Memory::of(self.id).read_words(Address(place))?)
     }
 
-    /// Makes a call that does not return to the list: it executes a program, or ends the process.
+    /// Executes a syscall that does not return, such as `execve` or `exit_group`.
     pub(super) fn leave(mut self, number: c_long, arguments: &[u64]) -> io::Result<Stop> {
         self.push(number, arguments);
         self.run()
     }
 
-    /// Makes the calls of the list. Returns the result of the last one, or the first error.
+    /// Executes the queued syscalls. Returns the last result, or the first error.
     pub(super) fn flush(&mut self) -> io::Result<u64> {
         let numbers: Vec<u64> = self.calls.iter().map(|[number, ..]| *number).collect();
         match self.run()? {
@@ -137,7 +138,7 @@ impl Remote {
         self.push(libc::SYS_sched_yield, &[]);
         let (calls, data) = (std::mem::take(&mut self.calls), std::mem::take(&mut self.data));
         if data.len() > DATA_BYTES_MAX {
-            return super::refuse("a path of thousands of bytes");
+            return super::refuse("a path that is too long");
         }
         let memory = Memory::of(self.id);
         memory.write(Address(SPARE_DATA.start), &data)?;

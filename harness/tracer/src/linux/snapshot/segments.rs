@@ -1,4 +1,5 @@
-//! The shared memory of System V on a machine. It outlives its processes: PostgreSQL learns from it whether an old server still runs.
+//! Saves and restores a machine's System V shared memory. Segments outlive their processes, and PostgreSQL uses them to
+//! detect whether an old server is still running.
 
 use std::fs::File;
 use std::io;
@@ -11,9 +12,9 @@ use super::refuse;
 use super::store::{Content, Store};
 use crate::linux::SealedMachine;
 
-/// The most segments that are made and removed until one has its old id.
+/// The maximum number of segments to create and remove while trying to obtain the original segment ID.
 const ATTEMPTS_MAX: usize = 10_000;
-/// The bits of a mode that are permissions. Another says that the segment is removed.
+/// The permission bits of a segment's mode. A higher bit marks the segment as removed.
 const PERMISSIONS: u64 = 0o777;
 
 pub(super) struct Segment {
@@ -26,7 +27,7 @@ pub(super) struct Segment {
 
 pub(super) fn save(machine: &SealedMachine, store: &mut Store) -> io::Result<Vec<Segment>> {
     on_machine(machine, || {
-        for (table, what) in [("sem", "semaphores of System V"), ("msg", "message queues of System V")] {
+        for (table, what) in [("sem", "System V semaphores"), ("msg", "System V message queues")] {
             if read_text(format!("/proc/sysvipc/{table}"))?.lines().count() > 1 {
                 return refuse(what);
             }
@@ -38,7 +39,7 @@ pub(super) fn save(machine: &SealedMachine, store: &mut Store) -> io::Result<Vec
             let id = number(words.next(), 10)? as c_int;
             let (mode, length) = (number(words.next(), 8)?, number(words.next(), 10)?);
             if mode > PERMISSIONS {
-                return refuse("shared memory of System V that is removed or locked");
+                return refuse("System V shared memory that is removed or locked");
             }
             let read = |_, room: &mut [u8]| attached(id, room.len(), |bytes| room.copy_from_slice(bytes));
             let content = store.keep(std::iter::once(0..length), read)?;
@@ -59,7 +60,7 @@ pub(super) fn restore(segments: &[Segment], machine: &SealedMachine, store: &Sto
 impl Segment {
     fn restore(&self, store: &Store) -> io::Result<()> {
         for _ in 0..ATTEMPTS_MAX {
-            // SAFETY: the call has no pointers.
+            // SAFETY: the call takes no pointers.
             let id = checked("shmget", unsafe {
                 libc::shmget(self.key, self.length, self.mode | libc::IPC_CREAT)
             })?;
@@ -68,14 +69,14 @@ impl Segment {
                     |_, bytes: &[u8]| attached(self.id, self.length, |room| room.copy_from_slice(bytes));
                 return store.give(&self.content, write);
             }
-            // SAFETY: this command needs no structure.
+            // SAFETY: `IPC_RMID` ignores the buffer argument.
             unsafe { libc::shmctl(id as c_int, libc::IPC_RMID, std::ptr::null_mut()) };
         }
-        refuse("shared memory of System V whose id does not come again")
+        refuse("System V shared memory whose ID cannot be restored")
     }
 }
 
-/// Calls a function with the bytes of a segment that has this length.
+/// Attaches a segment of `length` bytes and passes its memory to `act`.
 fn attached(id: c_int, length: usize, act: impl FnOnce(&mut [u8])) -> io::Result<()> {
     // SAFETY: the kernel chooses the address, the segment has this length, and all its processes are stopped.
     unsafe {
@@ -90,7 +91,7 @@ fn attached(id: c_int, length: usize, act: impl FnOnce(&mut [u8])) -> io::Result
 fn on_machine<T: Send>(machine: &SealedMachine, act: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     let namespace = File::open(machine.boot().about("ns/ipc"))?;
     apart(|| {
-        // SAFETY: the call has no pointers.
+        // SAFETY: the call takes no pointers.
         checked("setns", unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWIPC) })?;
         act()
     })

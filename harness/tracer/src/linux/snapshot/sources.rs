@@ -1,5 +1,5 @@
-//! The files behind descriptors and mappings. Most are found again by their paths. A snapshot keeps the others here: files that
-//! were removed, those of `memfd_create`, and anonymous memory that processes share.
+//! The files that back descriptors and mappings. Most are reopened by path on restore. The rest are stored in the
+//! snapshot: deleted files, `memfd_create` files and shared anonymous memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};
@@ -24,13 +24,13 @@ pub(super) fn id_of(file: &Metadata) -> FileId {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// A path on the machine, without symbolic links.
+    /// A canonical path inside the sandbox.
     Named(PathBuf),
     Nameless(FileId),
 }
 
 impl Source {
-    /// Returns the source for a path that `/proc` shows.
+    /// Classifies a path reported by `/proc` as a named or a deleted file.
     pub(super) fn new(path: &Path, id: FileId) -> Self {
         let is_removed = path.as_os_str().as_encoded_bytes().ends_with(b" (deleted)");
         if is_removed { Self::Nameless(id) } else { Self::Named(path.into()) }
@@ -44,13 +44,13 @@ pub(super) struct NamelessFiles(BTreeMap<FileId, Nameless>);
 struct Nameless {
     length: u64,
     parts: Vec<Content>,
-    /// True if a descriptor has shown all of it. Mappings may show only some pages, which are these.
+    /// True if the whole file was saved through a descriptor. Otherwise only the mapped `pages` were saved.
     is_whole: bool,
     pages: BTreeSet<u64>,
 }
 
 impl NamelessFiles {
-    /// Keeps the file behind a descriptor.
+    /// Saves an unlinked file through an open descriptor.
     pub(super) fn keep_open(
         &mut self,
         file: &File,
@@ -65,7 +65,7 @@ impl NamelessFiles {
         Ok(())
     }
 
-    /// Keeps some pages of a file that is at least so long.
+    /// Saves the given mapped pages of an unlinked file that is at least `length` bytes long.
     pub(super) fn keep_mapped(
         &mut self,
         (id, length): (FileId, u64),
@@ -87,28 +87,29 @@ impl NamelessFiles {
     }
 }
 
-/// The files of a run that is being resumed.
+/// Provides the backing files while a snapshot is being restored.
 pub(super) struct Files<'a> {
     saved: &'a NamelessFiles,
     made: BTreeMap<FileId, File>,
 }
 
 impl Files<'_> {
-    /// Takes a new file of a machine, if it stands for a nameless one.
+    /// Keeps a newly created file if `id` identifies a saved unlinked file.
     pub(super) fn offer(&mut self, id: FileId, file: File) {
         if self.saved.0.contains_key(&id) {
             self.made.insert(id, file);
         }
     }
 
-    /// Makes the nameless files that lie on no machine, and fills all.
+    /// Creates the unlinked files that belong to no machine's file system, then restores the contents of all unlinked
+    /// files.
     pub(super) fn complete(&mut self, store: &Store) -> io::Result<()> {
         for (id, saved) in &self.saved.0 {
-            // SAFETY: the name ends with a zero, and the call returns a new descriptor.
+            // SAFETY: the name is NUL-terminated, and the call returns a new descriptor.
             let in_memory =
                 || unsafe { own(libc::memfd_create(c"shared".as_ptr(), libc::MFD_CLOEXEC).into()) };
             let file = self.made.remove(id).or_else(in_memory).ok_or_else(io::Error::last_os_error)?;
-            // A file that has a further name is filled already.
+            // A file that still has another link has already been restored.
             if file.metadata()?.nlink() == 0 {
                 file.set_len(saved.length)?;
                 saved.parts.iter().try_for_each(|part| store.fill_file(part, &file))?;
@@ -118,7 +119,7 @@ impl Files<'_> {
         Ok(())
     }
 
-    /// Opens a file with the flags that a descriptor shows.
+    /// Reopens a file with a saved descriptor's flags.
     pub(super) fn open(&self, source: &Source, machine: &SealedMachine, flags: c_int) -> io::Result<File> {
         let (path, flags, name) = match source {
             Source::Named(path) => (machine.path(path), flags, &**path),

@@ -1,5 +1,5 @@
-//! The memory in which a snapshot keeps pages and files. It has a bound, and new processes do not inherit it: each start of a
-//! program would otherwise copy its page tables three times.
+//! A bounded arena for a snapshot's memory pages and file contents. Child processes do not inherit it, because every
+//! program launch would otherwise copy its page tables three times.
 
 use std::fs::File;
 use std::io;
@@ -15,7 +15,7 @@ pub(super) struct Store {
     start: *mut u8,
     capacity: usize,
     used: usize,
-    /// The bytes that the snapshot keeps elsewhere.
+    /// The number of bytes stored outside the arena that count toward its limit.
     charged: usize,
 }
 
@@ -24,7 +24,7 @@ unsafe impl Send for Store {}
 // SAFETY: as above.
 unsafe impl Sync for Store {}
 
-/// Parts of a file or of a process: the place of each, and its bytes in the store.
+/// Saved extents of a file or address space, as (offset or address, byte range in the store).
 #[derive(Debug, Default)]
 pub(super) struct Content(Vec<(u64, Range<usize>)>);
 
@@ -32,7 +32,7 @@ impl Store {
     pub(super) fn new(bytes_max: u64) -> io::Result<Self> {
         let capacity = bytes_max.max(PAGE_BYTES) as usize;
         let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
-        // SAFETY: the mapping is new memory at an address that the kernel chooses, and the advice is only about it.
+        // SAFETY: this is a fresh mapping at a kernel-chosen address, and `madvise` applies only to it.
         unsafe {
             let start =
                 libc::mmap(std::ptr::null_mut(), capacity, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0);
@@ -54,14 +54,14 @@ impl Store {
         Ok(())
     }
 
-    /// Counts bytes against the bound that the caller keeps.
+    /// Counts memory that the caller holds toward the store's limit.
     pub(super) fn charge(&mut self, bytes: u64) -> io::Result<()> {
         self.require(bytes)?;
         self.charged += bytes as usize;
         Ok(())
     }
 
-    /// Keeps the bytes that `read` finds in these places.
+    /// Copies the given ranges into the store, using `read` to fetch their contents.
     pub(super) fn keep(
         &mut self,
         places: impl IntoIterator<Item = Range<u64>>,
@@ -79,7 +79,7 @@ impl Store {
         Ok(content)
     }
 
-    /// Keeps a file of this length without its holes. That moves its position.
+    /// Saves a file of `length` bytes, skipping holes. This changes the file offset.
     pub(super) fn keep_file(&mut self, file: &File, length: u64) -> io::Result<Content> {
         let places = joined(data_pages(file, &(0..u64::MAX))).into_iter();
         self.keep(places.map(|bytes| bytes.start..bytes.end.min(length)), |at, room| {
@@ -87,13 +87,13 @@ impl Store {
         })
     }
 
-    /// Passes each part of some content to `write`, with its place.
+    /// Calls `write` with the offset and bytes of each saved extent.
     pub(super) fn give(
         &self,
         content: &Content,
         write: impl Fn(u64, &[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
-        // SAFETY: so many bytes of the mapping are in use, and none changes while the store is borrowed.
+        // SAFETY: the first `used` bytes are initialized and cannot change while the store is borrowed.
         let all = unsafe { std::slice::from_raw_parts(self.start, self.used) };
         content.0.iter().try_for_each(|(at, kept)| write(*at, &all[kept.clone()]))
     }
@@ -105,12 +105,12 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // SAFETY: this is the mapping of `new`, and no reference to it is left.
+        // SAFETY: this is the mapping created in `new`, and no references to it remain.
         unsafe { libc::munmap(self.start.cast(), self.capacity) };
     }
 }
 
-/// Returns the bytes of pages with ascending numbers, in as few ranges as possible.
+/// Coalesces ascending page numbers into as few byte ranges as possible.
 pub(super) fn joined(pages: impl IntoIterator<Item = u64>) -> Vec<Range<u64>> {
     let mut ranges: Vec<Range<u64>> = Vec::new();
     for start in pages.into_iter().map(|page| page * PAGE_BYTES) {

@@ -1,7 +1,8 @@
-//! All files of a file system in memory, synced or not.
+//! Saves and restores all files in a tmpfs, whether or not they were fsynced.
 //!
-//! Programs see the numbers of inodes and the order of a directory, and both follow from the order of creation. So the files are made
-//! by their numbers, in the root directory, which no program sees. Then they move to their names, the oldest name first.
+//! Programs can observe inode numbers and directory order, and both depend on creation order. Files are therefore
+//! created in inode order in the root directory, which is hidden from programs, and then moved to their paths, oldest
+//! entry first.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -19,10 +20,10 @@ use crate::linux::machine::steps::text;
 
 pub(super) struct Tree {
     pub(super) device: u64,
-    /// Each name below the root with its inode, after its directory and after the older names there.
+    /// Every path under the root and its inode. Parents precede children, and siblings are ordered oldest first.
     names: Vec<(PathBuf, u64)>,
     inodes: BTreeMap<u64, Inode>,
-    /// The number of the newest inode, which may be gone.
+    /// The highest inode number allocated so far. That file may have been deleted.
     last: u64,
 }
 
@@ -36,7 +37,7 @@ struct Inode {
 }
 
 impl Tree {
-    /// Saves the files below a root. `newest` returns the newest inode that programs have made on a device.
+    /// Saves all files under `root`. `newest` returns the highest inode number that programs have created on a device.
     pub(super) fn save(root: &Path, newest: impl Fn(u64) -> u64, store: &mut Store) -> io::Result<Self> {
         let device = fs::metadata(root)?.dev();
         let mut tree = Self { device, names: Vec::new(), inodes: BTreeMap::new(), last: newest(device) };
@@ -64,7 +65,8 @@ impl Tree {
         self.inodes.values().filter(|inode| inode.metadata.is_file()).map(|inode| &*inode.path)
     }
 
-    /// Makes the files again in a file system that has only the layout of the machine, whose root is `machine`.
+    /// Recreates the files in a file system that contains only the initial layout. `machine` is the sandbox's root
+    /// directory.
     pub(super) fn restore(
         &self,
         (root, machine): (&Path, &Path),
@@ -82,7 +84,7 @@ impl Tree {
                 continue;
             };
             if let Some(binding) = bindings.iter().find(|binding| binding.is_at(number, &inode.path)) {
-                // A socket remembers the path at which it was made, so its directories are in their places for a moment.
+                // A socket remembers the path it was bound to, so temporarily move its parent directories into place.
                 let above =
                     |(path, other): &&(PathBuf, u64)| *other > last_old && inode.path.starts_with(path);
                 let mut way: Vec<_> = self.names.iter().filter(above).collect();
@@ -97,7 +99,7 @@ impl Tree {
                 inode.create(&born(number), files, store).map_err(about(inode.path.display()))?;
             }
             if fs::symlink_metadata(born(number))?.ino() != number {
-                return Err(io::Error::other("the kernel numbers files in an unknown way"));
+                return Err(io::Error::other("the kernel assigns inode numbers in an unexpected order"));
             }
         }
         for (path, number) in &self.names {
@@ -111,7 +113,7 @@ impl Tree {
         self.inodes.values().try_for_each(|inode| inode.describe(&root.join(&inode.path)))
     }
 
-    /// Repeats the changes to the files with which every boot begins. Returns the last of their inodes.
+    /// Reapplies changes to the files that every boot starts with. Returns the highest inode number among them.
     fn adapt_layout(&self, root: &Path, files: &mut Files<'_>, store: &Store) -> io::Result<u64> {
         let layout = list(root)?;
         for (path, fresh) in layout.iter().rev() {
@@ -120,7 +122,7 @@ impl Tree {
                 None if fresh.is_dir() => fs::remove_dir(whole)?,
                 None => fs::remove_file(whole)?,
                 Some(inode) if inode.path != *path => {
-                    return refuse("moved a file with which its machine began");
+                    return refuse("moved one of the sandbox's initial files");
                 }
                 Some(inode) if fresh.is_file() => inode.create(&whole, files, store)?,
                 Some(_) => {}
@@ -144,7 +146,7 @@ impl Inode {
             files.offer(super::sources::id_of(&self.metadata), file);
             Ok(())
         } else {
-            // SAFETY: the path ends with a zero.
+            // SAFETY: the path is NUL-terminated.
             checked("mknod", unsafe { libc::mknod(text(path).as_ptr(), self.metadata.mode(), 0) }).map(drop)
         }
     }
@@ -158,7 +160,7 @@ impl Inode {
     }
 }
 
-/// Returns the names below a root, each after its directory and after the older names there.
+/// Lists all paths under `root`. Parents precede children, and siblings are ordered oldest first.
 fn list(root: &Path) -> io::Result<Vec<(PathBuf, Metadata)>> {
     let device = fs::metadata(root)?.dev();
     let (mut names, mut directories) = (Vec::new(), vec![PathBuf::new()]);
@@ -170,7 +172,7 @@ fn list(root: &Path) -> io::Result<Vec<(PathBuf, Metadata)>> {
             entries.push((directory.join(entry.file_name()), entry.metadata()?));
         }
         entries.retain(|(_, file)| file.dev() == device);
-        // Kernels differ in that. The root shows it, because its names never change.
+        // Directory order varies between kernels. Detect it from the root, whose entries never change.
         if *is_newest_first.get_or_insert_with(|| !entries.is_sorted_by_key(|(_, file)| file.ino())) {
             entries.reverse();
         }

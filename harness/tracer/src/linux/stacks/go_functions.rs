@@ -1,15 +1,15 @@
-//! The table of functions that the runtime of Go needs, and that a stripped program therefore still has.
+//! Parses the Go runtime's function table, which is present even in stripped binaries.
 
 use std::ops::Range;
 
-/// Returns the addresses and names of all functions in the section `.gopclntab`. `text` is the address of the section `.text`.
+/// Returns the address range and name of each function in `.gopclntab`. `text` is the address of the `.text` section.
 pub(crate) fn read(table: &[u8], text: u64) -> Option<Vec<(Range<u64>, String)>> {
     let number = |at: u64, bytes: u64| {
         let field = table.get(at as usize..at.checked_add(bytes)? as usize)?;
         Some(field.iter().rfold(0, |number, byte| number << 8 | u64::from(*byte)))
     };
     let word = |index: u64| number(8 * index, 8);
-    // The places of the names, of the index and of the records, the size of a field of the index, and the first address.
+    // The offsets of the names, index and records; the width of an index field; and the base address.
     let (names, index, records, width, base) = match number(0, 4)? {
         0xffff_fffb => (0, 16, 0, 8, 0),
         0xffff_fffa => (word(3)?, word(7)?, word(7)?, 8, 0),
@@ -30,7 +30,8 @@ pub(crate) fn read(table: &[u8], text: u64) -> Option<Vec<(Range<u64>, String)>>
     (0..word(1)?).map(function).collect()
 }
 
-/// Returns true for a function such as `net/http.Serve`. The paths of other modules begin with a domain.
+/// Returns true for a Go standard library function, such as `net/http.Serve`. Other import paths start with a domain
+/// name.
 pub(crate) fn is_of_standard_library(name: &str) -> bool {
     let name = without_type_arguments(name);
     match name.split_once('/') {
@@ -39,7 +40,7 @@ pub(crate) fn is_of_standard_library(name: &str) -> bool {
     }
 }
 
-/// Returns the name of a function without the path of its package.
+/// Strips the leading import path from a function name.
 pub(crate) fn short_name(name: &str) -> &str {
     &name[without_type_arguments(name).rfind('/').map_or(0, |slash| slash + 1)..]
 }

@@ -1,9 +1,10 @@
-//! The stack of a stopped thread: a number for its place in the code, and the names of its functions.
+//! Stack traces of stopped threads, as a call site hash or as function names.
 //!
-//! Frames of the C library and of Go's standard library are left out. A stack ends at code that has no file, such as that of a JIT.
+//! Frames in libc and the Go standard library are omitted. Unwinding stops at code that is not file-backed, such as JIT
+//! output.
 //!
-//! The stack is unwound with the tables of the program's [`object_files`], which also have the names. A stripped program in Go
-//! keeps its names in a table of [its own](go_functions).
+//! Unwind tables and symbols come from the program's [`object_files`]. Stripped Go binaries keep function names in [a
+//! separate table](go_functions).
 
 mod go_functions;
 mod object_files;
@@ -26,20 +27,20 @@ use crate::linux::tracing::memory::Address;
 
 use object_files::ObjectFile;
 
-/// The most frames that are unwound, that make a place, and that are named.
+/// The maximum numbers of frames to unwind, to hash into a call site, and to symbolize.
 const FRAMES_MAX: usize = 32;
 const PLACE_FRAMES: usize = 4;
 const NAMED_FRAMES: usize = 5;
-/// The most characters of a name.
+/// The maximum length of a function name, in characters.
 const NAME_CHARS_MAX: usize = 80;
-/// The number of bytes of a stack that are read at once.
+/// The chunk size for reading stack memory.
 const PIECE_BYTES: u64 = 1_024;
-/// The number of stacks after which the mappings of a process are read again, because it may have loaded libraries.
+/// The number of stack traces after which a process's mappings are reread, in case it has loaded more libraries.
 const STACKS_PER_LOOK: u64 = 512;
-/// The beginnings of the names of the files of the C library.
+/// File name prefixes that identify the C library.
 const C_LIBRARY: [&str; 4] = ["libc.so", "libc-", "libpthread", "ld-"];
 
-/// The code of the processes of a program.
+/// Cached unwind information for each of a program's processes.
 #[derive(Default)]
 pub(crate) struct Stacks {
     processes: BTreeMap<pid_t, Code>,
@@ -51,7 +52,7 @@ impl fmt::Debug for Stacks {
     }
 }
 
-/// The files with code that a process has mapped.
+/// A process's executable file mappings and their unwinder.
 struct Code {
     mappings: Vec<Arc<Mapping>>,
     unwinder: UnwinderX86_64<Arc<[u8]>>,
@@ -67,17 +68,17 @@ struct Mapping {
     file: Arc<ObjectFile>,
 }
 
-/// The frames of a thread, the innermost first, each with its address in its file.
+/// A thread's stack frames, innermost first, as (mapping, address within the object file).
 #[derive(Debug)]
 pub(crate) struct Stack(Vec<(Arc<Mapping>, u64)>);
 
 impl Stacks {
-    /// Forgets the code of a process, which has ended or has executed another program.
+    /// Drops the cached mappings of a process that has exited or called `execve`.
     pub(crate) fn forget(&mut self, process: pid_t) {
         self.processes.remove(&process);
     }
 
-    /// Returns the stack of a stopped thread, by the registers of its `call`.
+    /// Unwinds a stopped thread's stack, starting from the registers in its `call`.
     pub(crate) fn of(&mut self, thread: &Thread) -> Stack {
         let code = self.processes.entry(thread.process).or_insert_with(|| Code::read(thread.id));
         code.stacks += 1;
@@ -104,7 +105,7 @@ impl Stacks {
             !C_LIBRARY.iter().any(|start| mapping.name.starts_with(start))
                 && !mapping.file.is_in_go_library(*address)
         };
-        // The frames behind the scheduler are those of a goroutine that no longer runs.
+        // Frames beyond the Go scheduler belong to a goroutine that is not running.
         let frames = addresses.take(FRAMES_MAX).map_while(frame);
         Stack(
             frames
@@ -114,7 +115,7 @@ impl Stacks {
         )
     }
 
-    /// Returns the same knowledge for processes with other numbers.
+    /// Copies the cache, translating PIDs with `process`.
     pub(crate) fn copy(&self, process: &dyn Fn(pid_t) -> pid_t) -> Self {
         let copy = |(old, code): (&pid_t, &Code)| {
             (process(*old), Code { stacks: code.stacks, ..Code::new(code.mappings.clone()) })
@@ -144,13 +145,14 @@ impl Code {
 }
 
 impl Stack {
-    /// Returns a number for the place in the code. `None` if the thread is only in a runtime, such as Go's scheduler.
+    /// Returns a hash that identifies the call site, or `None` if all frames are in a runtime, such as the Go
+    /// scheduler.
     pub(crate) fn place(&self) -> Option<u64> {
         self.0.iter().take(PLACE_FRAMES).map(|(_, address)| mix(*address)).reduce(|all, one| mix(all) ^ one)
     }
 
-    /// Returns the names of the functions, the innermost first. Without symbols, it returns the file and the address of the
-    /// innermost frame.
+    /// Returns the function names, innermost first. Without symbols, returns the file name and address of the innermost
+    /// frame.
     pub(crate) fn names(&self) -> Vec<String> {
         let names = self.0.iter().filter_map(|(mapping, address)| mapping.file.function(*address));
         let mut names: Vec<String> = names.map(|name| name.chars().take(NAME_CHARS_MAX).collect()).collect();

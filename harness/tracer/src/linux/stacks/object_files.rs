@@ -1,4 +1,4 @@
-//! The executables and libraries of programs: the tables by which their stacks are unwound, and the names of their functions.
+//! Reads unwind tables and function names from executables and shared libraries.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,18 +11,17 @@ use object::{Object, ObjectSection, ObjectSegment, ObjectSymbol, ReadCache, Symb
 
 use super::go_functions;
 
-/// The beginnings of the names of functions that belong to the runtime of Rust or C++, or to the part of Squall that stands
-/// between a Rust test and the C library.
+/// Name prefixes of functions in the Rust and C++ runtimes and in Squall's libc shim.
 const RUNTIME_NAMES: [&str; 4] = ["std::", "core::", "alloc::", "squall_libc_shim::"];
 
 /// An executable or a library.
 #[derive(Debug)]
 pub(crate) struct ObjectFile {
-    /// The bytes of the file that are loaded, each with its address.
+    /// The loadable segments, as (file range, virtual address).
     segments: Vec<(Range<u64>, u64)>,
     eh_frame: Option<Section>,
     eh_frame_hdr: Option<Section>,
-    /// The functions in the order of their addresses, with the names that the linker knows.
+    /// The address range and mangled name of each function, sorted by address.
     functions: Vec<(Range<u64>, String)>,
     is_go: bool,
 }
@@ -30,11 +29,11 @@ pub(crate) struct ObjectFile {
 type Section = (Range<u64>, Arc<[u8]>);
 
 impl ObjectFile {
-    /// Returns the content of a file, which is read once per process. `None` if it is no ELF file.
+    /// Parses an object file and caches the result for the whole process. Returns `None` if it is not an ELF file.
     pub(crate) fn of(file: File) -> Option<Arc<Self>> {
         type Identity = (u64, u64, i64);
         static KNOWN: Mutex<BTreeMap<Identity, Option<Arc<ObjectFile>>>> = Mutex::new(BTreeMap::new());
-        // Each machine shows the files of the host on a device of its own.
+        // Leave out the device number, which differs between sandboxes for the same host file.
         let identity = file.metadata().map(|file| (file.ino(), file.len(), file.mtime())).ok()?;
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
         known.entry(identity).or_insert_with(|| Self::read(file).map(Arc::new)).clone()
@@ -69,7 +68,7 @@ impl ObjectFile {
         Some(Self { segments: segments.collect(), eh_frame, eh_frame_hdr, functions, is_go })
     }
 
-    /// Returns the difference between the addresses of a process and those of the file, from a mapping of the file.
+    /// Computes the load bias (runtime address minus address in the file) from one of the file's mappings.
     pub(crate) fn shift(&self, mapped: &Range<u64>, offset: u64) -> Option<u64> {
         let end = offset + (mapped.end - mapped.start);
         let (bytes, address) =
@@ -77,7 +76,8 @@ impl ObjectFile {
         Some(mapped.start.wrapping_sub(offset).wrapping_add(bytes.start).wrapping_sub(*address))
     }
 
-    /// Returns the file as a part of an unwinder. Without tables, that follows frame pointers, which Go always has.
+    /// Creates an unwinder module for the file. Without unwind tables, the unwinder follows frame pointers, which Go
+    /// always maintains.
     pub(crate) fn module(&self, mapped: Range<u64>, shift: u64) -> Module<Arc<[u8]>> {
         let (eh_frame_svma, eh_frame) = self.eh_frame.clone().filter(|_| !self.is_go).unzip();
         let (eh_frame_hdr_svma, eh_frame_hdr) = self.eh_frame_hdr.clone().unzip();
@@ -97,17 +97,17 @@ impl ObjectFile {
         addresses.contains(&address).then_some(name)
     }
 
-    /// Returns true if an address lies in the runtime or the standard library of Go.
+    /// Returns true if `address` is in the Go runtime or standard library.
     pub(crate) fn is_in_go_library(&self, address: u64) -> bool {
         self.is_go && self.symbol(address).is_none_or(go_functions::is_of_standard_library)
     }
 
-    /// Returns true if an address lies in the function by which a goroutine gives its thread to Go's scheduler.
+    /// Returns true if `address` is in `runtime.mcall`, through which a goroutine yields to the Go scheduler.
     pub(crate) fn enters_go_scheduler(&self, address: u64) -> bool {
         self.is_go && self.symbol(address) == Some("runtime.mcall")
     }
 
-    /// Returns the name of the function at an address as people read it. `None` if it has none, or belongs to a runtime.
+    /// Returns the demangled name of the function at `address`, or `None` if it has no symbol or belongs to a runtime.
     pub(crate) fn function(&self, address: u64) -> Option<String> {
         let symbol = self.symbol(address)?;
         if self.is_go {

@@ -1,8 +1,9 @@
-//! The rule for calls that block, which also holds for calls that the tracer does not know.
+//! The generic mechanism for blocking syscalls. It also works for syscalls that the tracer does not simulate.
 //!
-//! An *attempt* executes a call while `PTRACE_INTERRUPT` is pending. The kernel then does all that it can do at once, and returns
-//! "interrupted" where it would sleep. The thread stays stopped on its way to its signal handlers, and makes another attempt when
-//! something has happened. From there the kernel either restarts the call or delivers a signal, so it handles `SA_RESTART` itself.
+//! An *attempt* runs a syscall with `PTRACE_INTERRUPT` pending. The kernel does whatever it can without blocking, and
+//! reports an interruption where it would otherwise sleep. The thread then stays stopped just before signal delivery,
+//! and retries when something has changed. From that stop, the kernel either restarts the syscall or delivers a signal,
+//! so it handles `SA_RESTART` itself.
 
 use std::fs::File;
 use std::io;
@@ -25,37 +26,38 @@ use super::progress::Progress;
 use super::scheduler::Scheduler;
 use super::thread::{Handled, Handling, State, Thread};
 
-/// The results by which the kernel marks an interrupted call. They decide whether it restarts after a signal handler.
+/// The kernel's internal return values for an interrupted syscall. They determine whether it restarts after a signal
+/// handler.
 const RESTART_IF_ASKED: i64 = -512;
 const RESTART_ALWAYS: i64 = -513;
 const RESTART_WITHOUT_HANDLER: i64 = -514;
 const RESTART_WITH_DEADLINE: i64 = -516;
 
-/// The state of a thread's call that cannot finish yet.
+/// The state of a blocked syscall.
 #[derive(Debug)]
 pub(crate) struct Blocked<D = File> {
     deadline_ns: u64,
     cause: Cause<D>,
-    /// True if the call returns only when all its bytes or messages are through.
+    /// True if the syscall returns only after transferring all its bytes or messages.
     is_whole: bool,
-    /// The bytes or messages that earlier attempts have transferred.
+    /// The number of bytes or messages that earlier attempts transferred.
     done: u64,
-    /// The result of the last attempt; `None` while the thread stands before the call.
+    /// The restart code from the last attempt, or `None` if the thread is still at syscall entry.
     restart: Option<i64>,
 }
 
-/// The event after which another attempt is worth its cost. A signal always is one.
+/// The condition under which a blocked syscall is worth retrying. A signal always triggers a retry.
 #[derive(Debug)]
 pub(crate) enum Cause<D = File> {
-    /// Anything: the progress of the program differs from this one.
+    /// Retry after any activity, that is, once the program's progress counter differs from this value.
     Progress(u64),
-    /// One of these descriptors is ready.
+    /// Retry when one of these descriptors is ready.
     Descriptors(Vec<Watched<D>>),
-    /// Only a signal, or the end of a process.
+    /// Retry only after a signal or a process exit.
     Signal,
 }
 
-/// The means to attempt calls, borrowed from the parts of a program.
+/// The program state that is borrowed to attempt blocking syscalls.
 #[derive(Debug)]
 pub(crate) struct Attempts<'a> {
     clock: &'a Clock,
@@ -72,12 +74,12 @@ impl<'a> Attempts<'a> {
         self.clock
     }
 
-    /// Returns the cause for a call of which the tracer cannot tell what it waits for.
+    /// Returns the retry condition to use when the tracer cannot tell what a syscall is waiting for.
     pub(crate) fn any_progress(&self) -> Cause {
         Cause::Progress(self.progress.events())
     }
 
-    /// Handles a call that may wait for something other than a descriptor.
+    /// Handles a syscall that may block on something other than a file descriptor.
     pub(crate) fn wait_in_call(&mut self, thread: &Thread, awaited: Awaited) -> Handling {
         let cause = match awaited {
             Awaited::Signal | Awaited::Child { .. } => Cause::Signal,
@@ -86,7 +88,7 @@ impl<'a> Attempts<'a> {
         Ok(self.first(thread, Blocked::new(thread, cause, self.clock)?))
     }
 
-    /// Attempts a call, and parks the thread if it blocks.
+    /// Attempts a syscall and parks the thread if it would block.
     pub(crate) fn first(&mut self, thread: &Thread, mut blocked: Blocked) -> Handled {
         assert_eq!(blocked.done, 0, "nothing is transferred before the first attempt");
         match self.attempt_with_signals(thread, &mut blocked) {
@@ -98,14 +100,15 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// Attempts a call. One that is interrupted at its beginning gets a second attempt, in which it sees a pending signal.
+    /// Attempts a syscall. If the initial attempt is interrupted, makes a second one so that pending signals are
+    /// noticed.
     fn attempt_with_signals(&mut self, thread: &Thread, blocked: &mut Blocked) -> Option<State> {
         let is_first = blocked.restart.is_none();
         let state = self.attempt(thread, blocked);
         if state.is_none() && is_first { self.attempt(thread, blocked) } else { state }
     }
 
-    /// Lets a blocked thread make another attempt, in which it also sees its signals. Returns true if it can run now.
+    /// Retries a blocked thread's syscall and checks for pending signals. Returns true if the thread is now runnable.
     pub(super) fn again(&mut self, thread: &mut Thread) -> bool {
         let State::Blocked(mut blocked) = std::mem::replace(&mut thread.state, State::Ended) else {
             unreachable!("only blocked threads make attempts")
@@ -115,7 +118,8 @@ impl<'a> Attempts<'a> {
         thread.can_run()
     }
 
-    /// Lets a thread try again, if it is blocked and has a cause or is late. Returns true if it can run now.
+    /// Retries a blocked thread if its retry condition holds or its timeout has expired. Returns true if it is now
+    /// runnable.
     pub(super) fn retry(&mut self, thread: &mut Thread) -> bool {
         let State::Blocked(blocked) = &mut thread.state else { return false };
         let has_cause = match &mut blocked.cause {
@@ -144,7 +148,8 @@ impl<'a> Attempts<'a> {
         true
     }
 
-    /// Executes as much of a call as is possible now. Returns the way in which the thread continues; `None` if it still blocks.
+    /// Runs a syscall as far as it can go without blocking. Returns the thread's next state, or `None` if it is still
+    /// blocked.
     fn attempt(&mut self, thread: &Thread, blocked: &mut Blocked) -> Option<State> {
         assert!(blocked.done == 0 || blocked.is_whole, "only a whole transfer continues after a part");
         let (call, memory) = (&thread.call, thread.memory());
@@ -169,7 +174,7 @@ impl<'a> Attempts<'a> {
             }
             blocked.done += result as u64;
             blocked.restart = Some(RESTART_IF_ASKED);
-            // The other end may continue, although this thread has no turn.
+            // The transfer may unblock the other end, even though this thread was not scheduled.
             self.progress.note_event();
             self.progress.note_turn();
             self.progress.note_write();
@@ -184,8 +189,9 @@ impl<'a> Attempts<'a> {
         Some(State::Ready(signal))
     }
 
-    /// Lets the threads continue that wait to open the other end of the FIFO that this thread opens. Each attempt withdraws when
-    /// it fails, so two of them never meet. The result stands in for both ends until this thread has made its attempt.
+    /// Wakes threads that are blocked opening the other end of the FIFO that this thread is opening. A failed attempt
+    /// is rolled back, so two opens would never rendezvous. The returned file holds both ends open until this thread
+    /// has made its attempt.
     pub(crate) fn pair_fifo(&mut self, thread: &Thread, scheduler: &mut Scheduler) -> Option<File> {
         let own = FifoEnd::opened_by(thread)?;
         let is_other_end = |other: &&mut Thread| {
@@ -210,7 +216,7 @@ struct FifoEnd {
     handle: File,
     /// The device and the inode.
     fifo: (u64, u64),
-    /// The mode of access, such as `O_RDONLY`.
+    /// The access mode, such as `O_RDONLY`.
     mode: c_int,
 }
 
@@ -238,15 +244,16 @@ impl<D> Blocked<D> {
 }
 
 impl Blocked {
-    /// Describes the call before which a thread stands, as one that may block.
+    /// Creates the blocking state for a thread that is stopped at syscall entry.
     pub(crate) fn new(thread: &Thread, cause: Cause, clock: &Clock) -> Result<Self, BadAddress> {
         let deadline_ns = clock.deadline_ns(thread.call.timeout(), thread.memory())?;
-        // A timeout of zero does not wait until the tracer has caught up with the program's time.
+        // A zero timeout expires immediately, even if the program's clock is ahead of the simulation.
         let deadline_ns = if deadline_ns <= clock.now_ns() { 0 } else { deadline_ns };
         Ok(Self { deadline_ns, cause, is_whole: false, done: 0, restart: None })
     }
 
-    /// Describes a call that waits for one descriptor. If that is a socket, this option of it has the timeout.
+    /// Creates the blocking state for a syscall that waits on one descriptor. For a socket, the timeout is read from
+    /// `timeout_option`.
     pub(crate) fn on_descriptor(watched: Watched, timeout_option: c_int, clock: &Clock) -> Self {
         let [seconds, microseconds] = option(&watched.descriptor, timeout_option);
         let length_ns = seconds.saturating_mul(1_000_000_000).saturating_add(microseconds * 1_000);
@@ -260,7 +267,8 @@ impl Blocked {
         }
     }
 
-    /// Describes the call in which a thread has slept until it was interrupted. `None` if the kernel is to finish the call.
+    /// Creates the blocking state for a thread that was interrupted while sleeping in the kernel. Returns `None` if the
+    /// kernel should finish the syscall.
     pub(crate) fn after_sleep(thread: &Thread, attempts: &Attempts<'_>) -> Option<Self> {
         let restart = restart_code(thread.call.result())?;
         if thread.call.number() < 0 || is_splice(&thread.call) {
@@ -274,12 +282,12 @@ impl Blocked {
         Self { cause, ..self }
     }
 
-    /// Lets the call return only when all its bytes or messages are through.
+    /// Keeps the syscall blocked until all its bytes or messages are transferred.
     pub(crate) fn until_whole(self) -> Self {
         Self { is_whole: true, ..self }
     }
 
-    /// Ends the turn of the thread, which waits in this call.
+    /// Parks the thread in this syscall, which ends its time slice.
     pub(crate) fn park(self) -> Handled {
         Handled::Stops(State::Blocked(Box::new(self)))
     }
@@ -288,12 +296,13 @@ impl Blocked {
         self.deadline_ns
     }
 
-    /// Returns true if the timeout was over when the call began.
+    /// Returns true if the timeout had already expired when the syscall started.
     pub(crate) fn is_late(&self) -> bool {
         self.deadline_ns == 0
     }
 
-    /// Returns the result with which the call meets a signal handler. A call with a timeout is never restarted.
+    /// Returns the restart code to use when a signal handler interrupts the syscall. Syscalls with a timeout are never
+    /// restarted.
     fn result_for_handler(&self) -> i64 {
         match self.restart {
             Some(RESTART_IF_ASKED) if self.deadline_ns != u64::MAX => RESTART_WITHOUT_HANDLER,
@@ -302,13 +311,14 @@ impl Blocked {
     }
 }
 
-/// Executes a call that cannot sleep, and returns its result. With a code in `restart`, the thread stands behind an earlier
-/// attempt. The error is the stop that came in between: a signal that the program notices, or its end.
+/// Runs a syscall with an interrupt pending, so that it cannot sleep, and returns its result. `restart` is set if the
+/// thread is stopped after an earlier attempt. Returns `Err` with the stop if a non-ignored signal or the thread's exit
+/// intervenes.
 fn run_interrupted(id: pid_t, call: &Call, restart: Option<i64>) -> Result<i64, Stop> {
     assert_eq!(
         restart,
         restart.and_then(restart_code),
-        "a call is parked with a code by which the kernel restarts it"
+        "a parked syscall has a valid restart code"
     );
     call.prepare_attempt(id, restart);
     if restart.is_some() {
@@ -316,14 +326,14 @@ fn run_interrupted(id: pid_t, call: &Call, restart: Option<i64>) -> Result<i64, 
             ptrace::resume_to_boundary(id, 0);
             match ptrace::wait(id) {
                 Stop::Boundary => break,
-                // A traced thread also receives the signals that it ignores.
+                // A tracee stops even for signals that it ignores.
                 Stop::Signal(signal) if Status::read(id).ignores(signal) => {}
                 Stop::Interrupted => {}
                 stop => return Err(stop),
             }
         }
     }
-    // Every stop clears the pending interruption, also that of the filter.
+    // Every stop, including a seccomp stop, clears the pending interrupt.
     loop {
         ptrace::interrupt(id);
         ptrace::resume(id, 0);
@@ -335,7 +345,8 @@ fn run_interrupted(id: pid_t, call: &Call, restart: Option<i64>) -> Result<i64, 
     }
 }
 
-/// Returns the code with which an interrupted call is parked: one that neither shows the interruption nor keeps a real deadline.
+/// Returns the restart code for parking an interrupted syscall: one that neither exposes the interruption nor keeps a
+/// real-time deadline.
 fn restart_code(result: i64) -> Option<i64> {
     match result {
         RESTART_IF_ASKED | RESTART_ALWAYS => Some(result),
@@ -344,7 +355,8 @@ fn restart_code(result: i64) -> Option<i64> {
     }
 }
 
-/// Returns true for the calls that give up before they begin if they are interrupted. They run when their descriptors are ready.
+/// Returns true for `splice`-like syscalls. A pending interrupt aborts them before they do any work, so they are run
+/// only once their descriptors are ready.
 fn is_splice(call: &Call) -> bool {
     matches!(call.request(), Request::Splice(_))
 }

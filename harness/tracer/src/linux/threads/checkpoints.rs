@@ -1,33 +1,36 @@
-//! The moment at which a crash is worth most: just behind a checkpoint that was made while a thread stalled in the middle of a step.
+//! Detects the most promising time to inject a crash: right after a server has written a checkpoint while one of its
+//! threads was stalled mid-operation.
 //!
-//! A server syncs its log all the time. A sync of another file counts as a checkpoint, and so does any sync of a server with one file.
+//! A server fsyncs its log constantly, so an fsync of any other file counts as a checkpoint. If the server has only one
+//! file, every fsync counts.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// The times after a stall in which a sync counts as following it. By then, the syncs that the stall has held up are done.
+/// The window after a stall ends in which an fsync counts as following it. Any fsyncs that the stall delayed have
+/// finished by then.
 const AFTERMATH_NS: Range<u64> = 10_000_000..80_000_000;
-/// The number of recent syncs that show which file is the log.
+/// The number of recent fsyncs used to infer which file is the write-ahead log.
 const RECENT_MAX: usize = 64;
 
-/// The syncs of a program around its last stall.
+/// Tracks a program's fsyncs around its most recent stall, to detect a checkpoint that overlaps the stall.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Checkpoints {
-    /// The files of the recent syncs.
+    /// The inodes of the most recently fsynced files.
     recent: VecDeque<Option<u64>>,
-    /// The end of the stall, until a sync has followed it.
+    /// The time at which the latest stall ends. Cleared once an fsync has followed it.
     stall_end_ns: Option<u64>,
     has_met_checkpoint: bool,
 }
 
 impl Checkpoints {
-    /// Notes that a stall begins, which lasts until this time.
+    /// Records the start of a stall that lasts until `end_ns`.
     pub(super) fn note_stall(&mut self, end_ns: u64) {
         self.stall_end_ns = Some(end_ns);
         self.has_met_checkpoint = false;
     }
 
-    /// Notes the sync of a file. Returns true if it is the first behind a checkpoint that the stall has met.
+    /// Records an fsync. Returns true if it is the first one after a checkpoint that overlapped the stall.
     pub(super) fn note_sync(&mut self, now_ns: u64, file: Option<u64>) -> bool {
         if self.recent.len() == RECENT_MAX {
             self.recent.pop_front();
@@ -50,7 +53,8 @@ impl Checkpoints {
 mod tests {
     use super::*;
 
-    /// Returns the times of those syncs that follow a stall until 100 ms. Before it, these files were synced.
+    /// Returns the times of the fsyncs that count as following a stall that ends at 100 ms. `before` lists the files
+    /// fsynced earlier.
     fn following(before: &[u64], syncs: &[(u64, u64)]) -> Vec<u64> {
         let mut checkpoints = Checkpoints::default();
         assert!(!before.iter().any(|file| checkpoints.note_sync(0, Some(*file))));

@@ -1,6 +1,7 @@
-//! Futexes: threads that wait until another one wakes them by an address.
+//! Futex emulation.
 //!
-//! The kernel never sees these calls. So wake-ups have an order, and a waiting thread costs nothing.
+//! The tracer handles waits and wakes without involving the kernel, so the wake-up order is deterministic and a waiting
+//! thread costs nothing.
 
 use libc::pid_t;
 
@@ -12,19 +13,19 @@ use super::blocking::Attempts;
 use super::scheduler::Scheduler;
 use super::thread::{Event, Handled, Handling, State, Thread, Wait};
 
-/// The bits of a call that wakes any waiter.
+/// The bitset that matches every waiter.
 const ANY_BITS: u32 = u32::MAX;
 
-/// The identity of a futex.
+/// Identifies a futex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FutexKey {
-    /// An address in the memory of one process.
+    /// A process-private futex, identified by PID and address.
     Private(pid_t, Address),
-    /// A place in memory that processes share, each at an address of its own.
+    /// A futex in shared memory, identified by file and offset because its address may differ between processes.
     Shared(FilePlace),
 }
 
-/// Handles a call of `futex`.
+/// Handles the `futex` syscall.
 pub(crate) fn handle(
     thread: &Thread,
     futex: Futex,
@@ -64,7 +65,7 @@ pub(crate) fn handle(
             }
             woken
         }
-        // The kernel keeps the owners of these locks.
+        // The kernel tracks the owners of priority-inheritance futexes.
         FutexOperation::LockWithPriority => return attempts.wait_in_call(thread, Awaited::Other),
         FutexOperation::WaitRequeueWithPriority => {
             return Ok(Handled::Unsupported("the futex operation FUTEX_WAIT_REQUEUE_PI".into()));
@@ -74,7 +75,7 @@ pub(crate) fn handle(
     Ok(thread.skip(count.into()))
 }
 
-/// Wakes up to `count` threads that wait for a futex, in the order of waiting. Returns their number.
+/// Wakes up to `count` waiters on a futex in FIFO order. Returns the number woken.
 fn wake(scheduler: &mut Scheduler, futex: FutexKey, count: u32, wanted_bits: u32) -> u32 {
     let mut woken = 0;
     for thread in scheduler.threads_mut() {
@@ -90,7 +91,7 @@ fn wake(scheduler: &mut Scheduler, futex: FutexKey, count: u32, wanted_bits: u32
     woken
 }
 
-/// Lets up to `count` threads that wait for one futex wait for another. Returns their number.
+/// Moves up to `count` waiters from one futex to another. Returns the number moved.
 fn requeue(scheduler: &mut Scheduler, from: FutexKey, to: FutexKey, count: u32) -> u32 {
     let mut moved = 0;
     for thread in scheduler.threads_mut() {
@@ -105,7 +106,7 @@ fn requeue(scheduler: &mut Scheduler, from: FutexKey, to: FutexKey, count: u32) 
     moved
 }
 
-/// Wakes the threads whose word in memory has changed or is gone: the kernel clears one when a thread ends.
+/// Wakes waiters whose futex word has changed or been unmapped. The kernel clears such a word when a thread exits.
 pub(crate) fn wake_joining(scheduler: &mut Scheduler) {
     for thread in scheduler.threads_mut() {
         if let State::Waiting(Wait { event: Event::Wake { word, expected, .. }, .. }) = thread.state
@@ -116,7 +117,7 @@ pub(crate) fn wake_joining(scheduler: &mut Scheduler) {
     }
 }
 
-/// Applies the operation that is encoded in a call of `FUTEX_WAKE_OP`: see futex(2).
+/// Applies the operation encoded in a `FUTEX_WAKE_OP` argument. See futex(2).
 fn operate(encoded: u32, old: u32) -> u32 {
     let argument = encoded >> 12 & 0xfff;
     let argument = if encoded >> 31 == 1 { 1 << (argument & 31) } else { argument };
@@ -129,7 +130,7 @@ fn operate(encoded: u32, old: u32) -> u32 {
     }
 }
 
-/// Evaluates the comparison that is encoded in a call of `FUTEX_WAKE_OP`.
+/// Evaluates the comparison encoded in a `FUTEX_WAKE_OP` argument.
 fn compare(encoded: u32, old: u32) -> bool {
     let (old, argument) = (old.cast_signed(), (encoded & 0xfff).cast_signed());
     match encoded >> 24 & 0xf {

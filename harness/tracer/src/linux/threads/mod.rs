@@ -1,16 +1,19 @@
-//! The threads of a program: whose turn it is, and how the others wait.
+//! Deterministic thread scheduling and blocking.
 //!
-//! One [`thread`] runs at a time. All others are stopped, mostly at a system call, and the [`scheduler`] holds them in a queue. So
-//! a program is quiet exactly when no thread in that queue can go on, and what it does depends on no race between CPUs.
+//! Only one [`thread`] runs at a time. The others are stopped, usually at a system call, and queued in the
+//! [`scheduler`]. A program is therefore idle exactly when no queued thread is runnable, and its behavior never depends
+//! on races between CPUs.
 //!
-//! The [`runner`] lets the thread that has its turn go from stop to stop. The turn ends when the thread waits, in one of two ways:
+//! The [`runner`] advances the current thread from one ptrace stop to the next. Its time slice ends when it blocks, in
+//! one of two ways:
 //!
-//! - The tracer simulates the event: a time, the end of a sync, or the waking of a [`futex`]. The kernel never sees the call.
-//! - Only the kernel knows when the call can finish. It is parked, and attempted again after some [`progress`]: see [`blocking`].
+//! - It waits for a simulated event: a deadline, an fsync completion or a [`futex`] wake. The kernel never sees the
+//!   syscall.
+//! - Only the kernel knows when the syscall can complete. The thread is parked and retried after other [`progress`];
+//!   see [`blocking`].
 //!
-//! [`signals`] end both kinds of waits. [`stalls`] add waits that the program has not asked for, in order to open races, and
-//! [`waits`] reports them. [`processes`] knows to which process a thread belongs. A thread that waits in a loop is found by
-//! [`spins`].
+//! [`signals`] interrupt both kinds of wait. [`stalls`] inject delays to expose races, and [`waits`] reports them.
+//! [`processes`] tracks which process each thread belongs to, and [`spins`] detects spin loops.
 
 pub(crate) mod blocking;
 mod checkpoints;

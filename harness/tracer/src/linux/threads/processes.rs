@@ -1,4 +1,4 @@
-//! The processes of a program, and the memory that they use.
+//! Tracks a program's processes and their memory usage.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,13 +11,13 @@ use crate::linux::tracing::status::Status;
 
 use super::thread::Thread;
 
-/// The size of a page of memory on this platform.
+/// The memory page size on this platform.
 const PAGE_BYTES: u64 = 4_096;
 
-/// The processes of a program that have not ended, by their numbers as the tracer sees them.
+/// A program's live processes, keyed by PID as seen by the tracer.
 #[derive(Debug)]
 pub(crate) struct Processes {
-    /// The stopped processes that have started the first one; empty when everything has ended.
+    /// The stopped helper processes that launched the main process. Empty once the program has terminated.
     ancestors: Vec<pid_t>,
     first: pid_t,
     all: BTreeMap<pid_t, Process>,
@@ -26,7 +26,7 @@ pub(crate) struct Processes {
 
 #[derive(Debug)]
 struct Process {
-    /// Its number, as the program sees it.
+    /// The PID as seen by the program.
     own_id: pid_t,
     descriptors: Rc<DescriptorTable>,
 }
@@ -37,7 +37,7 @@ impl Processes {
         Self { ancestors, first, all: BTreeMap::new(), memory_bytes_max }
     }
 
-    /// Lets the oldest of the other processes take the place of the first one. Returns false if there is none.
+    /// Promotes the oldest other process to be the main process. Returns false if there is none.
     pub(crate) fn pass_on(&mut self) -> bool {
         let others = self.all.iter().filter(|(id, _)| **id != self.first);
         let heir = others.min_by_key(|(_, process)| process.own_id).map(|(id, _)| *id);
@@ -45,33 +45,33 @@ impl Processes {
         heir.is_some()
     }
 
-    /// Returns the process with which the program began, or that has taken its place. The program ends with it.
+    /// Returns the main process: the initial one or its successor. The program terminates when this process exits.
     pub(crate) fn first(&self) -> pid_t {
         self.first
     }
 
-    /// Returns all processes, the first one first.
+    /// Returns the PIDs of all processes, main process first.
     pub(crate) fn ids(&self) -> Vec<pid_t> {
         let others = self.all.keys().copied().filter(|process| *process != self.first);
         std::iter::once(self.first).chain(others).collect()
     }
 
-    /// Returns the number of a process as the program sees it; `None` if it has ended.
+    /// Translates a tracer-side PID into the PID that the program sees. Returns `None` if the process has exited.
     pub(crate) fn own_id(&self, process: pid_t) -> Option<pid_t> {
         self.all.get(&process).map(|process| process.own_id)
     }
 
-    /// Returns the process that the program sees under a number.
+    /// Translates a PID as seen by the program into the tracer-side PID.
     pub(crate) fn find(&self, own_id: pid_t) -> Option<pid_t> {
         self.all.iter().find(|(_, process)| process.own_id == own_id).map(|(id, _)| *id)
     }
 
-    /// Returns a thread that has just been created, and adds its process if that is new.
+    /// Creates the tracer state for a new thread, and registers its process if that is new too.
     pub(crate) fn adopt(&mut self, id: pid_t) -> Thread {
         let status = Status::read(id);
         let own_id = status.own_id().unwrap_or(id);
         let process = status.process().unwrap_or(id);
-        // A thread of a snapshot may come before the first one of its process.
+        // During a restore, a thread may be added before its thread group leader.
         let of_process =
             || if id == process { own_id } else { Status::read(process).own_id().unwrap_or(process) };
         let new = || Process { own_id: of_process(), descriptors: Rc::new(DescriptorTable::of(process)) };
@@ -79,18 +79,18 @@ impl Processes {
         Thread::new(id, own_id, process, Rc::clone(descriptors))
     }
 
-    /// Forgets a process that has ended.
+    /// Removes a process that has exited.
     pub(crate) fn remove(&mut self, process: pid_t) {
         assert_ne!(process, self.first, "the first process ends with the whole program");
         self.all.remove(&process);
     }
 
-    /// Forgets all processes, and returns their numbers.
+    /// Removes all processes and returns their PIDs.
     pub(crate) fn take_all(&mut self) -> Vec<pid_t> {
         std::mem::take(&mut self.all).into_keys().collect()
     }
 
-    /// Ends the processes that have started the program, and with them its namespace.
+    /// Kills the helper processes that launched the program, which destroys its namespace.
     pub(crate) fn end_ancestors(&mut self) {
         assert!(self.all.is_empty(), "a namespace ends only after the processes that are traced in it");
         for ancestor in self.ancestors.drain(..) {
@@ -98,27 +98,27 @@ impl Processes {
         }
     }
 
-    /// Returns a sentence if the program uses more memory than it may.
+    /// Returns an error message if the program exceeds its memory limit.
     pub(crate) fn excess(&self) -> Option<String> {
         self.excess_over(self.memory_bytes_max)
     }
 
-    /// Does the same for twice the limit. It protects the host while a thread computes: such a look comes by real time, so it must
-    /// leave a smaller excess to the next look that is the same in every run.
+    /// Returns an error message if the program exceeds twice its memory limit. This protects the host from a CPU-bound
+    /// thread. The check is driven by real time, so it leaves smaller overruns to the next deterministic check.
     pub(crate) fn runaway(&self) -> Option<String> {
         self.excess_over(self.memory_bytes_max.saturating_mul(2))
     }
 
     fn excess_over(&self, bytes_max: u64) -> Option<String> {
         let exceeds = |bytes: fn(pid_t) -> u64| self.all.keys().copied().map(bytes).sum::<u64>() > bytes_max;
-        // The first sum is cheap, and never smaller than the second.
+        // RSS is a cheap upper bound, so check it first.
         let is_too_large = exceeds(resident_bytes) && exceeds(charged_bytes);
         is_too_large.then(|| format!("it uses more than {} MB of memory", self.memory_bytes_max >> 20))
     }
 }
 
-/// Returns the share of a process in the memory that Linux cannot free: anonymous and shared pages, each divided by the number of
-/// processes that have it.
+/// Returns a process's proportional set size (PSS) for the memory that Linux cannot reclaim: anonymous and shared
+/// memory pages.
 fn charged_bytes(process: pid_t) -> u64 {
     let sums = std::fs::read_to_string(format!("/proc/{process}/smaps_rollup")).unwrap_or_default();
     let kib = |line: &str| {
@@ -131,7 +131,7 @@ fn charged_bytes(process: pid_t) -> u64 {
         .map_or_else(|| resident_bytes(process), |kib| kib << 10)
 }
 
-/// Returns the memory that a process has, with all that it shares.
+/// Returns a process's resident set size, including shared pages.
 fn resident_bytes(process: pid_t) -> u64 {
     let statistics = std::fs::read_to_string(format!("/proc/{process}/statm")).unwrap_or_default();
     let pages: Option<u64> = statistics.split(' ').nth(1).and_then(|pages| pages.parse().ok());

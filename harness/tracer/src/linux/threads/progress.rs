@@ -1,12 +1,13 @@
-//! The progress of a program. Asking the kernel whether a call can finish is costly, so the tracer asks only after progress.
+//! Progress counters. Asking the kernel whether a blocked syscall can complete is expensive, so the tracer asks only
+//! after something has happened.
 
-/// The counts of what has happened in a program.
+/// A program's activity counters.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress {
-    /// The number of events after which a blocked call may succeed.
+    /// The number of events so far that could have unblocked a syscall.
     events: u64,
     turns: u64,
-    /// True if the program may have written to its streams since they were emptied.
+    /// True if the program may have written to stdout or stderr since they were last drained.
     has_written: bool,
 }
 
@@ -19,7 +20,7 @@ impl Progress {
         self.turns
     }
 
-    /// Notes an event after which a blocked call may succeed.
+    /// Records an event that could unblock a syscall.
     pub(crate) fn note_event(&mut self) {
         self.events += 1;
     }
@@ -28,12 +29,12 @@ impl Progress {
         self.turns += 1;
     }
 
-    /// Notes that the program may have written to its streams.
+    /// Records that the program may have written to stdout or stderr.
     pub(crate) fn note_write(&mut self) {
         self.has_written = true;
     }
 
-    /// Returns true if the program may have written to its streams since the last call.
+    /// Returns and clears the flag that indicates a possible write to stdout or stderr.
     pub(crate) fn take_write(&mut self) -> bool {
         std::mem::take(&mut self.has_written)
     }

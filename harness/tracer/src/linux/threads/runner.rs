@@ -1,8 +1,8 @@
-//! Lets the thread that has its turn run to its next stop, and watches it meanwhile.
+//! Runs the current thread to its next ptrace stop, under a watchdog.
 //!
-//! A thread may never get there: it sleeps in a call that the filter lets pass, or it computes. At each tick of real time, the
-//! tracer looks at it and interrupts it if so. Only the interruption of a computation makes a run differ from the next, and
-//! [`spins`] avoids that for most threads that wait in a loop.
+//! A thread may never stop, because it is blocked in an untrapped syscall or is CPU-bound. The tracer checks for this
+//! on every real-time tick and interrupts the thread if necessary. Only preempting a CPU-bound thread is
+//! nondeterministic, and [`spins`] avoids that for most spin loops.
 
 use libc::c_int;
 
@@ -20,25 +20,25 @@ use super::scheduler::Scheduler;
 use super::spins::{self, Seen};
 use super::thread::{Event, Handled, Handling, State, Thread};
 
-/// The CPU time after which a computing thread is first examined, and the instructions for which it is followed then. Both
-/// double with each further time, so that examining takes a small share of a long computation.
+/// The CPU time after which a busy thread is first checked for a spin loop, and the number of instructions
+/// single-stepped in that check. Both double each time, so the checks add little overhead to a long computation.
 const FIRST_EXAMINATION_NS: u64 = 8_000_000;
 const FIRST_STEPS: usize = 32;
 
-/// The CPU time after which a computing thread is interrupted if there are others. It is long, because the place of the
-/// interruption is not the same in every run. Java computes for half a second when it starts.
+/// The CPU time after which a busy thread is preempted if there are other threads. It is long because the preemption
+/// point is nondeterministic, and the JVM computes for half a second at startup.
 const COMPUTING_NS_MAX: u64 = 2_000_000_000;
-/// The CPU time that a program may compute without a stop.
+/// The maximum CPU time that a program may use without reaching a ptrace stop.
 const ENDLESS_NS: u64 = 60_000_000_000;
-/// The simulated time for which an interrupted thread pauses, because it may wait for one that sleeps.
+/// How long a preempted thread pauses in simulated time, in case it is waiting for a sleeping thread.
 const PAUSE_NS: u64 = 20_000_000;
-/// The number of ticks between two looks at the memory of a thread that does not stop. That is a tenth of a
-/// second, in which a program cannot fill much memory.
+/// The number of ticks between memory checks while a thread runs without stopping. This is 100 ms, too short to fill
+/// much memory.
 const TICKS_PER_LOOK: u64 = 20;
-/// The real time that a thread may sleep in the kernel where nothing can interrupt it.
+/// The maximum real time that a thread may spend in uninterruptible sleep.
 const UNINTERRUPTIBLE_NS_MAX: u64 = 60_000_000_000;
 
-/// The means to let a thread run, borrowed from the parts of its program.
+/// The program state that is borrowed to run a thread.
 #[derive(Debug)]
 pub(crate) struct Runner<'a> {
     scheduler: &'a mut Scheduler,
@@ -48,20 +48,21 @@ pub(crate) struct Runner<'a> {
     timers: &'a Timers,
 }
 
-/// The tracer's wait for the next stop of a thread.
+/// Watchdog state while the tracer waits for a thread's next stop.
 #[derive(Debug, Default)]
 struct Watch {
     ticks: u64,
-    /// The number of ticks in a row at which the thread did not run.
+    /// The number of consecutive ticks at which the thread was not running.
     idle_ticks: u64,
-    /// The CPU time of the thread at the first look.
+    /// The thread's CPU time at the first watchdog check.
     used_ns: Option<u64>,
-    /// True if the tracer has interrupted the thread because it slept in the kernel.
+    /// True if the tracer interrupted the thread because it was blocked in the kernel.
     has_slept: bool,
-    /// The number of times that the tracer has interrupted the thread in order to examine it, and true until it has done so.
+    /// How many times the thread has been interrupted for a spin loop check. `is_examined` is true while such a check
+    /// is pending.
     examinations: u32,
     is_examined: bool,
-    /// True if the thread has computed for too long.
+    /// True if the thread has been CPU-bound for too long.
     has_computed: bool,
 }
 
@@ -80,14 +81,14 @@ impl<'a> Runner<'a> {
         self.clock
     }
 
-    /// Lets a thread go on, with a signal if it is not 0.
+    /// Resumes a thread and waits for its next stop. A nonzero `signal` is delivered to it.
     pub(crate) fn run_to_stop(&mut self, thread: &mut Thread, signal: c_int) -> Handled {
         self.resume(thread, signal);
         self.await_stop(thread, false)
     }
 
-    /// Lets the kernel execute the call of a thread, and returns the result. The handling ends early if the call blocks or the
-    /// thread ends.
+    /// Runs the thread's syscall in the kernel and returns its result. Returns `Err` if the syscall blocks or the
+    /// thread exits.
     pub(crate) fn execute(&mut self, thread: &mut Thread) -> Handling<i64> {
         ptrace::resume_to_boundary(thread.id, 0);
         match self.await_stop(thread, true) {
@@ -98,8 +99,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Waits for the next stop of a running thread, and interrupts it if it sleeps in the kernel or computes for too long.
-    /// `is_executing` says that the end of a call is the stop that is wanted.
+    /// Waits for a running thread's next stop, interrupting it if it blocks in the kernel or computes for too long.
+    /// `is_executing` is true when waiting for a syscall-exit stop.
     fn await_stop(&mut self, thread: &mut Thread, is_executing: bool) -> Handled {
         let mut watch = Watch::default();
         loop {
@@ -131,7 +132,7 @@ impl<'a> Runner<'a> {
         resume(thread.id, signal);
     }
 
-    /// Examines a thread that was interrupted while it computed. An error ends its turn.
+    /// Checks whether an interrupted CPU-bound thread is in a spin loop. `Err` ends its time slice.
     fn examine(&self, thread: &mut Thread, watch: &mut Watch) -> Handling<()> {
         watch.is_examined = false;
         let steps = FIRST_STEPS << (watch.examinations - 1);
@@ -154,7 +155,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Handles a thread that has come to a breakpoint in a loop. An error ends its turn.
+    /// Handles a breakpoint hit in a spin loop. `Err` ends the thread's time slice.
     fn pass_breakpoint(&self, thread: &mut Thread) -> Handling<()> {
         if !thread.spin.count_hit(thread.id) {
             return Ok(());
@@ -166,7 +167,7 @@ impl<'a> Runner<'a> {
         Err(Event::Pause.until(self.clock.after_ns(length_ns)))
     }
 
-    /// Looks at a thread that has not stopped since the last tick. An error ends the program.
+    /// Runs the watchdog check on a thread that has not stopped since the last tick. `Err` terminates the program.
     fn look(&mut self, thread: &Thread, watch: &mut Watch, is_executing: bool) -> Handling<()> {
         if are_programs_interrupted() {
             return Err(Handled::CutOff(Cutoff::Interrupt));
@@ -213,8 +214,8 @@ fn stopped(stop: Stop) -> Handled {
     Handled::Becomes(State::Stopped(stop))
 }
 
-/// Returns true if a thread sleeps while it opens a regular file. It then waits for something outside of its program, such as the
-/// holder of a lease, which ends by itself in real time.
+/// Returns true if the thread is blocked opening a regular file. It is then waiting for something outside the program,
+/// such as a lease holder, and will unblock by itself in real time.
 fn waits_for_lease(thread: &Thread) -> bool {
     let file = || {
         let call = thread.call.sleeping_after(thread.id)?;

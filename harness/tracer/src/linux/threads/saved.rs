@@ -1,4 +1,4 @@
-//! The threads of a program as the tracer knows them, in a snapshot.
+//! Saves and restores the tracer's own state for a program's threads.
 
 use std::fs::File;
 use std::io;
@@ -14,7 +14,7 @@ use crate::linux::calls::Call;
 use crate::linux::snapshot::{Translation, refuse};
 use crate::linux::tracing::mappings::{FilePlace, shared_place};
 
-/// The queue of a program between two turns. `D` stands for a descriptor.
+/// The saved scheduler state between two time slices. `D` represents a file descriptor.
 pub(crate) struct SavedThreads<D> {
     queue: Vec<SavedThread<D>>,
     busy_turns: u32,
@@ -86,9 +86,9 @@ impl<D> State<D> {
             Self::AtCall => State::AtCall,
             Self::Waiting(wait) => State::Waiting(wait.clone()),
             Self::Blocked(blocked) => State::Blocked(blocked.translate(by)?.into()),
-            Self::Ready(_) => return refuse("a signal on its way to a handler"),
+            Self::Ready(_) => return refuse("a signal that is being delivered"),
             Self::Stopped(_) | Self::InKernel(_) => return refuse("a child that is just starting"),
-            Self::Ended => return refuse("a process whose first thread has ended"),
+            Self::Ended => return refuse("a process whose main thread has exited"),
         })
     }
 }

@@ -1,13 +1,14 @@
-//! The queue of a program's threads, and the policy by which they take turns.
+//! A program's run queue and scheduling policy.
 //!
-//! The policy is round robin: the first thread that can run gets a turn, and goes to the end of the queue afterwards. It uses no
-//! random numbers. The variety of schedules comes from the times at which input arrives, and from [stalls](super::stalls).
+//! Scheduling is round-robin: the first runnable thread gets a time slice and then moves to the back of the queue. The
+//! policy is not randomized. Different interleavings come from input timing and from [stalls](super::stalls).
 //!
-//! A turn takes no simulated time, so a thread that polls would wait for ever for one that sleeps. Three rules prevent that:
+//! A time slice normally takes no simulated time, so a polling thread could wait forever for a sleeping one. Three
+//! rules prevent that:
 //!
-//! 1. Time passes within a turn that has many stops, and the turn ends after [`STOPS_MAX`] of them.
-//! 2. Time passes with each turn if the program has not come to rest for [`FREE_TURNS_MAX`] turns.
-//! 3. The waiting threads are looked at in every round, even if others can run.
+//! 1. Time advances during a slice that has many syscall stops, and the slice ends after [`STOPS_MAX`] of them.
+//! 2. Time advances with every slice once the program has run [`FREE_TURNS_MAX`] slices without going idle.
+//! 3. Blocked threads are polled once per round, even if other threads are runnable.
 
 use std::collections::VecDeque;
 
@@ -22,36 +23,36 @@ use crate::linux::tracing::ptrace::{self, Stop};
 use super::blocking::Attempts;
 use super::thread::{Event, State, Thread, Wait};
 
-/// The number of stops after which a thread's turn ends although it does not wait.
+/// The number of syscall stops after which a thread's time slice ends even if it has not blocked.
 const STOPS_MAX: u32 = 512;
-/// The number of stops after which time passes for a thread that does not wait.
+/// The number of syscall stops between clock advances for a thread that does not block.
 const STOPS_PER_MOMENT: u32 = 64;
-/// The time that passes then. It doubles with each turn that ends without waiting, up to 12.8 ms, so that a loop which polls for
-/// seconds needs thousands of stops, not millions.
+/// The amount by which a busy thread's clock advances. It doubles with each time slice that ends without blocking, up
+/// to 12.8 ms, so that polling for seconds takes thousands of stops rather than millions.
 const MOMENT_NS: u64 = 50_000;
 const DOUBLINGS_MAX: u32 = 8;
-/// The number of turns without rest after which each further one takes time, and that time. So time passes for threads that keep
-/// each other busy, but not for those that hand one request to each other.
+/// The number of time slices without going idle after which each further slice costs `TURN_NS`. Time thus advances for
+/// threads that keep each other busy, but not for threads that hand off a single request.
 const FREE_TURNS_MAX: u64 = 256;
 const TURN_NS: u64 = 50_000;
-/// The number of turns after which the waiting threads are looked at although others can run. A look costs a system call for each
-/// blocked thread, which is too much for every turn.
+/// The number of time slices between polls of blocked threads while others are runnable. Polling costs one syscall per
+/// blocked thread, which is too expensive to do on every slice.
 const TURNS_PER_ROUND: u64 = 32;
 
-/// The threads of a program.
+/// The round-robin scheduler for a program's threads.
 #[derive(Debug, Default)]
 pub(crate) struct Scheduler {
-    /// All threads but the one that has its turn, in the order of their turns.
+    /// All threads except the running one, in scheduling order.
     queue: VecDeque<Thread>,
-    /// `None` between turns.
+    /// The current time slice, or `None` between slices.
     turn: Option<Turn>,
-    /// The number of turns in a row that ended without waiting.
+    /// The number of consecutive time slices that ended without blocking.
     pub(super) busy_turns: u32,
-    /// The number of turns since all threads have waited.
+    /// The number of time slices since the program was last idle.
     pub(super) restless_turns: u64,
 }
 
-/// The turn that a thread has now.
+/// The running thread's time slice.
 #[derive(Debug)]
 struct Turn {
     thread: pid_t,
@@ -59,7 +60,7 @@ struct Turn {
 }
 
 impl Scheduler {
-    /// Returns the threads that do not have their turn, in the order of the queue.
+    /// Returns all threads except the running one, in queue order.
     pub(crate) fn threads(&self) -> impl ExactSizeIterator<Item = &Thread> {
         self.queue.iter()
     }
@@ -68,7 +69,7 @@ impl Scheduler {
         self.queue.iter_mut()
     }
 
-    /// Returns true if the program has a thread besides the one that has its turn.
+    /// Returns true if the program has any thread besides the running one.
     pub(crate) fn has_others(&self) -> bool {
         !self.queue.is_empty()
     }
@@ -83,22 +84,23 @@ impl Scheduler {
         self.queue.push_back(thread);
     }
 
-    /// Forgets the threads that are not to be kept.
+    /// Keeps only the threads for which `is_kept` returns true.
     pub(crate) fn retain(&mut self, is_kept: impl FnMut(&Thread) -> bool) {
         self.queue.retain(is_kept);
     }
 
-    /// Returns the index of the first thread that can run.
+    /// Returns the index of the first runnable thread.
     pub(crate) fn first_ready(&self) -> Option<usize> {
         self.queue.iter().position(Thread::can_run)
     }
 
-    /// Returns true if the waiting threads must be looked at before the next turn.
+    /// Returns true if blocked threads must be polled before the next time slice.
     pub(crate) fn is_round_over(&self) -> bool {
         self.busy_turns > 0 || (self.restless_turns + 1).is_multiple_of(TURNS_PER_ROUND)
     }
 
-    /// Ends the first wait that is over, and returns the index of its thread. `finish_sync` returns false if a sync has failed.
+    /// Wakes the first thread whose wait has finished, and returns its index. `finish_sync` completes an fsync and
+    /// returns false if it failed.
     pub(crate) fn end_first_wait(
         &mut self,
         attempts: &mut Attempts<'_>,
@@ -122,19 +124,19 @@ impl Scheduler {
         })
     }
 
-    /// Notes that no thread can go on.
+    /// Records that the program is idle, with no runnable threads.
     pub(crate) fn note_rest(&mut self) {
-        assert!(self.first_ready().is_none(), "a program rests only when no thread can run");
+        assert!(self.first_ready().is_none(), "an idle program has no runnable thread");
         self.restless_turns = 0;
     }
 
-    /// Moves the thread at an index to the front, so that it keeps its right to the next turn.
+    /// Moves the thread at `index` to the front of the queue, so that it runs next.
     pub(crate) fn postpone_turn(&mut self, index: usize) {
         let thread = self.take_ready(index);
         self.queue.push_front(thread);
     }
 
-    /// Takes the thread at an index out of the queue, for its turn.
+    /// Dequeues the thread at `index` and starts its time slice.
     pub(crate) fn begin_turn(&mut self, index: usize, clock: &Clock) -> Thread {
         let thread = self.take_ready(index);
         self.turn = Some(Turn { thread: thread.id, stops: 0 });
@@ -146,16 +148,16 @@ impl Scheduler {
     }
 
     fn take_ready(&mut self, index: usize) -> Thread {
-        assert!(self.turn.is_none(), "only one thread has a turn at a time");
+        assert!(self.turn.is_none(), "only one thread runs at a time");
         let thread = &self.queue[index];
-        assert!(thread.can_run(), "a thread that waits gets no turn: {:?}", thread.state);
+        assert!(thread.can_run(), "cannot schedule a blocked thread: {:?}", thread.state);
         self.queue.remove(index).expect("the index of a thread")
     }
 
-    /// Counts a stop of the thread that has its turn. Returns false if its turn is over.
+    /// Counts a syscall stop of the running thread. Returns false if its time slice is used up.
     pub(crate) fn count_stop(&mut self, clock: &Clock) -> bool {
-        let Turn { stops, .. } = self.turn.as_mut().expect("only the thread that has its turn stops");
-        assert!(*stops < STOPS_MAX, "a turn ends at its last stop");
+        let Turn { stops, .. } = self.turn.as_mut().expect("only the running thread can stop");
+        assert!(*stops < STOPS_MAX, "a time slice ends at the stop limit");
         *stops += 1;
         if stops.is_multiple_of(STOPS_PER_MOMENT) {
             clock.pass(MOMENT_NS << self.busy_turns.min(DOUBLINGS_MAX));
@@ -167,9 +169,9 @@ impl Scheduler {
         true
     }
 
-    /// Ends the current turn. Its thread goes to the end of the queue, unless it has ended.
+    /// Ends the current time slice and moves the thread to the back of the queue, unless it has exited.
     pub(crate) fn end_turn(&mut self, thread: Option<Thread>, clock: &Clock) {
-        assert!(self.turn.is_some(), "only a turn that has begun can end");
+        assert!(self.turn.is_some(), "a time slice is in progress");
         self.turn = None;
         let Some(thread) = thread else { return };
         if !matches!(thread.state, State::AtCall) {
@@ -181,13 +183,14 @@ impl Scheduler {
         self.queue.push_back(thread);
     }
 
-    /// Returns the thread whose turn a panic has cut short, unless it is in the queue again.
+    /// Clears a time slice that a panic aborted. Returns its thread ID, unless that thread is already back in the
+    /// queue.
     pub(crate) fn abandon_turn(&mut self) -> Option<pid_t> {
         let Turn { thread: id, .. } = self.turn.take()?;
         self.queue.iter().all(|thread| thread.id != id).then_some(id)
     }
 
-    /// Lets naps end as soon as any other sleep.
+    /// Cuts the extended sleeps of Go's sysmon threads down to the minimum sleep duration.
     fn end_naps(&mut self, clock: &Clock) {
         for thread in &mut self.queue {
             if let State::Waiting(Wait { event: Event::Nap, deadline_ns }) = &mut thread.state {
@@ -196,20 +199,21 @@ impl Scheduler {
         }
     }
 
-    /// Returns the first time at which a thread continues; `u64::MAX` for never. One that can run does so at `ready_ns`.
+    /// Returns the earliest time at which any thread can run, or `u64::MAX` for never. Runnable threads count as
+    /// `ready_ns`.
     pub(crate) fn next_deadline_ns(&self, ready_ns: u64) -> u64 {
         let deadline = |thread: &Thread| if thread.can_run() { ready_ns } else { thread.deadline_ns() };
         self.queue.iter().map(deadline).min().unwrap_or(u64::MAX)
     }
 
-    /// Returns true if a thread waits for the end of a sync.
+    /// Returns true if any thread is waiting for an fsync to complete.
     pub(crate) fn is_syncing(&self) -> bool {
         self.queue
             .iter()
             .any(|thread| matches!(thread.state, State::Waiting(Wait { event: Event::Sync(_), .. })))
     }
 
-    /// Lets the thread go on that waited in the kernel for this process, which it had created.
+    /// Unblocks the thread that was waiting in `vfork` for `child`.
     pub(crate) fn release_parent(&mut self, child: pid_t) {
         for thread in &mut self.queue {
             if matches!(thread.state, State::InKernel(awaited) if awaited == child) {
@@ -218,7 +222,8 @@ impl Scheduler {
         }
     }
 
-    /// Lets the other threads of a process end that the kernel has killed. `execve` waits for them.
+    /// Lets a process's other threads finish exiting after the kernel has killed them. `execve` blocks until they are
+    /// gone.
     pub(super) fn release_dying(&mut self, process: pid_t) {
         self.queue.retain_mut(|thread| {
             if thread.process != process || !thread.is_dying() {
@@ -228,7 +233,7 @@ impl Scheduler {
                 launch::wait_for_end(thread.id);
                 return false;
             }
-            // The number of the first thread passes to the one that executes a program.
+            // The thread that calls `execve` takes over the leader's thread ID.
             ptrace::wait(thread.id);
             ptrace::resume(thread.id, 0);
             thread.state = State::Ended;
@@ -236,29 +241,29 @@ impl Scheduler {
         });
     }
 
-    /// Stops to trace the threads, and leaves them stopped: a process can have only one debugger, and the tracer is one.
+    /// Detaches from all threads and leaves them stopped for a debugger, since a process can have only one tracer.
     pub(crate) fn detach_all(&mut self) {
         self.queue.retain(|thread| {
-            // Threads that cannot be stopped stay with the tracer.
+            // Threads that cannot be stopped remain attached.
             if matches!(thread.state, State::InKernel(_) | State::Ended) {
                 return true;
             }
-            // The thread must not execute the call before which it stands.
+            // Cancel the syscall at whose entry the thread is stopped.
             let registers = libc::user_regs_struct { orig_rax: u64::MAX, ..ptrace::registers(thread.id) };
             ptrace::set_registers(thread.id, &registers);
-            // SAFETY: the call has no pointers. The thread is traced, so the number is its own.
+            // SAFETY: the call takes no pointers. The thread is still traced, so its ID cannot have been reused.
             unsafe { libc::tgkill(thread.process, thread.id, libc::SIGSTOP) };
             ptrace::detach(thread.id);
             false
         });
     }
 
-    /// Removes threads that were killed, and waits until they are gone.
+    /// Removes killed threads from the queue and reaps them.
     pub(crate) fn reap(&mut self, is_killed: impl Fn(&Thread) -> bool) {
         let (killed, others) = std::mem::take(&mut self.queue).into_iter().partition(is_killed);
         self.queue = others;
         let mut killed = Vec::from(killed);
-        // The kernel reports the first thread of a process last.
+        // The kernel reports a thread group leader's exit last.
         killed.sort_by_key(Thread::is_first);
         for thread in killed {
             if matches!(thread.state, State::Stopped(Stop::Dying(_))) {

@@ -1,6 +1,7 @@
-//! Signals between the threads of a program. The kernel delivers them; the tracer only ends the waits that they interrupt.
+//! Signal handling. The kernel delivers signals; the tracer only wakes the threads whose waits they interrupt.
 //!
-//! Sending marks the threads that may be meant. A marked thread wakes if a signal is pending that it neither blocks nor ignores.
+//! Sending a signal marks every possible recipient. A marked thread wakes if it has a pending signal that is neither
+//! blocked nor ignored.
 
 use libc::pid_t;
 
@@ -13,15 +14,15 @@ use super::processes::Processes;
 use super::scheduler::Scheduler;
 use super::thread::{Event, State, Thread};
 
-/// Marks the threads that may get a signal which is about to be sent. If the receiver is unknown, these are all. Returns true if
-/// the signal may reach another program.
+/// Marks the possible recipients of a signal that is about to be sent, or all threads if the target is unknown. Returns
+/// true if the signal may reach another program.
 pub(crate) fn mark_receivers(
     scheduler: &mut Scheduler,
     processes: &Processes,
     sender: &Thread,
     signal: Signal,
 ) -> bool {
-    // The signal 0 only asks whether the receiver exists.
+    // Signal 0 only checks whether the target exists.
     if signal.number == 0 {
         return false;
     }
@@ -37,7 +38,7 @@ pub(crate) fn mark_receivers(
     known.is_none()
 }
 
-/// Marks the threads of a process, to which a signal was sent.
+/// Marks all threads of `process` as possibly having a pending signal.
 pub(crate) fn mark_process(scheduler: &mut Scheduler, process: pid_t) {
     mark(scheduler, |thread| thread.process == process);
 }
@@ -52,7 +53,8 @@ fn mark(scheduler: &mut Scheduler, is_meant: impl Fn(&Thread) -> bool) {
     }
 }
 
-/// Ends the wait of a thread that has a signal, and returns its index. Like the kernel, this prefers the first thread of a process.
+/// Wakes a thread that has a pending signal and returns its index. Like the kernel, this prefers the thread group
+/// leader.
 pub(crate) fn wake_signalled(scheduler: &mut Scheduler, attempts: &mut Attempts<'_>) -> Option<usize> {
     loop {
         let marked = scheduler.threads_mut().enumerate().filter(|(_, thread)| thread.may_have_signal);
@@ -64,7 +66,7 @@ pub(crate) fn wake_signalled(scheduler: &mut Scheduler, attempts: &mut Attempts<
     }
 }
 
-/// Ends the wait of a thread if it has a signal. Returns true if it has.
+/// Interrupts a thread's wait if it has a pending signal. Returns true if the thread was woken.
 fn interrupt(thread: &mut Thread, attempts: &mut Attempts<'_>) -> bool {
     let wait = match &thread.state {
         State::Blocked(_) => return attempts.again(thread),
@@ -75,7 +77,7 @@ fn interrupt(thread: &mut Thread, attempts: &mut Attempts<'_>) -> bool {
         return false;
     }
     thread.state = match (&wait.event, thread.call.request()) {
-        // The kernel knows whether a wait without a timeout is restarted after the handler.
+        // Let the kernel decide whether a wait without a timeout restarts after the handler.
         (Event::Wake { .. }, Request::Futex(_)) if wait.deadline_ns == u64::MAX => State::Ready(0),
         (Event::Wake { .. }, Request::Futex(_)) => State::failing(libc::EINTR),
         (Event::Time | Event::Nap, Request::Sleep(sleep)) => {

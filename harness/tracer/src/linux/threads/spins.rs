@@ -1,12 +1,14 @@
-//! Threads that wait for others in a loop, without a system call. Such a thread must lose its turn, at the same place in every run.
+//! Spin loop detection. A thread that busy-waits without making system calls must be preempted at a deterministic
+//! point.
 //!
-//! Real time decides when the tracer looks at a thread that computes. It then follows the thread for some instructions:
+//! A real-time timer decides when the tracer inspects a CPU-bound thread. The tracer then single-steps it and
+//! distinguishes two cases:
 //!
-//! 1. **The loop changes nothing**: all registers repeat, instruction by instruction. The number of rounds then does not matter.
-//!    The thread pauses at one state of the loop, which is the same wherever the look began.
-//! 2. **The loop counts something.** After seconds, the tracer puts a breakpoint into it, and the thread pauses whenever it has
-//!    passed that [`HITS_MAX`] times. If it leaves the loop right after such a pause, it has waited. The run must then begin again,
-//!    with the breakpoint in place from that time on, so that the rounds are the same in every run.
+//! 1. **The loop changes no state**: the registers repeat exactly, instruction by instruction, so the iteration count
+//!    does not matter. The thread is paused at a canonical state of the loop, regardless of where the inspection began.
+//! 2. **The loop has a counter.** After a few seconds, the tracer sets a breakpoint in it and pauses the thread every
+//!    [`HITS_MAX`] hits. If the thread leaves the loop right after a pause, it was spinning. The run must then be
+//!    restarted, with the breakpoint set from that simulated time on, so that the iteration count is deterministic.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,50 +20,51 @@ use crate::linux::random::mix;
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace::{self, BREAKPOINTS_MAX, REGISTERS, Stop};
 
-/// The times that a thread passes a breakpoint without a system call, before it pauses.
+/// The number of breakpoint hits without a system call after which a thread is paused.
 const HITS_MAX: u32 = 200;
 
-/// The most times that a thread which has waited still passes it when its wait is over.
+/// A loop counts as a spin loop if the thread leaves it within this many breakpoint hits after a pause.
 const LAST_HITS_MAX: u32 = 2;
 
-/// The first pause of a thread in a loop. Each further one is twice as long, up to 64 ms.
+/// The length of a spinning thread's first pause. It doubles each time, up to 64 ms.
 const PAUSE_NS: u64 = 1_000_000;
 const DOUBLINGS_MAX: u32 = 6;
 
-/// The pauses after which a loop that is on trial counts as a computation.
+/// The number of pauses after which a suspected spin loop is classified as real computation.
 const TRIAL_PAUSES_MAX: u32 = 8;
 
-/// The number of times that a trace must show a round of a loop.
+/// The minimum number of iterations that an instruction trace must contain to identify a loop.
 const ROUNDS_MIN: usize = 3;
 
-/// The flags that show the result of arithmetic. They betray a counter that no register holds.
+/// The arithmetic status bits in EFLAGS. They reveal a loop counter that is kept in memory.
 const RESULT_FLAGS: u64 = 0x8d5;
 
-/// The state of a thread before an instruction.
+/// A thread's CPU state before it executes an instruction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Moment {
     instruction: u64,
     stack: u64,
-    /// A hash of the general registers.
+    /// A hash of the general-purpose registers.
     registers: u64,
     flags: u64,
 }
 
-/// What a look at a computing thread has shown.
+/// The result of single-stepping a CPU-bound thread.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Seen {
-    /// It is in a loop that changes nothing, and now stands at the first state of that.
+    /// The thread is in a loop that changes no state, and is now stopped at the loop's canonical state.
     Idling,
-    /// It changes something. It has passed this instruction several times, if any.
+    /// The thread is changing state. Holds the address of a repeatedly executed instruction, if one was found.
     Computing(Option<u64>),
 }
 
-/// Follows a thread that was interrupted, for about so many instructions. The error is a stop to which it has come meanwhile.
+/// Single-steps an interrupted thread for about `steps` instructions to detect a spin loop. Returns `Err` if another
+/// stop intervenes.
 pub(super) fn examine(thread: pid_t, spin: &Spin, steps: usize) -> Result<Seen, Stop> {
-    // A step would otherwise unblock its signal, and remove the program's handler.
+    // Single-stepping with `SIGTRAP` blocked would unblock it and reset the program's handler.
     let blocked = ptrace::blocked_signals(thread);
     ptrace::block_signals(thread, blocked & !(1 << (libc::SIGTRAP - 1)));
-    // A step must not swallow the signal of a breakpoint.
+    // Do not step over a breakpoint, which would swallow its `SIGTRAP`.
     let can_step = spin.addresses().map(|address| (address, false)).collect();
     let seen = Follower { thread, can_step }.examine(steps);
     ptrace::block_signals(thread, blocked);
@@ -70,7 +73,7 @@ pub(super) fn examine(thread: pid_t, spin: &Spin, steps: usize) -> Result<Seen, 
 
 struct Follower {
     thread: pid_t,
-    /// Whether the instructions at some addresses can be executed alone.
+    /// Caches whether the instruction at each address is safe to single-step.
     can_step: BTreeMap<u64, bool>,
 }
 
@@ -78,7 +81,7 @@ impl Follower {
     fn examine(mut self, steps: usize) -> Result<Seen, Stop> {
         let registers = ptrace::registers(self.thread);
         if registers.orig_rax.cast_signed() >= 0 {
-            // The thread is in a call that the filter lets pass, whose instruction has two bytes.
+            // The thread is in an untrapped syscall. The `syscall` instruction is two bytes long.
             return Ok(Seen::Computing(Some(registers.rip.wrapping_sub(2))));
         }
         let mut trace = vec![self.moment()];
@@ -87,7 +90,7 @@ impl Follower {
             trace.push(next);
         }
         let length = period(&trace);
-        // The flags of a counter in memory repeat too, but only after many rounds.
+        // With a counter in memory, the flags also repeat, but only after many iterations.
         let without_flags: Vec<_> = trace.iter().map(|moment| Moment { flags: 0, ..*moment }).collect();
         let repeats = length * ROUNDS_MIN <= trace.len() && period(&without_flags) == length;
         if repeats && self.go_to_first(&trace[trace.len() - length..])? {
@@ -96,19 +99,20 @@ impl Follower {
         Ok(Seen::Computing(outermost_instruction(&trace)))
     }
 
-    /// Lets a thread at the end of a round make another one, and then go to the least state of the round. Returns false if it does
-    /// something else, or if its vector registers have changed.
+    /// Steps through one more loop iteration, then on to the iteration's smallest state, which is the canonical one.
+    /// Returns false if the thread deviates or its vector registers change.
     fn go_to_first(&mut self, round: &[Moment]) -> Result<bool, Stop> {
-        let least = (0..round.len()).min_by_key(|index| round[*index]).expect("a round has a state");
+        let least = (0..round.len()).min_by_key(|index| round[*index]).expect("an iteration is not empty");
         let vectors = ptrace::vector_registers(self.thread);
         Ok(self.follow(round, round.len())?
             && ptrace::vector_registers(self.thread) == vectors
             && self.follow(round, least + 1)?)
     }
 
-    /// Lets a thread at the end of a round execute so many instructions. Returns false if they are not those of the round.
+    /// Single-steps `steps` instructions from the end of a loop iteration. Returns false if the states differ from
+    /// `round`.
     fn follow(&mut self, round: &[Moment], steps: usize) -> Result<bool, Stop> {
-        let mut last = *round.last().expect("a round has a state");
+        let mut last = *round.last().expect("an iteration is not empty");
         for expected in &round[..steps] {
             if self.step(last)? != Some(*expected) {
                 return Ok(false);
@@ -118,7 +122,8 @@ impl Follower {
         Ok(true)
     }
 
-    /// Executes the instruction before which the thread stands. `None` for one that would notice that, or enter the kernel.
+    /// Single-steps the next instruction. Returns `None` instead if it could observe the trap flag or would enter the
+    /// kernel.
     fn step(&mut self, Moment { instruction, .. }: Moment) -> Result<Option<Moment>, Stop> {
         let code = || Memory::of(self.thread).read_available(Address(instruction), 2);
         // syscall, pushf, int3, int
@@ -139,9 +144,9 @@ impl Follower {
     }
 }
 
-/// Returns the least distance at which a trace repeats itself; its length if it does not (Knuth, Morris and Pratt, 1977).
+/// Returns the shortest period of `trace`, or its length if it is not periodic (Knuth, Morris and Pratt, 1977).
 fn period<T: PartialEq>(trace: &[T]) -> usize {
-    // The length of the longest beginning that also ends at each place.
+    // The KMP failure function: the longest proper prefix that is also a suffix at each position.
     let mut borders = vec![0; trace.len()];
     for at in 1..trace.len() {
         let mut border = borders[at - 1];
@@ -153,7 +158,7 @@ fn period<T: PartialEq>(trace: &[T]) -> usize {
     trace.len() - borders.last().unwrap_or(&0)
 }
 
-/// Returns the first of the repeated instructions in the outermost function of a trace. Other code seldom passes it.
+/// Returns the first repeated instruction in the outermost function of a trace. Unrelated code rarely executes it.
 fn outermost_instruction(trace: &[Moment]) -> Option<u64> {
     let mut counts = BTreeMap::new();
     for moment in trace {
@@ -162,22 +167,22 @@ fn outermost_instruction(trace: &[Moment]) -> Option<u64> {
     counts.into_iter().find(|(_, count)| *count >= ROUNDS_MIN).map(|((_, instruction), _)| instruction)
 }
 
-/// The breakpoints of a thread, and what it has done in loops since its last system call.
+/// Per-thread spin loop state: breakpoints, and the hits and pauses since the last system call.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spin {
-    /// The addresses of the expected loops; 0 for none.
+    /// The breakpoint addresses of known spin loops. Unused slots are 0.
     expected: [u64; BREAKPOINTS_MAX],
-    /// The number of the program's loops that were considered for them.
+    /// How many of the program's known spin loops have been considered for `expected`.
     considered: usize,
-    /// The loop of which it is not known yet whether the thread waits there, and the time at which it was found.
+    /// A suspected but unconfirmed spin loop, as (address, time of discovery).
     trial: Option<(u64, u64)>,
-    /// The times that the thread has passed a breakpoint since its last pause.
+    /// The number of breakpoint hits since the last pause.
     hits: u32,
     pauses: u32,
 }
 
 impl Spin {
-    /// Gives a thread the breakpoints of those loops that are in its executable.
+    /// Sets breakpoints for the known spin loops that are in the thread's executable.
     pub(crate) fn expect(&mut self, thread: pid_t, loops: &[WaitingLoop]) {
         if std::mem::replace(&mut self.considered, loops.len()) == loops.len() {
             return;
@@ -188,7 +193,7 @@ impl Spin {
         self.arm(thread);
     }
 
-    /// Puts a loop on trial, if the CPU has a breakpoint left for it. Returns true if so.
+    /// Sets a breakpoint in a suspected spin loop. Returns false if no hardware breakpoint is available.
     pub(super) fn begin_trial(&mut self, thread: pid_t, address: u64, now_ns: u64) -> bool {
         if !self.expected.contains(&0) {
             return false;
@@ -217,7 +222,7 @@ impl Spin {
         ptrace::set_breakpoints(thread, &self.addresses().take(BREAKPOINTS_MAX).collect::<Vec<_>>()).is_ok()
     }
 
-    /// Returns true if a thread that has got `SIGTRAP` stands at one of its breakpoints.
+    /// Returns true if a thread that received `SIGTRAP` is stopped at one of its breakpoints.
     pub(super) fn is_at_breakpoint(&self, thread: pid_t) -> bool {
         self.addresses().any(|address| address == ptrace::registers(thread).rip)
     }
@@ -226,7 +231,7 @@ impl Spin {
         self.trial.is_some()
     }
 
-    /// Counts that a thread passes a breakpoint. Returns true if it is to pause there.
+    /// Counts a breakpoint hit. Returns true if the thread should pause.
     pub(super) fn count_hit(&mut self, thread: pid_t) -> bool {
         if self.pauses >= TRIAL_PAUSES_MAX && self.hits > LAST_HITS_MAX {
             self.end_trial(thread);
@@ -235,13 +240,13 @@ impl Spin {
         self.hits >= HITS_MAX
     }
 
-    /// Notes that the thread pauses in a loop, and returns the length of that pause.
+    /// Records a pause in a spin loop and returns its duration.
     pub(super) fn pause_ns(&mut self) -> u64 {
         (self.hits, self.pauses) = (0, self.pauses.saturating_add(1));
         PAUSE_NS << (self.pauses - 1).min(DOUBLINGS_MAX)
     }
 
-    /// Notes that a thread has come to a system call. Returns the loop on trial if the thread has waited there.
+    /// Records that the thread reached a system call. Returns the suspected loop if it turned out to be a spin loop.
     pub(crate) fn note_call(&mut self, thread: pid_t) -> Option<WaitingLoop> {
         let has_waited = std::mem::take(&mut self.pauses) > 0 && self.hits <= LAST_HITS_MAX;
         self.hits = 0;

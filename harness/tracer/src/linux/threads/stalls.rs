@@ -1,9 +1,10 @@
-//! Stalls: a thread loses its turn for a simulated time before a call that would not wait, as if it were preempted.
+//! Thread stalls: deschedules a thread for some simulated time before a non-blocking syscall, as if it had been
+//! preempted.
 //!
-//! Another order of the threads that can run finds few races, because a request is mostly handled to its end before the next one
-//! arrives. Time must pass. So short stalls are a part of every run, and a fault makes them long and frequent. Such a fault leaves
-//! a program alone for two thirds of its time, and spares Go's scheduler and the receipt of messages, where a stall would only
-//! repeat a pause or a delay.
+//! Merely reordering runnable threads finds few races, because a request usually completes before the next one arrives;
+//! time has to pass. Every run therefore includes short stalls, and a stall fault makes them long and frequent. The
+//! fault leaves the program undisturbed for two thirds of the time. It skips the Go scheduler and message receives,
+//! where a stall would only duplicate a process pause or a network delay.
 
 use std::os::unix::fs::FileTypeExt;
 
@@ -18,38 +19,39 @@ use super::checkpoints::Checkpoints;
 use super::thread::{Event, Handled, Thread};
 use super::waits::WaitReporter;
 
-/// The longest stall without a fault, and the number of calls among which one has such a stall.
+/// The maximum stall duration when no fault is active. One in `USUAL_ONE_IN` eligible syscalls gets such a stall.
 const USUAL_NS_MAX: u64 = 1_000_000;
 const USUAL_ONE_IN: u64 = 128;
-/// The number of octaves below the longest stall, over which the lengths are spread evenly.
+/// Stall durations are spread evenly over this many powers of two below the maximum.
 const OCTAVES: u64 = 3;
-/// The number of calls and readings of clocks among which one is compared with the chosen places. Each comparison unwinds a stack.
+/// One in this many syscalls and clock reads is checked against the targeted call sites, because each check unwinds the
+/// stack.
 const CALLS_PER_LOOK: u64 = 4;
-/// The time without stalls that follows one, as a multiple of its length. So a fault takes at most a third of the time.
+/// The cooldown after a stall, as a multiple of its duration. This limits stalls to a third of the time.
 const REST_PER_STALL: u64 = 2;
-/// The most bytes that the words for a stall show of what the thread is about to write.
+/// The maximum number of bytes of pending output that are quoted in a stall's description.
 const SHOWN_BYTES_MAX: u64 = 40;
 
-/// The stalls of a program.
+/// Injects thread stalls into a program.
 #[derive(Clone, Debug)]
 pub(crate) struct Staller {
     seed: u64,
-    /// True if a fault also stalls the calls that neither move data nor wake a thread.
+    /// True if a fault may also stall syscalls that neither transfer data nor wake a thread.
     is_anywhere: bool,
-    /// The fault that acts now.
+    /// The active stall fault, if any.
     fault: Option<Stalls>,
     random: Random,
-    /// True if the limit in the time page is a reading at which a thread may stall.
+    /// True if the time page's limit is set to trap a clock read at which a thread may stall.
     awaits_reading: bool,
-    /// The time until which the program runs freely after the last stall of a fault.
+    /// The end of the cooldown after the most recent fault-induced stall.
     rest_end_ns: u64,
     checkpoints: Checkpoints,
-    /// True if stalls are drawn as usual, and then left out.
+    /// True if stalls are sampled as usual but not injected.
     pub(crate) skips: bool,
 }
 
 impl Staller {
-    /// Returns the stalls of the program with this seed, which follow the faults of its machine.
+    /// Creates a stall injector for the program with this seed. Its machine's faults control the stalls.
     pub(crate) fn new(seed: u64, is_anywhere: bool) -> Self {
         Self {
             seed,
@@ -63,15 +65,15 @@ impl Staller {
         }
     }
 
-    /// Takes over the fault of the machine, and chooses the next reading of a clock at which a thread may stall.
+    /// Applies the machine's current stall fault, and picks the next clock read at which a thread may stall.
     pub(crate) fn plan(&mut self, fault: Option<Stalls>, clock: &Clock) {
         if fault != self.fault {
-            // So the stalls of one fault do not depend on those of another.
+            // Reseed, so that one fault's stalls are independent of other faults.
             self.random = Random::new(fault.map_or(clock.conductor_ns(), |fault| fault.key) ^ self.seed);
             self.fault = fault;
         }
         self.awaits_reading = self.one_in(clock.conductor_ns()).is_some_and(|one_in| {
-            // Each further reading has the same chance, however often the program rests in between.
+            // The geometric distribution is memoryless, so it does not matter how often the program goes idle.
             let mut readings = 1;
             while self.random.below(one_in) != 0 {
                 readings += 1;
@@ -80,7 +82,7 @@ impl Staller {
         });
     }
 
-    /// Lets a thread stall before its call, if it is the turn of that call. `None` if the call is to be handled now.
+    /// Decides whether to stall a thread before its syscall. Returns `None` if the syscall should be handled now.
     pub(crate) fn stall(
         &mut self,
         thread: &Thread,
@@ -89,7 +91,7 @@ impl Staller {
         waits: &mut WaitReporter,
     ) -> Option<Handled> {
         let Some(fault) = self.fault else {
-            assert!(!self.awaits_reading, "only a fault stalls a reading of a clock");
+            assert!(!self.awaits_reading, "only a fault can stall a clock read");
             let may_stall = has_others && is_stalling_place(&thread.call);
             return if may_stall { self.stall_as_usual(thread, clock, waits) } else { None };
         };
@@ -108,14 +110,14 @@ impl Staller {
             return None;
         }
         let stalled = self.stall_by_fault(thread, fault, clock, waits);
-        // This gives the time page its usual limit again.
+        // Reset the time page's limit to its default.
         clock.pass(0);
         self.plan(self.fault, clock);
-        // This stop was only for a look, so the thread keeps its turn.
+        // The read was trapped only to consider a stall, so the thread keeps its time slice.
         stalled.or_else(|| Some(thread.skip(0)))
     }
 
-    /// Notes the sync of a file. Returns true if it is the first behind a checkpoint that the stall of a fault has met.
+    /// Records an fsync. Returns true if it is the first one after a checkpoint that overlapped a fault-induced stall.
     pub(crate) fn note_sync(&mut self, now_ns: u64, file: Option<u64>) -> bool {
         self.checkpoints.note_sync(now_ns, file)
     }
@@ -151,7 +153,7 @@ impl Staller {
         waits: &mut WaitReporter,
     ) -> Option<Handled> {
         let one_in = self.one_in(clock.now_ns())?;
-        // The lot for a reading was drawn when it was planned.
+        // Clock reads were already sampled in `plan`.
         if !TimePage::is_reading_stop(&thread.call) && self.random.below(one_in) != 0 {
             return None;
         }
@@ -162,7 +164,7 @@ impl Staller {
         let length_ns = self.draw_length_ns(fault.longest_ns);
         let end_ns = clock.after_ns(length_ns);
         self.rest_end_ns = end_ns.saturating_add(REST_PER_STALL * length_ns);
-        // A crash behind a stalled message would only repeat its loss.
+        // A crash after a stalled send would be equivalent to losing the message.
         if !is_sending(thread) {
             self.checkpoints.note_stall(end_ns);
         }
@@ -173,7 +175,8 @@ impl Staller {
         Some(Event::Stall.until(end_ns))
     }
 
-    /// Returns the number of calls among which one is considered for a stall of the fault; `None` while the program rests.
+    /// Returns N such that the fault considers one in N syscalls for a stall. Returns `None` if none are sampled, as
+    /// during the cooldown.
     fn one_in(&self, now_ns: u64) -> Option<u64> {
         match self.fault.filter(|_| now_ns >= self.rest_end_ns)?.choice {
             StallChoice::Calls(one_in) => Some(one_in),
@@ -194,7 +197,7 @@ impl Staller {
     }
 }
 
-/// Returns the step that a thread is about to take.
+/// Describes the operation that a thread is about to perform.
 fn next_step(thread: &Thread) -> StallPlace {
     match thread.call.request() {
         _ if TimePage::is_reading_stop(&thread.call) => StallPlace::ClockReading,
@@ -209,14 +212,14 @@ fn next_step(thread: &Thread) -> StallPlace {
     }
 }
 
-/// Returns true if a thread that stalls is about to use a socket.
+/// Returns true if the thread is about to read from or write to a socket.
 fn is_sending(thread: &Thread) -> bool {
     let (Request::Read(transfer) | Request::Write(transfer)) = thread.call.request() else { return false };
     let file = thread.copy_descriptor(transfer.descriptor).and_then(|file| file.metadata().ok());
     file.is_some_and(|file| file.file_type().is_socket())
 }
 
-/// Returns true for the calls that wait or end in any case.
+/// Returns true for syscalls that wait, yield or exit anyway.
 fn is_waiting(call: &Call) -> bool {
     use Request::{ExitProcess, ExitThread, Futex, Poll, Sleep, Wait, Yield};
     matches!(
@@ -225,12 +228,12 @@ fn is_waiting(call: &Call) -> bool {
     )
 }
 
-/// Returns true for the calls that mostly take a message.
+/// Returns true for syscalls that typically receive a message.
 fn is_receiving(call: &Call) -> bool {
     matches!(call.number(), libc::SYS_read | libc::SYS_readv | libc::SYS_recvfrom | libc::SYS_recvmsg)
 }
 
-/// Returns true for the calls that move data or wake other threads.
+/// Returns true for syscalls that transfer data or wake other threads.
 fn is_stalling_place(call: &Call) -> bool {
     match call.number() {
         libc::SYS_read | libc::SYS_readv | libc::SYS_pread64 | libc::SYS_recvfrom | libc::SYS_recvmsg => true,

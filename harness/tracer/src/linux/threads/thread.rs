@@ -1,4 +1,4 @@
-//! The threads of a program, and what each one waits for.
+//! Per-thread tracer state, including what each thread is waiting for.
 
 use std::fs::File;
 use std::rc::Rc;
@@ -16,110 +16,111 @@ use super::blocking::Blocked;
 use super::futex::FutexKey;
 use super::spins::Spin;
 
-/// A thread of a program. It is stopped unless it has its turn.
+/// A traced thread. It is stopped except during its time slice.
 #[derive(Debug)]
 pub(crate) struct Thread {
-    /// The number of the thread, as the tracer sees it.
+    /// The thread ID as seen by the tracer.
     pub(crate) id: pid_t,
-    /// The number of the thread, as the program sees it.
+    /// The thread ID as seen by the program.
     pub(crate) own_id: pid_t,
-    /// The number of the first thread of its process.
+    /// The PID of the thread's process, as seen by the tracer.
     pub(crate) process: pid_t,
     descriptors: Rc<DescriptorTable>,
-    /// The system call at which the thread has stopped last.
+    /// The system call at which the thread most recently stopped.
     pub(crate) call: Call,
     pub(crate) state: State,
-    /// True if a signal may have been sent to the thread since the tracer looked.
+    /// True if a signal may have been sent to the thread since the tracer last checked.
     pub(crate) may_have_signal: bool,
-    /// The number of times that the thread was interrupted in its computation since its last simulated call.
+    /// How many times the thread has been preempted since its last simulated syscall.
     pub(crate) interruptions: u64,
     pub(crate) spin: Spin,
 }
 
-/// The way in which a stopped thread continues.
+/// The scheduling state of a stopped thread.
 #[derive(Debug)]
 pub(crate) enum State<D = File> {
-    /// It can go on, with this signal if it is not 0.
+    /// The thread is runnable. A nonzero value is a signal to deliver on resume.
     Ready(c_int),
-    /// Its system call returns this result without being executed.
+    /// The thread is runnable. Its syscall will be skipped and will return this value.
     Returning(i64),
-    /// The tracer has not handled its system call yet.
+    /// The thread is at the entry of a syscall that the tracer has not handled yet.
     AtCall,
-    /// It has come to this stop, which the tracer has not handled yet.
+    /// The thread has reached a ptrace stop that the tracer has not handled yet.
     Stopped(Stop),
-    /// It waits for something that the tracer simulates.
+    /// The thread is waiting for a simulated event.
     Waiting(Wait),
-    /// Its system call would block in the kernel.
+    /// The thread is parked because its syscall would block in the kernel.
     Blocked(Box<Blocked<D>>),
-    /// It waits in the kernel until this process, which it has created, executes a program or ends.
+    /// The thread is blocked in `vfork` until this child calls `execve` or exits.
     InKernel(pid_t),
-    /// It has ended, and is gone when all other threads of its process have.
+    /// The thread has exited, and will be reaped once the rest of its process has.
     Ended,
 }
 
-/// The condition for a thread to continue.
+/// A wait for a simulated event, with a deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Wait {
     pub(crate) event: Event,
-    /// The time at which the thread continues in any case, since the start of the run; `u64::MAX` for never.
+    /// The time at which the wait expires, measured from the start of the run, or `u64::MAX` for never.
     pub(crate) deadline_ns: u64,
 }
 
-/// The event for which a thread waits.
+/// What a thread is waiting for.
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
-    /// Nothing but time, in a call that sleeps.
+    /// The end of a sleep syscall.
     Time,
-    /// Nothing but time, in the sleep of Go's monitor. It ends early when another thread holds the CPU.
+    /// The end of an extended sleep of Go's sysmon thread. The sleep is cut short if another thread blocks while
+    /// holding the CPU.
     Nap,
-    /// Nothing but time, for a thread that was interrupted while it computed.
+    /// The end of a pause imposed on a CPU-bound thread.
     Pause,
-    /// Nothing but time, before a call that the tracer has not handled yet.
+    /// The end of a stall injected before a syscall that has not been handled yet.
     Stall,
-    /// The end of a sync, behind the call that has begun it.
+    /// The completion of an fsync that the thread's syscall started.
     Sync(PendingSync),
-    /// Another thread wakes the waiters of this futex, if they have one of the bits in common.
+    /// A wake on this futex whose bitset overlaps `bits`.
     Wake { key: FutexKey, word: Address, expected: u32, bits: u32 },
 }
 
 impl Event {
-    /// Returns true if a signal ends the wait.
+    /// Returns true if a signal can interrupt the wait.
     pub(crate) fn is_interruptible(&self) -> bool {
         matches!(self, Self::Time | Self::Nap | Self::Wake { .. })
     }
 
-    /// Ends the turn of a thread, which waits for this event until a deadline.
+    /// Ends the thread's time slice and makes it wait for this event until `deadline_ns`.
     pub(crate) fn until(self, deadline_ns: u64) -> Handled {
         Handled::Stops(State::Waiting(Wait { event: self, deadline_ns }))
     }
 }
 
-/// The way in which a thread continues at a system call.
+/// What happens to a thread after the tracer has handled its system call.
 #[derive(Debug)]
 pub(crate) enum Handled {
-    /// It goes on at once.
+    /// The thread resumes immediately.
     Continues,
-    /// It goes on at once, from this state.
+    /// The thread continues immediately from the given state.
     Becomes(State),
-    /// Its turn is over.
+    /// The thread's time slice ends, leaving it in the given state.
     Stops(State),
-    /// It has begun a sync, and waits for its end.
+    /// The thread started an fsync and must wait for it to complete.
     Syncs(PendingSync),
-    /// It has slept in the kernel, and was interrupted there.
+    /// The thread blocked in the kernel, and the tracer interrupted it.
     Slept,
-    /// It has ended.
+    /// The thread exited.
     Ends,
-    /// It uses this thing, which the tracer cannot simulate. The program ends without a verdict.
+    /// The thread used this unsupported feature. The program is killed without a verdict.
     Unsupported(String),
-    /// It has passed a limit, for this reason. The program ends.
+    /// The thread exceeded the limit described by the string. The program is killed.
     Stuck(String),
-    /// It was interrupted while it computed, at a place that differs from run to run. It pauses for so many nanoseconds.
+    /// The thread was preempted at a nondeterministic point, and pauses for this many nanoseconds.
     Preempted(u64),
-    /// The program ends without a verdict, although it has done nothing wrong.
+    /// The program is killed without a verdict, although it has not itself failed.
     CutOff(Cutoff),
 }
 
-/// The result of a step in the handling of a call. An error ends the handling early, and says how the thread continues.
+/// The result of one step in handling a syscall. `Err` short-circuits the handler with the thread's outcome.
 pub(crate) type Handling<T = Handled> = Result<T, Handled>;
 
 impl From<BadAddress> for Handled {
@@ -129,15 +130,15 @@ impl From<BadAddress> for Handled {
 }
 
 impl State {
-    /// Returns the state of a thread whose call fails without being executed.
+    /// Returns the state in which a thread's syscall is skipped and fails with `error`.
     pub(crate) fn failing(error: c_int) -> Self {
-        assert!(error > 0, "the numbers of errors are positive");
+        assert!(error > 0, "errno values are positive");
         Self::Returning(-i64::from(error))
     }
 }
 
 impl Thread {
-    /// Returns a thread that has stopped before its first instruction.
+    /// Creates the state for a thread that is stopped before its first instruction.
     pub(super) fn new(id: pid_t, own_id: pid_t, process: pid_t, descriptors: Rc<DescriptorTable>) -> Self {
         let call = Call::read(id);
         Self {
@@ -153,7 +154,7 @@ impl Thread {
         }
     }
 
-    /// Returns true for the first thread of a process.
+    /// Returns true if this is the thread group leader.
     pub(crate) fn is_first(&self) -> bool {
         self.id == self.process
     }
@@ -162,25 +163,25 @@ impl Thread {
         Memory::of(self.id)
     }
 
-    /// Copies a descriptor of the thread's process. `None` if it has no such descriptor.
+    /// Duplicates one of the thread's file descriptors into the tracer. Returns `None` if it is not open.
     pub(crate) fn copy_descriptor(&self, descriptor: c_int) -> Option<File> {
         self.descriptors.copy(descriptor)
     }
 
-    /// Returns the same thread in another state.
+    /// Returns a copy of this thread with a different state.
     pub(crate) fn with(&self, state: State) -> Self {
         Self { state, descriptors: Rc::clone(&self.descriptors), ..*self }
     }
 
-    /// Lets the thread's system call return a result without being executed.
+    /// Skips the thread's system call and makes it return `result`.
     pub(crate) fn skip(&self, result: i64) -> Handled {
         self.call.skip(self.id, result);
         Handled::Continues
     }
 
-    /// Lets the thread's system call fail without being executed. With the error 0, it succeeds.
+    /// Skips the thread's system call and makes it fail with `error`, or succeed if `error` is 0.
     pub(crate) fn fail(&self, error: c_int) -> Handled {
-        assert!(error >= 0, "the numbers of errors are positive");
+        assert!(error >= 0, "errno values are positive");
         self.skip(-i64::from(error))
     }
 
@@ -188,7 +189,8 @@ impl Thread {
         matches!(self.state, State::Ready(_) | State::Returning(_) | State::AtCall | State::Stopped(_))
     }
 
-    /// Returns true if the thread waits where Go's scheduler does not expect it, so that its monitor must start another one.
+    /// Returns true if the thread is blocked where the Go scheduler does not expect it, so that sysmon must start
+    /// another thread.
     pub(crate) fn holds_processor(&self) -> bool {
         match &self.state {
             State::Waiting(wait) => matches!(wait.event, Event::Pause | Event::Stall | Event::Sync(_)),
@@ -202,7 +204,7 @@ impl Thread {
         !matches!(self.state, State::InKernel(_) | State::Ended) && ptrace::is_dying(self.id)
     }
 
-    /// Returns the time at which the thread continues in any case; `u64::MAX` for never.
+    /// Returns the time at which the thread's wait expires, or `u64::MAX` for never.
     pub(crate) fn deadline_ns(&self) -> u64 {
         match &self.state {
             State::Waiting(wait) => wait.deadline_ns,

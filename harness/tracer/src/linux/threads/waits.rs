@@ -1,4 +1,4 @@
-//! Reports the stalls and syncs of a program to its machine, where the test takes them.
+//! Reports a program's stalls and fsyncs to its machine, where the simulator collects them.
 
 use libc::pid_t;
 
@@ -8,16 +8,17 @@ use crate::{Wait, WaitReason};
 
 use super::thread::Thread;
 
-/// The reporter of the waits of a program, with the means to find the place of a thread in its code.
+/// Reports a program's stalls and fsyncs, and unwinds stacks to find where they occur.
 #[derive(Debug)]
 pub(crate) struct WaitReporter {
     machine: Option<SealedMachine>,
-    /// The code as it is known for places, and for names. Each learns of new libraries after a number of stacks. Places decide
-    /// about stalls, so they must not depend on how many stacks a run has named.
+    /// Separate unwinder caches for call site hashes and for function names. Each refreshes its mappings after a fixed
+    /// number of uses. Call sites determine stalls, so they must not depend on how many stacks were symbolized.
     places: Stacks,
     names: Stacks,
 
-    /// True if every stall and sync is reported, with its stack. Otherwise only the stalls of faults are, because unwinding is slow.
+    /// True if every stall and fsync is reported with a stack trace. Otherwise only fault-induced stalls are reported,
+    /// because unwinding is slow.
     describes_all: bool,
 }
 
@@ -34,30 +35,30 @@ impl WaitReporter {
         self.describes_all
     }
 
-    /// Returns a number for the place of a thread in its code. `None` if it is only in a runtime, such as Go's scheduler.
+    /// Returns a hash of the thread's call site, or `None` if all frames are in a runtime, such as the Go scheduler.
     pub(super) fn place_of(&mut self, thread: &Thread) -> Option<u64> {
         self.places.of(thread).place()
     }
 
-    /// Returns the names of the functions in which a thread is, the innermost first.
+    /// Returns the function names on the thread's stack, innermost first.
     pub(crate) fn stack_of(&mut self, thread: &Thread) -> Vec<String> {
         self.names.of(thread).names()
     }
 
-    /// Forgets the code of a process, which has ended or has executed another program.
+    /// Drops the cached mappings of a process that has exited or called `execve`.
     pub(crate) fn forget(&mut self, process: pid_t) {
         self.places.forget(process);
         self.names.forget(process);
     }
 
-    /// Reports that a thread begins to wait.
+    /// Reports that a thread has started to wait.
     pub(crate) fn report(&mut self, thread: &Thread, reason: WaitReason, length_ns: u64) {
         let stack = if self.describes_all { self.stack_of(thread) } else { Vec::new() };
-        let machine = self.machine.as_ref().expect("only a sandbox has stalls and syncs");
+        let machine = self.machine.as_ref().expect("only sandboxed programs report stalls and fsyncs");
         machine.disk().waits.push(Wait { thread: thread.own_id as u32, length_ns, reason, stack });
     }
 
-    /// Returns a reporter that knows the same code, for processes with other numbers on another machine.
+    /// Copies the reporter and its caches for another machine, translating PIDs with `process`.
     pub(crate) fn copy(&self, machine: Option<SealedMachine>, process: &dyn Fn(pid_t) -> pid_t) -> Self {
         Self { machine, places: self.places.copy(process), names: self.names.copy(process), ..*self }
     }

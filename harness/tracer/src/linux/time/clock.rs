@@ -1,4 +1,4 @@
-//! The time of a program and that of its tracer, and the calls and instructions that read clocks.
+//! Tracks program time and tracer time, and emulates the syscalls and instructions that read clocks.
 
 use std::io;
 
@@ -11,19 +11,19 @@ use crate::linux::tracing::ptrace;
 
 use super::page::{LIMIT_NS, TimePage};
 
-/// The time that a program may be ahead of its tracer, because it reads clocks or does not wait. It is one step of the simulation.
+/// How far program time may run ahead of tracer time through clock reads or busy threads. This is one simulation step.
 const AHEAD_NS_MAX: u64 = 1_000_000;
 const _: () =
     assert!(LIMIT_NS > AHEAD_NS_MAX, "a thread that only reads clocks stops when it is too far ahead");
-/// The ticks of the CPU's counter in a nanosecond, as at three gigahertz.
+/// Simulated TSC ticks per nanosecond, corresponding to 3 GHz.
 const TICKS_PER_NS: u64 = 3;
 
-/// The times of a program, in nanoseconds since the start of the run.
+/// A program's own time and the tracer's time, in nanoseconds since the start of the run.
 #[derive(Debug)]
 pub(crate) struct Clock {
     page: TimePage,
     conductor_ns: u64,
-    /// The program's time at the end of its last run.
+    /// The program's time when it last stopped running.
     stopped_ns: u64,
 }
 
@@ -38,7 +38,7 @@ impl Clock {
         &self.page
     }
 
-    /// Moves both times on to that of a run. Neither goes back.
+    /// Advances tracer time and program time to at least `now_ns`. Neither ever goes backward.
     pub(crate) fn begin_run(&mut self, now_ns: u64) {
         self.conductor_ns = self.conductor_ns.max(now_ns);
         self.page.set_ns(self.stopped_ns.max(self.conductor_ns));
@@ -52,37 +52,37 @@ impl Clock {
         self.conductor_ns
     }
 
-    /// Returns the program's time.
+    /// Returns the program's current time.
     pub(crate) fn now_ns(&self) -> u64 {
         self.page.now_ns()
     }
 
-    /// Returns the program's time at the end of its last run.
+    /// Returns the program's time when it last stopped running.
     pub(crate) fn stopped_ns(&self) -> u64 {
         self.stopped_ns
     }
 
-    /// Returns true if a program with this time must not run before the tracer has caught up.
+    /// Returns true if `program_ns` is so far ahead that the program must wait for tracer time to catch up.
     pub(crate) fn is_ahead(&self, program_ns: u64) -> bool {
         program_ns > self.conductor_ns + AHEAD_NS_MAX
     }
 
-    /// Returns the time at which a wait of this length ends if it begins now.
+    /// Returns the time `length_ns` from now.
     pub(crate) fn after_ns(&self, length_ns: u64) -> u64 {
         self.now_ns().saturating_add(length_ns)
     }
 
-    /// Moves the program's time on.
+    /// Advances the program's time by `length_ns`.
     pub(crate) fn pass(&self, length_ns: u64) {
         self.page.set_ns(self.after_ns(length_ns));
     }
 
-    /// Moves the program's time so far ahead that it cannot run again in this step of the simulation.
+    /// Advances the program's time far enough that it cannot run again in this simulation step.
     pub(crate) fn pass_step(&self) {
         self.page.set_ns(self.now_ns().max(self.conductor_ns + 2 * AHEAD_NS_MAX));
     }
 
-    /// Returns what a clock of the program shows now.
+    /// Returns the current value of `clock` as seen by the program.
     pub(crate) fn show_ns(&self, clock: c_int) -> u64 {
         self.page.show_ns(clock, self.now_ns())
     }
@@ -91,7 +91,7 @@ impl Clock {
         self.page.set_wall_offset_ns(offset_ns);
     }
 
-    /// Returns the time at which a timeout is over if it begins now; `u64::MAX` for never.
+    /// Converts a timeout that starts now into a deadline, or `u64::MAX` for never.
     pub(crate) fn deadline_ns(&self, timeout: Timeout, memory: Memory) -> Result<u64, BadAddress> {
         Ok(match timeout {
             Timeout::Never => u64::MAX,
@@ -103,7 +103,7 @@ impl Clock {
         })
     }
 
-    /// Handles a call that reads a clock.
+    /// Handles a syscall that reads a clock.
     pub(crate) fn read(&self, thread: &Thread, reading: ClockReading) -> Handling {
         let memory = thread.memory();
         let now_ns = self.page.read_ns();
@@ -127,13 +127,14 @@ impl Clock {
         Ok(thread.skip(0))
     }
 
-    /// Answers a thread that has got `SIGSEGV` for reading the CPU's counter. Returns false if the signal had another reason.
+    /// Emulates `rdtsc` or `rdtscp` for a thread that received `SIGSEGV`. Returns false if the signal had another
+    /// cause.
     pub(crate) fn read_counter(&self, thread: &Thread) -> bool {
         let mut registers = ptrace::registers(thread.id);
         match thread.memory().read_available(Address(registers.rip), 3)[..] {
             // rdtsc
             [0x0f, 0x31, ..] => registers.rip += 2,
-            // rdtscp, which also returns the number of the CPU
+            // rdtscp, which also returns the CPU number
             [0x0f, 0x01, 0xf9] => {
                 registers.rip += 3;
                 registers.rcx = 0;
@@ -148,8 +149,8 @@ impl Clock {
     }
 }
 
-/// A clock between two runs of its program. Each run sets the page anew.
-#[expect(clippy::struct_field_names, reason = "their unit")]
+/// The saved clock of a stopped program. The time page is not saved, because it is rewritten whenever the program runs.
+#[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
 pub(crate) struct SavedClock {
     conductor_ns: u64,
     stopped_ns: u64,

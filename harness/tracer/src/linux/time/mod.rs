@@ -1,14 +1,14 @@
 //! Simulated time: the clocks that a program reads, its sleeps and its timers.
 //!
-//! There are two times, both counted from the start of the run. The *tracer's time* is the one that the test passes to each run
-//! of the program. The *program's time* is the one that its clocks show. It starts at the tracer's, and moves ahead by a little
-//! with each reading of a clock and while threads are busy. Without that, a loop that waits for a time would never end.
+//! There are two timelines, both measured from the start of the run. *Tracer time* is what the simulator passes in each
+//! time it runs the program. *Program time* is what the program's clocks report. It starts at tracer time and advances
+//! slightly with each clock read and while threads are busy. Otherwise, a loop that polls the clock would never finish.
 //!
-//! A wait begins at the program's time, and ends when the tracer's time has reached its deadline. A program that is more than a
-//! millisecond ahead gets no further turn until the tracer has caught up. The [`clock`] keeps both times.
+//! A wait starts at program time and ends when tracer time reaches its deadline. A program that is more than 1 ms ahead
+//! is not scheduled until tracer time catches up. The [`clock`] module tracks both.
 //!
-//! Most readings cost no stop, because the program takes them from a shared [`page`]. A [`sleep`] and the [`timers`] never reach the
-//! kernel, whose time is real.
+//! Most clock reads need no ptrace stop, because they use a shared [`page`]. Neither [`sleep`] nor [`timers`] reach the
+//! kernel, which runs in real time.
 
 pub(crate) mod clock;
 pub(crate) mod page;

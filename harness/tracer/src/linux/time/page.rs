@@ -1,7 +1,8 @@
-//! The page of memory from which a program reads its clocks, and the code that does so in place of the kernel's (the vDSO).
+//! The time page: shared memory from which a program reads its clocks, and the code that replaces the vDSO's clock
+//! functions.
 //!
-//! A reading takes a few nanoseconds and no stop. It moves the program's time on by [`READING_NS`], so that a loop that waits
-//! for a time ends. Behind a limit that the tracer sets, it also lets other threads run.
+//! A clock read takes a few nanoseconds and needs no ptrace stop. Each read advances program time by [`READING_NS`], so
+//! that loops that poll the clock terminate. Past a limit set by the tracer, a read also yields to other threads.
 
 use std::arch::global_asm;
 use std::io;
@@ -16,26 +17,26 @@ use crate::linux::calls::{Call, Frame};
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace;
 
-/// The address of the page in every program. The code follows in the next page.
+/// The fixed address of the time page in every tracee. The clock code occupies the next page.
 const ADDRESS: u64 = 0x2000_0000_0000;
 const CODE: u64 = ADDRESS + 4_096;
 const LENGTH: usize = 8_192;
-/// The parts of the two pages that clocks do not need.
+/// The unused parts of the data and code pages, which are available as scratch space.
 pub(crate) const SPARE_DATA: Range<u64> = ADDRESS + 64..CODE;
 pub(crate) const SPARE_CODE: Range<u64> = CODE + 512..ADDRESS + LENGTH as u64;
-/// The number under which a program has the descriptor of its page.
+/// The file descriptor of the time page in every tracee.
 pub(crate) const DESCRIPTOR: c_int = 900;
 
 const NS_PER_S: u64 = 1_000_000_000;
-/// The monotonic clock at the start of a run: a machine that has been up for a while.
+/// The initial value of the monotonic clock, as on a machine that has been up for a while.
 pub(crate) const MONOTONIC_START_NS: i64 = 1_000 * NS_PER_S as i64;
-/// The time that a program may be ahead of its tracer before its readings of clocks let other threads run.
+/// How far program time may run ahead of tracer time before clock reads start yielding to other threads.
 pub(super) const LIMIT_NS: u64 = 1_100_000;
-/// The time that passes with each reading of a clock. The code below has the same number.
+/// The simulated cost of one clock read. Must match the constant in the assembly below.
 pub(crate) const READING_NS: u64 = 200;
 
-// The words of the page: the time since the start of the run, the wall clock and the monotonic clock at that start, and the
-// limit. The three functions stand 0x100 and 0x80 bytes apart, and use no registers that a caller expects to keep.
+// The page holds four words: the time since the start of the run, the initial wall clock, the initial monotonic clock,
+// and the yield limit. The three functions are at offsets 0, 0x100 and 0x180, and clobber no callee-saved registers.
 global_asm!(
     ".globl squall_tracer_clocks",
     ".globl squall_tracer_clocks_end",
@@ -80,7 +81,7 @@ global_asm!(
     "mov [rsi+8], rdx",
     "xor eax, eax",
     "ret",
-    ".skip 0x100 - (. - squall_tracer_clocks)", // time(rdi: place for the seconds)
+    ".skip 0x100 - (. - squall_tracer_clocks)", // time(rdi: output pointer)
     "movabs rax, 0x200000000000",
     "mov ecx, 200",
     "lock xadd [rax], rcx",
@@ -122,19 +123,19 @@ unsafe extern "C" {
     safe static squall_tracer_clocks_end: u8;
 }
 
-/// The tracer's side of the page.
+/// The tracer's mapping of the shared time page.
 #[derive(Debug)]
 pub(crate) struct TimePage {
     descriptor: OwnedFd,
     words: &'static [AtomicU64; 4],
     pub(super) wall_offset_ns: i64,
-    /// The monotonic clock at the start of the run. It is negative if the machine has booted long after that.
+    /// The monotonic clock's value at the start of the run. Negative if the machine booted much later.
     pub(super) monotonic_start_ns: i64,
 }
 
 impl TimePage {
     pub(crate) fn new(monotonic_start_ns: i64) -> io::Result<Self> {
-        // SAFETY: the name ends with a zero.
+        // SAFETY: the name is NUL-terminated.
         let descriptor = unsafe { libc::memfd_create(c"time".as_ptr(), libc::MFD_CLOEXEC) };
         if descriptor < 0 {
             return Err(io::Error::last_os_error());
@@ -153,7 +154,8 @@ impl TimePage {
         if memory == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        // SAFETY: the memory is aligned, has zeros, and stays mapped until this value is dropped. Both sides use atomics.
+        // SAFETY: the memory is aligned and zeroed, and stays mapped until this value is dropped. Both sides use
+        // atomics.
         let words = unsafe { &*memory.cast::<[AtomicU64; 4]>() };
         Ok(Self { descriptor, words, wall_offset_ns: 0, monotonic_start_ns })
     }
@@ -167,14 +169,14 @@ impl TimePage {
         self.words[0].load(Ordering::Relaxed)
     }
 
-    /// Moves the program's time on by one reading, and returns it.
+    /// Advances the program's time by the cost of one clock read and returns the new time.
     pub(crate) fn read_ns(&self) -> u64 {
         self.words[0].fetch_add(READING_NS, Ordering::Relaxed).wrapping_add(READING_NS)
     }
 
     /// Sets the program's time.
     pub(crate) fn set_ns(&self, now_ns: u64) {
-        // The code adds these modulo 2^64.
+        // The assembly code adds these modulo 2^64.
         let monotonic_start_ns = self.monotonic_start_ns.cast_unsigned();
         let clocks = [now_ns, self.wall_start_ns(), monotonic_start_ns, now_ns.saturating_add(LIMIT_NS)];
         for (word, clock) in self.words.iter().zip(clocks) {
@@ -182,20 +184,20 @@ impl TimePage {
         }
     }
 
-    /// Lowers the limit, so that the thread stops which makes this reading from now, counted from 1. Returns false if the usual
-    /// limit comes first. The next change of the time sets that again.
+    /// Lowers the yield limit so that the Nth clock read from now traps, counting from 1. Returns false if the default
+    /// limit comes first. Setting the time restores the default.
     pub(crate) fn stop_at_reading(&self, readings: u64) -> bool {
-        assert!(readings > 0, "readings are counted from 1");
+        assert!(readings > 0, "clock reads are counted from 1");
         let limit_ns = self.now_ns().saturating_add(readings * READING_NS);
         self.words[3].fetch_min(limit_ns, Ordering::Relaxed) > limit_ns
     }
 
-    /// Returns true if a thread has stopped in a reading behind the limit.
+    /// Returns true if the thread stopped in a clock read that passed the yield limit.
     pub(crate) fn is_reading_stop(call: &Call) -> bool {
         (CODE..ADDRESS + LENGTH as u64).contains(&call.frame().instruction)
     }
 
-    /// Returns the frame in which a thread continues after the reading in which it has stopped. `None` at any other stop.
+    /// Returns the caller's frame if the thread is stopped in a clock read, and `None` otherwise.
     pub(crate) fn caller(call: &Call, memory: Memory) -> Option<Frame> {
         if !Self::is_reading_stop(call) {
             return None;
@@ -214,12 +216,12 @@ impl TimePage {
         (EPOCH_S * NS_PER_S).saturating_add_signed(self.wall_offset_ns)
     }
 
-    /// Returns what a clock shows at a time since the start of the run.
+    /// Converts a time since the start of the run into the value of `clock`.
     pub(crate) fn show_ns(&self, clock: c_int, now_ns: u64) -> u64 {
         now_ns.saturating_add_signed(self.start_ns(clock))
     }
 
-    /// Returns what a clock shows at the start of the run.
+    /// Returns the value of `clock` at the start of the run.
     fn start_ns(&self, clock: c_int) -> i64 {
         match clock {
             libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => {
@@ -231,18 +233,18 @@ impl TimePage {
         }
     }
 
-    /// Returns the time since the start of the run at which a clock shows `time_ns`; 0 if that was before.
+    /// Converts a value of `clock` into a time since the start of the run, saturating at 0.
     pub(crate) fn since_start_ns(&self, clock: c_int, time_ns: u64) -> u64 {
         time_ns.saturating_add_signed(-self.start_ns(clock))
     }
 
-    /// Gives a program that has just been loaded its page, and replaces the functions that read clocks.
+    /// Maps the time page and the replacement clock functions into a process that has just called `execve`.
     ///
     /// # Errors
     ///
-    /// The step that the operating system refused.
+    /// Returns the step that the operating system rejected.
     pub(crate) fn install(&self, process: pid_t) -> io::Result<()> {
-        // The program is at the end of `execve`. It makes some system calls for the tracer before its own first one.
+        // The tracee is about to return from `execve`. Inject the setup syscalls before it runs.
         ptrace::resume_to_boundary(process, 0);
         ptrace::wait(process);
         let before = ptrace::registers(process);
@@ -253,9 +255,9 @@ impl TimePage {
         let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
         let page = [ADDRESS, LENGTH as u64, protection, flags, DESCRIPTOR as u64, 0];
         if call(process, &before, libc::SYS_mmap, page) != ADDRESS {
-            return Err(io::Error::other("it has no room for its clocks"));
+            return Err(io::Error::other("it cannot map the simulated clock page"));
         }
-        // The CPU's counter is a clock, too: reading it raises a signal.
+        // The TSC is also a clock, so make `rdtsc` raise a signal.
         let counter = [libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64, 0, 0, 0, 0];
         call(process, &before, libc::SYS_prctl, counter);
         memory.write_code(Address(before.rip), &text)?;
@@ -266,12 +268,12 @@ impl TimePage {
 
 impl Drop for TimePage {
     fn drop(&mut self) {
-        // SAFETY: this is the mapping of `new`, and no reference to it is left.
+        // SAFETY: this is the mapping created in `new`, and no references to it remain.
         unsafe { libc::munmap(std::ptr::from_ref(self.words).cast_mut().cast(), LENGTH) };
     }
 }
 
-/// Lets a stopped thread execute a system call, and returns the result. The thread must be at a `syscall` instruction.
+/// Injects a system call into a stopped thread and returns the result. The thread must be at a `syscall` instruction.
 fn call(thread: pid_t, before: &user_regs_struct, number: libc::c_long, arguments: [u64; 6]) -> u64 {
     let [rdi, rsi, rdx, r10, r8, r9] = arguments;
     let rax = number.cast_unsigned();
@@ -289,7 +291,7 @@ fn clock_functions() -> &'static [u8] {
     code
 }
 
-/// Returns the code that replaces a function of the vDSO, if it must be replaced.
+/// Returns the replacement code for a vDSO function, or `None` if it needs no patch.
 pub(crate) fn replacement(function: &str) -> Option<Vec<u8>> {
     let jump = |offset: u64| {
         let address = (CODE + offset).to_ne_bytes();
@@ -299,9 +301,9 @@ pub(crate) fn replacement(function: &str) -> Option<Vec<u8>> {
         "clock_gettime" => Some(jump(0)),
         "time" => Some(jump(0x100)),
         "gettimeofday" => Some(jump(0x180)),
-        // The only CPU, and its node: for rdi and rsi, "test; jz over; and dword [place], 0". Then "xor eax, eax; ret".
+        // Report CPU 0 and NUMA node 0: for rdi and rsi, "test; jz over; and dword [ptr], 0". Then "xor eax, eax; ret".
         "getcpu" => Some(b"\x48\x85\xff\x74\x03\x83\x27\0\x48\x85\xf6\x74\x03\x83\x26\0\x31\xc0\xc3".into()),
-        // "Not implemented": programs then use the system call.
+        // Return `ENOSYS`, so that programs fall back to the system call.
         "getrandom" => Some(vec![0x48, 0xc7, 0xc0, 0xda, 0xff, 0xff, 0xff, 0xc3]), // mov rax, -38; ret
         _ => None,
     }

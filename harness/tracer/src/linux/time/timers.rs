@@ -1,7 +1,6 @@
-//! The timers of a program that report by a signal or by a descriptor.
+//! Simulated timers that notify a program through a signal or a timerfd.
 //!
-//! The kernel's timers run in real time. So the tracer keeps the deadlines, and lets a timer report at once when its time
-//! has come.
+//! Kernel timers run in real time, so the tracer tracks the deadlines itself and fires each timer when it is due.
 
 use std::fs::File;
 use std::io::Read;
@@ -22,10 +21,10 @@ use crate::linux::tracing::status::Status;
 
 use super::clock::Clock;
 
-/// A program's clocks show later times than this only if they are wall clocks, in nanoseconds.
+/// Absolute times above this many nanoseconds can only refer to a wall clock.
 const WALL_CLOCK_NS_MIN: u64 = 1_000_000_000_000_000_000;
 const NS_PER_S: u64 = 1_000_000_000;
-/// The request that sets the number of expirations of a timer's descriptor.
+/// The ioctl that sets a timerfd's expiration count.
 pub(crate) const SET_EXPIRATIONS: libc::Ioctl = 0x4008_5400;
 
 /// The timers of a program.
@@ -40,32 +39,32 @@ pub(crate) struct Timers<D = File> {
 struct Timer<D = File> {
     process: pid_t,
     report: Report<D>,
-    /// `u64::MAX` for a timer that does not run.
+    /// The next expiration time, or `u64::MAX` if the timer is disarmed.
     deadline_ns: u64,
-    /// The time between two reports; 0 for a timer that reports once.
+    /// The timer's period, or 0 for a one-shot timer.
     interval_ns: u64,
 }
 
-/// The way in which a timer reports.
+/// How a timer notifies the program when it expires.
 #[derive(Debug)]
 enum Report<D = File> {
-    /// By `SIGALRM`. Each process has one such timer.
+    /// Sends `SIGALRM`. Each process has one such timer.
     Alarm,
-    /// By a descriptor that becomes readable. The number is the program's own.
+    /// Makes a timerfd readable. Holds the program's descriptor number and the tracer's duplicate.
     Descriptor(c_int, Watched<D>),
     Posix(PosixTimer),
 }
 
-/// A timer of `timer_create`.
+/// A POSIX timer, created by `timer_create`.
 #[derive(Debug)]
 struct PosixTimer {
     id: c_int,
-    /// The signal; 0 for none.
+    /// The signal to send, or 0 for none.
     signal: c_int,
     value: u64,
-    /// The thread that gets the signal; `None` for any of the process.
+    /// The thread to signal, or `None` to signal the process.
     thread: Option<pid_t>,
-    /// The expirations since the last signal.
+    /// The number of expirations since the last signal.
     overrun: u64,
 }
 
@@ -97,7 +96,7 @@ impl Timers {
         self.all.iter().map(|timer| timer.deadline_ns).min().unwrap_or(u64::MAX)
     }
 
-    /// Deletes the timers of a process that has ended.
+    /// Deletes the timers of a process that has exited.
     pub(crate) fn forget(&mut self, process: pid_t) {
         self.all.retain(|timer| timer.process != process);
     }
@@ -107,7 +106,7 @@ impl Timers {
         self.all.retain(|timer| timer.process != process || !matches!(timer.report, Report::Posix(_)));
     }
 
-    /// Handles a call that creates, sets, reads or deletes a timer.
+    /// Handles a syscall that creates, sets, reads or deletes a timer.
     pub(crate) fn handle(
         &mut self,
         thread: &Thread,
@@ -128,7 +127,7 @@ impl Timers {
                 // Linux rounds to the nearest second, but never to 0.
                 (rest_ns.saturating_add(NS_PER_S / 2) / NS_PER_S).max(rest_ns.min(1))
             }
-            // Runtimes measure themselves by timers of CPU time. These never run.
+            // Runtimes use CPU-time timers for profiling. These timers never fire.
             TimerRequest::Get { timer: TimerName::CpuTime, place }
             | TimerRequest::Set { timer: TimerName::CpuTime, old_place: place, .. } => {
                 if !place.is_null() {
@@ -151,7 +150,7 @@ impl Timers {
             }
             TimerRequest::GetOverrun { id } => match &self.find(thread, TimerName::Posix(id))?.report {
                 Report::Posix(posix) => posix.overrun,
-                report => unreachable!("a POSIX timer reports by {report:?}"),
+                report => unreachable!("unexpected notification for a POSIX timer: {report:?}"),
             },
             TimerRequest::Delete { id } => {
                 let index = self.index(thread, TimerName::Posix(id))?;
@@ -167,7 +166,7 @@ impl Timers {
         Ok(&mut self.all[index])
     }
 
-    /// Returns the index of the timer that a call names. If there is none, the call fails.
+    /// Returns the index of the given timer, or fails the syscall if it does not exist.
     fn index(&mut self, thread: &Thread, name: TimerName) -> Handling<usize> {
         let process = thread.process;
         match name {
@@ -177,7 +176,7 @@ impl Timers {
             }
             TimerName::Descriptor(number) => {
                 let descriptor = thread.copy_descriptor(number).ok_or_else(|| thread.fail(libc::EINVAL))?;
-                // Only POSIX timers must be known while they do not run.
+                // Only POSIX timers need to be tracked while disarmed.
                 self.all.retain(|timer| {
                     timer.deadline_ns != u64::MAX || matches!(timer.report, Report::Posix(_))
                 });
@@ -193,7 +192,7 @@ impl Timers {
                     self.position(process, |report| matches!(report, Report::Posix(own) if own.id == id));
                 known.ok_or_else(|| thread.fail(libc::EINVAL))
             }
-            TimerName::CpuTime => unreachable!("timers of CPU time are not kept"),
+            TimerName::CpuTime => unreachable!("CPU-time timers are not tracked"),
         }
     }
 
@@ -238,7 +237,7 @@ impl Timers {
         Ok(())
     }
 
-    /// Lets the timers report whose time has come.
+    /// Fires all timers that are due.
     pub(crate) fn fire(&mut self, now_ns: u64, scheduler: &mut Scheduler, progress: &mut Progress) {
         self.all.retain_mut(|timer| {
             if timer.deadline_ns > now_ns {
@@ -248,7 +247,7 @@ impl Timers {
             let missed = timer.advance(now_ns);
             match &mut timer.report {
                 Report::Descriptor(number, watched) => {
-                    // The tracer's copy must not keep a closed timer alive.
+                    // The tracer's duplicate must not keep a closed timerfd alive.
                     let is_open = is_open(&watched.descriptor, timer.process, *number);
                     if is_open {
                         expire(watched, missed + 1);
@@ -268,13 +267,13 @@ impl Timers {
 #[derive(Clone, Copy, Debug)]
 struct Setting {
     interval_ns: u64,
-    /// The time of the next report; 0 for a timer that does not run.
+    /// The next expiration, or 0 if the timer is disarmed.
     first_ns: u64,
 }
 
 impl Setting {
     const STOPPED: Self = Self { interval_ns: 0, first_ns: 0 };
-    /// The place of the second time in the structure.
+    /// The byte offset of `it_value` in the struct.
     const FIRST_OFFSET: u64 = 16;
 
     fn unit(timer: TimerName) -> TimeUnit {
@@ -285,7 +284,7 @@ impl Setting {
     }
 
     fn read(memory: Memory, address: Address, timer: TimerName) -> Result<Self, BadAddress> {
-        // Linux lets `setitimer` without a setting stop the timer.
+        // On Linux, `setitimer` with a null pointer disarms the timer.
         if address.is_null() && timer == TimerName::Alarm {
             return Ok(Self::STOPPED);
         }
@@ -302,7 +301,8 @@ impl Setting {
 }
 
 impl Timer {
-    /// Returns the setting, with the time that is left. That is at least a microsecond, so that no unit shows it as stopped.
+    /// Returns the interval and the remaining time. The latter is at least 1 µs, so that an armed timer never appears
+    /// disarmed.
     fn setting(&self, clock: &Clock) -> Setting {
         let rest_ns = self.deadline_ns.saturating_sub(clock.now_ns()).max(1_000);
         Setting {
@@ -323,25 +323,26 @@ impl Timer {
             clock.after_ns(first_ns)
         };
         if let Report::Descriptor(_, watched) = &self.report {
-            // A new setting takes back an earlier report.
+            // Re-arming a timerfd clears its pending expirations.
             set_descriptor(&watched.descriptor, 0);
         }
     }
 
-    /// Moves the deadline of a timer that is due to its next report. Returns the number of reports that it has missed.
+    /// Advances an expired timer to its next deadline. Returns the number of missed expirations.
     fn advance(&mut self, now_ns: u64) -> u64 {
         let Some(missed) = (now_ns - self.deadline_ns).checked_div(self.interval_ns) else {
             self.deadline_ns = u64::MAX;
             return 0;
         };
         self.deadline_ns = self.deadline_ns.saturating_add((missed + 1).saturating_mul(self.interval_ns));
-        assert!(self.deadline_ns > now_ns, "a timer reports once for all the times that it has missed");
+        assert!(self.deadline_ns > now_ns, "missed expirations are coalesced");
         missed
     }
 }
 
 impl PosixTimer {
-    /// Sends the signal of the timer as the kernel does: with its value, and unless the last one still waits.
+    /// Queues the timer's signal with its value. Like the kernel, counts an overrun instead if the signal is already
+    /// pending.
     fn send(&mut self, process: pid_t, missed: u64) {
         if self.signal == 0 || Status::read(self.thread.unwrap_or(process)).is_pending(self.signal) {
             self.overrun += missed + 1;
@@ -357,7 +358,7 @@ impl PosixTimer {
             self.value,
         ]);
         let information = information.as_ptr();
-        // SAFETY: the information has the size of a `siginfo_t`, and is only read.
+        // SAFETY: `information` is the size of a `siginfo_t` and is only read.
         unsafe {
             match self.thread {
                 Some(thread) => {
@@ -369,39 +370,40 @@ impl PosixTimer {
     }
 }
 
-/// Returns true if a descriptor of a process is the original of a copy, or if the kernel cannot compare them.
+/// Returns true if the process's descriptor `number` refers to the same open file as `copy`, or if the kernel cannot
+/// compare them.
 fn is_same(copy: &File, process: pid_t, number: c_int) -> bool {
-    // SAFETY: the calls have no pointers.
+    // SAFETY: these calls take no pointers.
     let order =
         unsafe { libc::syscall(libc::SYS_kcmp, libc::gettid(), process, 0, copy.as_raw_fd(), number) };
     order == 0 || order < 0 && std::io::Error::last_os_error().raw_os_error() != Some(libc::EBADF)
 }
 
-/// Returns true if a process still has the original of a copy, under this number or another.
+/// Returns true if the process still has the same file as `copy` open, at `number` or any other descriptor.
 fn is_open(copy: &File, process: pid_t, number: c_int) -> bool {
     is_same(copy, process, number)
         || open_numbers(process).into_iter().any(|other| is_same(copy, process, other))
 }
 
-/// Adds expirations to the descriptor of a timer.
+/// Adds `count` expirations to a timerfd.
 fn expire(timer: &mut Watched, count: u64) {
     let mut unread = [0; 8];
     if timer.is_ready() {
         let _ = timer.descriptor.read(&mut unread);
     }
     let count = count.saturating_add(u64::from_ne_bytes(unread));
-    // SAFETY: the request reads one number.
+    // SAFETY: the ioctl reads one integer.
     if unsafe { libc::ioctl(timer.descriptor.as_raw_fd(), SET_EXPIRATIONS, &raw const count) } == 0 {
         return;
     }
-    // Kernels without that request report one expiration, a nanosecond later.
+    // On kernels without that ioctl, fall back to a single expiration after 1 ns.
     let is_set = set_descriptor(&timer.descriptor, 1);
     while is_set && !timer.is_ready() {
         std::thread::yield_now();
     }
 }
 
-/// Lets a descriptor report after this time; 0 stops it. Returns false if it is no timer.
+/// Arms a timerfd to expire after `after_ns` of real time, or disarms it for 0. Returns false if it is not a timerfd.
 fn set_descriptor(descriptor: &File, after_ns: i64) -> bool {
     let zero = timespec { tv_sec: 0, tv_nsec: 0 };
     let times = itimerspec { it_interval: zero, it_value: timespec { tv_sec: 0, tv_nsec: after_ns } };

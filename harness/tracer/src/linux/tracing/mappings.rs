@@ -1,4 +1,4 @@
-//! The mappings of a process: which file lies behind an address.
+//! Parses `/proc/PID/maps` to find the file that backs an address.
 
 use std::fs::File;
 use std::ops::Range;
@@ -7,23 +7,23 @@ use libc::pid_t;
 
 use super::memory::Address;
 
-/// The mappings of a process at one moment; none if the process is gone.
+/// A point-in-time list of a process's memory mappings. Empty if the process is gone.
 #[derive(Debug)]
 pub(crate) struct Mappings(String);
 
-/// A range of addresses, and the file behind it.
+/// An address range and its backing file.
 #[derive(Debug)]
 pub(crate) struct Mapping<'a> {
     pub(crate) addresses: Range<u64>,
     pub(crate) is_shared: bool,
     pub(crate) is_code: bool,
-    /// The place of the first address.
+    /// The file and offset at which the mapping starts.
     pub(crate) start: FilePlace,
     /// The path of the file, as the process sees it.
     pub(crate) path: &'a str,
 }
 
-/// A place in a file. Anonymous shared memory is a file, too.
+/// A file and an offset in it. Anonymous shared memory also counts as a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FilePlace {
     pub(crate) device: u64,
@@ -39,7 +39,7 @@ impl Mappings {
         )
     }
 
-    /// Returns the mappings of files.
+    /// Iterates over the file-backed mappings.
     pub(crate) fn iter(&self) -> impl Iterator<Item = Mapping<'_>> {
         self.0.lines().filter_map(Mapping::parse)
     }
@@ -62,12 +62,12 @@ impl<'a> Mapping<'a> {
         })
     }
 
-    /// Opens the file, by the path that it has for a thread.
+    /// Opens the backing file, resolving its path in the thread's root.
     pub(crate) fn open(&self, thread: pid_t) -> Option<File> {
         File::open(format!("/proc/{thread}/root{}", self.path)).ok()
     }
 
-    /// Returns the bytes of the file that lie behind some of these addresses.
+    /// Returns the file byte range that backs the part of `addresses` inside this mapping.
     pub(crate) fn bytes_behind(&self, addresses: &Range<u64>) -> Range<u64> {
         let Range { start, end } = self.addresses;
         let offset = |address: u64| self.start.offset + (address.clamp(start, end) - start);
@@ -75,7 +75,7 @@ impl<'a> Mapping<'a> {
     }
 }
 
-/// Returns the place behind an address; `None` if its memory is private.
+/// Returns the file and offset that back an address, or `None` if the memory is private.
 pub(crate) fn shared_place(thread: pid_t, Address(address): Address) -> Option<FilePlace> {
     let mappings = Mappings::read(thread);
     let mapping =

@@ -1,4 +1,4 @@
-//! The memory of a traced process. A program may pass any address, so every access may fail.
+//! Access to tracee memory. A program can pass any address, so every access can fail.
 
 use std::fs::File;
 use std::io;
@@ -8,7 +8,7 @@ use libc::{c_void, iovec, pid_t};
 
 const NS_PER_S: u64 = 1_000_000_000;
 
-/// An address in a program. It means nothing in the tracer's own memory.
+/// An address in a tracee. It is not valid in the tracer's address space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Address(pub(crate) u64);
 
@@ -19,20 +19,20 @@ impl Address {
         self == Self::NULL
     }
 
-    /// Returns the address that lies so many bytes after this one.
+    /// Returns this address plus `bytes`, wrapping on overflow.
     pub(crate) fn plus(self, bytes: u64) -> Self {
         Self(self.0.wrapping_add(bytes))
     }
 }
 
-/// A range of bytes in a program.
+/// A byte range in tracee memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Buffer {
     pub(crate) address: Address,
     pub(crate) length: u64,
 }
 
-/// The error of an access that the program itself could not make. Linux fails such a call with `EFAULT`.
+/// An invalid access to tracee memory. Linux reports this as `EFAULT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BadAddress;
 
@@ -42,12 +42,12 @@ impl From<BadAddress> for io::Error {
     }
 }
 
-/// The unit of the fraction of a second in a structure.
+/// The unit of the sub-second field in a time struct.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimeUnit {
-    /// That of a `timespec`.
+    /// Nanoseconds, as in `timespec`.
     Nanoseconds,
-    /// That of a `timeval`.
+    /// Microseconds, as in `timeval`.
     Microseconds,
 }
 
@@ -60,7 +60,7 @@ impl TimeUnit {
     }
 }
 
-/// The memory of the process to which a thread belongs.
+/// A handle to a traced thread's address space.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Memory(pid_t);
 
@@ -69,7 +69,7 @@ impl Memory {
         Self(thread)
     }
 
-    /// Reads up to `length` bytes, and stops at the first that the program may not read.
+    /// Reads up to `length` bytes, stopping at the first unreadable one.
     pub(crate) fn read_available(self, address: Address, length: u64) -> Vec<u8> {
         if length == 0 {
             return Vec::new();
@@ -84,7 +84,7 @@ impl Memory {
         if self.fill(address, room) == room.len() { Ok(()) } else { Err(BadAddress) }
     }
 
-    /// Reads bytes, and returns their number.
+    /// Reads into `bytes` and returns the number of bytes read.
     fn fill(self, address: Address, bytes: &mut [u8]) -> usize {
         let local = iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
         let remote = iovec { iov_base: address.0 as *mut c_void, iov_len: bytes.len() };
@@ -98,7 +98,7 @@ impl Memory {
         if bytes.len() as u64 == length { Ok(bytes) } else { Err(BadAddress) }
     }
 
-    /// Reads an array of numbers of 64 bits.
+    /// Reads an array of 64-bit words.
     pub(crate) fn read_words<const N: usize>(self, address: Address) -> Result<[u64; N], BadAddress> {
         let bytes = self.read(address, 8 * N as u64)?;
         let (words, _) = bytes.as_chunks();
@@ -110,7 +110,7 @@ impl Memory {
         bytes.try_into().map(u32::from_ne_bytes).map_err(|_| BadAddress)
     }
 
-    /// Reads a text that ends with a zero, and is no longer than a path.
+    /// Reads a NUL-terminated string of at most `PATH_MAX` bytes.
     pub(crate) fn read_text(self, address: Address) -> Result<Vec<u8>, BadAddress> {
         let mut bytes = self.read_available(address, libc::PATH_MAX as u64);
         let length = bytes.iter().position(|byte| *byte == 0).ok_or(BadAddress)?;
@@ -118,7 +118,7 @@ impl Memory {
         Ok(bytes)
     }
 
-    /// Reads seconds and their fraction, and returns nanoseconds. A negative time counts as 0.
+    /// Reads a `timespec` or `timeval` as nanoseconds. Negative times are clamped to 0.
     pub(crate) fn read_time(self, address: Address, unit: TimeUnit) -> Result<u64, BadAddress> {
         let [seconds, fraction] = self.read_words(address)?;
         if seconds.cast_signed() < 0 {
@@ -127,7 +127,7 @@ impl Memory {
         Ok(seconds.saturating_mul(NS_PER_S).saturating_add(fraction.saturating_mul(unit.ns())))
     }
 
-    /// Writes where the program may write, too.
+    /// Writes to tracee memory, respecting page protections.
     pub(crate) fn write(self, address: Address, bytes: &[u8]) -> Result<(), BadAddress> {
         if bytes.is_empty() {
             return Ok(());
@@ -144,12 +144,12 @@ impl Memory {
         self.write(address, &bytes)
     }
 
-    /// Writes a time as seconds and their fraction.
+    /// Writes a time as a `timespec` or `timeval`.
     pub(crate) fn write_time(self, address: Address, time_ns: u64, unit: TimeUnit) -> Result<(), BadAddress> {
         self.write_words(address, &[time_ns / NS_PER_S, time_ns % NS_PER_S / unit.ns()])
     }
 
-    /// Writes even where the program may only read: to its code.
+    /// Writes to tracee memory regardless of page protections, for patching code.
     pub(crate) fn write_code(self, address: Address, bytes: &[u8]) -> io::Result<()> {
         let memory = File::options().write(true).open(format!("/proc/{}/mem", self.0))?;
         memory.write_all_at(bytes, address.0)

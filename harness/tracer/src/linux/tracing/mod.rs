@@ -1,11 +1,11 @@
-//! The kernel's interfaces to a traced thread. Nothing here knows of simulated time or of the other threads.
+//! Low-level kernel interfaces to a single traced thread, independent of simulated time and scheduling.
 //!
-//! The tracer is the debugger of a program. With [`ptrace`] it lets a thread run to its next stop, and reads and sets its
-//! registers there. It reaches the thread's [`memory`] by a system call, and its descriptors through [`copies`] of its own. `/proc`
-//! shows the rest: the [`status`] of a thread and its [`mappings`].
+//! The tracer uses [`ptrace`] to run a thread to its next stop and to access its registers. It accesses the thread's
+//! [`memory`] through system calls, and its file descriptors through [`copies`]. The thread's [`status`] and
+//! [`mappings`] come from `/proc`.
 //!
-//! A thread that computes never stops, so a [`ticker`] interrupts the wait for it. A stop is cheapest if both sides share a
-//! [`processor`].
+//! A CPU-bound thread never stops by itself, so a [`ticker`] interrupts the tracer's wait. Stops are cheapest when
+//! tracer and tracee share a [`processor`].
 
 pub(crate) mod copies;
 pub(crate) mod mappings;

@@ -1,40 +1,39 @@
-//! The CPU on which the programs of a thread take turns with their tracer.
+//! Pins a tracer thread and its tracees to the same CPU.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use libc::cpu_set_t;
 
 thread_local! {
-    /// The CPU of this thread, if it conducts programs.
+    /// This thread's CPU reservation, made when it first traces a program.
     static PROCESSOR: Processor = Processor::reserve();
 }
 
-/// Binds the current thread to one CPU for as long as it lives, and with it the programs that it starts.
+/// Pins the current thread, and the programs it starts, to one CPU for the rest of its lifetime.
 ///
-/// A program then sees a machine with one CPU, and a stop costs a quarter of what it costs between two CPUs.
+/// Programs then see a single-CPU machine, and a ptrace stop costs a quarter as much as it does across two CPUs.
 pub(crate) fn bind_thread() {
     PROCESSOR.with(|_| {});
 }
 
-/// The CPU of a thread.
+/// A thread's CPU reservation.
 struct Processor {
-    /// The CPUs that the thread may use otherwise.
+    /// The thread's CPU affinity before it was pinned.
     before: cpu_set_t,
     reserved: Option<usize>,
 }
 
 impl Processor {
-    /// Binds the current thread to one of its CPUs. Threads that do so get different ones, as far as there are enough.
+    /// Pins the current thread to the allowed CPU that has the fewest tracer threads.
     fn reserve() -> Self {
-        // SAFETY: a set of CPUs is an array of bits, for which zeros are valid.
+        // SAFETY: a CPU set is a bit array, so all zeros is valid.
         let (mut before, mut chosen): (cpu_set_t, cpu_set_t) = unsafe { std::mem::zeroed() };
-        // SAFETY: `before` is a set of this size.
+        // SAFETY: the size matches `before`.
         unsafe { libc::sched_getaffinity(0, size_of::<cpu_set_t>(), &raw mut before) };
-        // SAFETY: the index is that of a bit in the set.
+        // SAFETY: the index is within the set.
         let has = |processor: &usize| unsafe { libc::CPU_ISSET(*processor, &before) };
         let allowed: Vec<usize> = (0..8 * size_of::<cpu_set_t>()).filter(has).collect();
-        // The kernel has put the new thread where other processes leave room.
-        // SAFETY: the call has no arguments.
+        // Prefer the current CPU, which the kernel chose for its low load. SAFETY: the call takes no arguments.
         let (current, mut all) = (unsafe { libc::sched_getcpu() } as usize, reservations());
         let load = |processor: &usize| {
             (all.iter().filter(|other| *other == processor).count(), *processor != current)
@@ -60,13 +59,13 @@ impl Drop for Processor {
     }
 }
 
-/// Returns the CPU of each thread that conducts programs.
+/// Locks and returns the list of reserved CPUs, with one entry per tracer thread.
 fn reservations() -> MutexGuard<'static, Vec<usize>> {
     static RESERVED: Mutex<Vec<usize>> = Mutex::new(Vec::new());
     RESERVED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Binds the current thread to a set of CPUs. If that fails, it only runs slower.
+/// Sets the current thread's CPU affinity. Failure only affects performance.
 fn bind(processors: &cpu_set_t) {
     // SAFETY: the set has the given size.
     unsafe { libc::sched_setaffinity(0, size_of::<cpu_set_t>(), std::ptr::from_ref(processors)) };

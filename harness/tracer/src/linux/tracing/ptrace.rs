@@ -1,7 +1,7 @@
-//! The operating system's view of a stopped thread: its registers, and how it goes on.
+//! Wrappers around ptrace(2) for inspecting and resuming stopped threads.
 //!
-//! Threads are named by their numbers, as the tracer sees them. A thread that has been killed from outside fails every
-//! request; [`wait`] then reports its end.
+//! Thread IDs are those in the tracer's PID namespace. Every request fails for a thread that was killed externally, and
+//! [`wait`] then reports its death.
 
 use std::cell::Cell;
 use std::io;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use libc::{c_int, c_ulong, c_void, pid_t, user_regs_struct};
 
-/// The options of every traced thread. Its end follows from that of the tracer.
+/// The ptrace options for every tracee. Tracees are killed when the tracer exits.
 const OPTIONS: c_int = libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACECLONE
     | libc::PTRACE_O_TRACEFORK
@@ -20,62 +20,62 @@ const OPTIONS: c_int = libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACESYSGOOD
     | libc::PTRACE_O_EXITKILL;
 
-/// The reason why a thread has stopped, or its end.
+/// Why a traced thread stopped or exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// It is about to execute a system call that the filter selects.
+    /// The thread is about to execute a system call that the seccomp filter traps.
     Call,
-    /// It has created a thread of its process.
+    /// The thread created another thread in its process.
     NewThread(pid_t),
-    /// It has created a process.
+    /// The thread forked a new process.
     NewProcess(pid_t),
-    /// It has created a process, and waits in the kernel until that executes a program or ends.
+    /// The thread called `vfork`, and blocks until the child calls `execve` or exits.
     NewProcessAwaited(pid_t),
-    /// It has executed a program.
+    /// The thread completed an `execve`.
     Executed,
     /// A signal is about to be delivered.
     Signal(c_int),
-    /// It ends, with its whole process, because of a signal.
+    /// The thread and its whole process are about to die from this signal.
     Dying(c_int),
-    /// It is at the beginning or the end of a system call.
+    /// A syscall-entry or syscall-exit stop.
     Boundary,
-    /// The tracer has interrupted it.
+    /// The tracer stopped the thread with `PTRACE_INTERRUPT`.
     Interrupted,
-    /// A signal has stopped its process, until another one continues it.
+    /// A group-stop: a signal suspended the process until it receives `SIGCONT`.
     Suspended,
-    /// Another stop, after which the thread simply goes on.
+    /// Any other stop, from which the thread is simply resumed.
     Passing,
-    /// It has exited with a code.
+    /// The thread exited with this code.
     Exited(c_int),
-    /// It was killed by a signal.
+    /// The thread was killed by this signal.
     Killed(c_int),
-    /// It no longer exists under its number.
+    /// No thread with this ID exists anymore.
     Vanished,
 }
 
 thread_local! {
-    /// The CPU time of the traced threads that have ended, in nanoseconds.
+    /// The total CPU time of exited tracees, in nanoseconds.
     static USED_NS: Cell<u64> = const { Cell::new(0) };
-    /// The number of requests that this thread has made. Without a new one, no traced thread has done anything.
+    /// The number of ptrace requests that this thread has made. If it is unchanged, no tracee has run.
     pub(crate) static REQUESTS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Returns the CPU time of all programs of this thread that have ended since the last call.
+/// Returns and resets the total CPU time of this thread's terminated programs.
 pub fn take_processor_time() -> Duration {
     Duration::from_nanos(USED_NS.take())
 }
 
-/// Returns the CPU time that a thread has used. Other programs on this machine do not count.
+/// Returns the CPU time that a thread has used, which is unaffected by other load on the host.
 pub(crate) fn processor_time_ns(thread: pid_t) -> u64 {
     let statistics = std::fs::read_to_string(format!("/proc/{thread}/schedstat")).unwrap_or_default();
     statistics.split(' ').next().and_then(|time| time.parse().ok()).unwrap_or_default()
 }
 
-/// Makes a request of `ptrace`.
+/// Issues a raw `ptrace` request.
 ///
 /// # Safety
 ///
-/// If the operation reads or writes at `address` or `data` in this process, that must be valid memory of the size that it expects.
+/// If the operation accesses `address` or `data` in this process, it must point to valid memory of the expected size.
 unsafe fn request(operation: libc::c_uint, thread: pid_t, address: usize, data: usize) -> io::Result<()> {
     REQUESTS.set(REQUESTS.get() + 1);
     // SAFETY: the caller passes the memory that the operation expects.
@@ -83,7 +83,7 @@ unsafe fn request(operation: libc::c_uint, thread: pid_t, address: usize, data: 
     if result == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-/// The requests whose data is a number, not an address.
+/// The ptrace requests whose data argument is an integer rather than a pointer.
 #[derive(Clone, Copy, Debug)]
 enum Control {
     Seize,
@@ -107,38 +107,39 @@ fn control(thread: pid_t, control: Control) -> io::Result<()> {
     unsafe { request(operation, thread, 0, data as usize) }
 }
 
-/// Begins to trace a process, with all that it will create.
+/// Starts tracing a process and all its future threads and children.
 pub(crate) fn seize(process: pid_t) -> io::Result<()> {
     control(process, Control::Seize)
 }
 
-/// Lets a thread go on, with a signal if it is not 0.
+/// Resumes a thread, delivering `signal` if it is nonzero.
 pub(crate) fn resume(thread: pid_t, signal: c_int) {
-    // A thread that was killed meanwhile cannot go on, and `wait` reports that.
+    // This fails if the thread has been killed, which `wait` will report.
     let _ = control(thread, Control::Resume { signal });
 }
 
-/// Lets a thread go on to the beginning or the end of a system call, with a signal if it is not 0.
+/// Resumes a thread until the next syscall entry or exit, delivering `signal` if it is nonzero.
 pub(crate) fn resume_to_boundary(thread: pid_t, signal: c_int) {
     let _ = control(thread, Control::ResumeToBoundary { signal });
 }
 
-/// Stops a thread. If it is stopped already, its next system call cannot sleep.
+/// Interrupts a thread. If it is already stopped, the interrupt stays pending and keeps its next system call from
+/// blocking.
 pub(crate) fn interrupt(thread: pid_t) {
     let _ = control(thread, Control::Interrupt);
 }
 
-/// Stops to trace a stopped thread.
+/// Detaches from a stopped thread.
 pub(crate) fn detach(thread: pid_t) {
     let _ = control(thread, Control::Detach);
 }
 
-/// Lets a thread execute one instruction.
+/// Single-steps a thread.
 pub(crate) fn step(thread: pid_t) {
     while control(thread, Control::Step).is_ok() && wait(thread) == Stop::Call {}
 }
 
-/// Lets a thread execute one instruction, which is no system call. The error is the stop that has come in its place.
+/// Single-steps an instruction that is not a system call. Returns `Err` if a different stop occurs instead.
 pub(crate) fn try_step(thread: pid_t) -> Result<(), Stop> {
     let _ = control(thread, Control::Step);
     match wait(thread) {
@@ -147,71 +148,71 @@ pub(crate) fn try_step(thread: pid_t) -> Result<(), Stop> {
     }
 }
 
-/// Returns the signals that a stopped thread blocks.
+/// Returns a stopped thread's signal mask.
 pub(crate) fn blocked_signals(thread: pid_t) -> u64 {
     let mut signals = 0_u64;
-    // SAFETY: the kernel writes as many bytes as the address says.
+    // SAFETY: the `address` argument is the buffer size, which bounds the kernel's write.
     let _ = unsafe { request(libc::PTRACE_GETSIGMASK, thread, size_of::<u64>(), &raw mut signals as usize) };
     signals
 }
 
 pub(crate) fn block_signals(thread: pid_t, signals: u64) {
-    // SAFETY: the kernel reads as many bytes as the address says.
+    // SAFETY: the `address` argument is the buffer size, which bounds the kernel's read.
     let _ =
         unsafe { request(libc::PTRACE_SETSIGMASK, thread, size_of::<u64>(), &raw const signals as usize) };
 }
 
-/// The number of breakpoints that the CPU has.
+/// The number of hardware breakpoints on x86-64.
 pub(crate) const BREAKPOINTS_MAX: usize = 4;
 
-/// Lets a stopped thread get `SIGTRAP` before the instructions at these addresses, and nowhere else.
+/// Replaces a stopped thread's hardware breakpoints. Each raises `SIGTRAP` before its instruction executes.
 pub(crate) fn set_breakpoints(thread: pid_t, addresses: &[u64]) -> io::Result<()> {
-    /// The register that switches each of the first four on, by one of two bits.
+    /// The debug control register, DR7, which has two enable bits for each of DR0 to DR3.
     const SWITCHES: usize = 7;
-    assert!(addresses.len() <= BREAKPOINTS_MAX, "the CPU has no more registers");
+    assert!(addresses.len() <= BREAKPOINTS_MAX, "too many hardware breakpoints");
     let set = |register: usize, value: u64| {
         let place = std::mem::offset_of!(libc::user, u_debugreg) + 8 * register;
-        // SAFETY: the address and the data are numbers.
+        // SAFETY: both arguments are plain integers.
         unsafe { request(libc::PTRACE_POKEUSER, thread, place, value as usize) }
     };
     addresses.iter().enumerate().try_for_each(|(register, address)| set(register, *address))?;
     set(SWITCHES, (0..addresses.len()).map(|register| 1 << (2 * register)).sum())
 }
 
-/// Returns the vector registers of a stopped thread; zeros if it no longer exists.
+/// Returns a stopped thread's XMM registers, or zeros if the thread is gone.
 pub(crate) fn vector_registers(thread: pid_t) -> [u32; 64] {
-    // SAFETY: the registers are numbers, for which zeros are valid.
+    // SAFETY: the struct contains only integers, so all zeros is valid.
     let mut registers: libc::user_fpregs_struct = unsafe { std::mem::zeroed() };
     // SAFETY: the kernel writes one `user_fpregs_struct`.
     let _ = unsafe { request(libc::PTRACE_GETFPREGS, thread, 0, &raw mut registers as usize) };
     registers.xmm_space
 }
 
-/// The number of general registers.
+/// The number of general-purpose registers.
 pub(crate) const REGISTERS: u8 = 16;
 
-/// Returns the general register that instructions name by this number.
+/// Returns the general-purpose register with the given x86-64 encoding.
 pub(crate) fn register(registers: &mut user_regs_struct, number: u8) -> &mut u64 {
     let user_regs_struct {
         rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15, ..
     } = registers;
     let all = [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15];
-    all.into_iter().nth(number.into()).expect("the number of a register")
+    all.into_iter().nth(number.into()).expect("a valid register number")
 }
 
-/// Sends a signal to a process. The caller must not have waited for its end, because its number may then be another's.
+/// Sends a signal to a process. The process must not have been reaped, because its PID could have been reused.
 pub(crate) fn send_signal(process: pid_t, signal: c_int) {
-    assert!(process > 0, "the number {process} would reach a whole group of processes");
-    // SAFETY: the call has no pointers.
+    assert!(process > 0, "PID {process} would signal a whole process group");
+    // SAFETY: the call takes no pointers.
     unsafe { libc::kill(process, signal) };
 }
 
-/// Returns true if a thread that was stopped is on its way to its end, or has stopped there.
+/// Returns true if a previously stopped thread is exiting or has reached its exit stop.
 pub(crate) fn is_dying(thread: pid_t) -> bool {
     is_at_event(thread, libc::PTRACE_EVENT_EXIT).unwrap_or(true)
 }
 
-/// Returns true if the filter has stopped a thread.
+/// Returns true if the thread is in a seccomp stop.
 pub(crate) fn is_at_filter(thread: pid_t) -> bool {
     is_at_event(thread, libc::PTRACE_EVENT_SECCOMP).unwrap_or(false)
 }
@@ -223,10 +224,10 @@ fn is_at_event(thread: pid_t, event: c_int) -> io::Result<bool> {
     Ok(information[2] == libc::SIGTRAP | event << 8)
 }
 
-/// A `siginfo_t`. Its first byte is the number of the signal.
+/// A raw `siginfo_t`. The first byte is the signal number.
 pub(crate) type SignalDetails = [u8; 128];
 
-/// Returns the signals that wait for a stopped thread, or else those for its whole process.
+/// Returns a stopped thread's pending signals, or the process-wide ones if `of_process` is true.
 pub(crate) fn pending_signals(thread: pid_t, of_process: bool) -> Vec<SignalDetails> {
     let peek = |off| {
         let (wanted, mut details) =
@@ -240,7 +241,7 @@ pub(crate) fn pending_signals(thread: pid_t, of_process: bool) -> Vec<SignalDeta
     (0..u64::MAX).map(peek).take_while(|details| details[0] != 0).collect()
 }
 
-/// Returns all registers of a stopped thread beyond the general ones.
+/// Returns a stopped thread's extended register state (the XSAVE area).
 pub(crate) fn extended_state(thread: pid_t) -> io::Result<Vec<u8>> {
     const BYTES_MAX: usize = 32 << 10;
     exchange_extended_state(libc::PTRACE_GETREGSET, thread, vec![0; BYTES_MAX])
@@ -257,20 +258,20 @@ fn exchange_extended_state(
 ) -> io::Result<Vec<u8>> {
     const NT_X86_XSTATE: usize = 0x202;
     let mut room = libc::iovec { iov_base: state.as_mut_ptr().cast(), iov_len: state.len() };
-    // SAFETY: the kernel reads or writes at most the bytes of the vector, and notes their number.
+    // SAFETY: the kernel accesses at most the buffer's length, and stores the actual length in the `iovec`.
     unsafe { request(operation, thread, NT_X86_XSTATE, &raw mut room as usize) }?;
     Ok(state[..room.iov_len].to_vec())
 }
 
-/// Returns true if a thread has stopped at the beginning of a system call, not at its end.
+/// Returns true if the thread is stopped at syscall entry rather than syscall exit.
 pub(crate) fn is_before_call(thread: pid_t) -> bool {
     let mut kind = 0_u8;
-    // SAFETY: the kernel writes as many bytes as the address says, which is one.
+    // SAFETY: the `address` argument limits the kernel's write to one byte.
     let _ = unsafe { request(libc::PTRACE_GET_SYSCALL_INFO, thread, 1, &raw mut kind as usize) };
     kind == libc::PTRACE_SYSCALL_INFO_ENTRY
 }
 
-/// Returns the number that belongs to the event at which a thread has stopped.
+/// Returns the `PTRACE_GETEVENTMSG` value for the thread's current stop.
 pub(crate) fn event_message(thread: pid_t) -> c_int {
     let mut message: c_ulong = 0;
     // SAFETY: the kernel writes one `c_ulong`.
@@ -278,9 +279,9 @@ pub(crate) fn event_message(thread: pid_t) -> c_int {
     c_int::try_from(message).unwrap_or_default()
 }
 
-/// Returns the registers of a stopped thread; zeros if it no longer exists.
+/// Returns a stopped thread's registers, or zeros if the thread is gone.
 pub(crate) fn registers(thread: pid_t) -> user_regs_struct {
-    // SAFETY: the registers are numbers, for which zeros are valid.
+    // SAFETY: the struct contains only integers, so all zeros is valid.
     let mut registers: user_regs_struct = unsafe { std::mem::zeroed() };
     // SAFETY: the kernel writes one `user_regs_struct`.
     let _ = unsafe { request(libc::PTRACE_GETREGS, thread, 0, &raw mut registers as usize) };
@@ -293,7 +294,7 @@ pub(crate) fn set_registers(thread: pid_t, registers: &user_regs_struct) {
     let _ = unsafe { request(libc::PTRACE_SETREGS, thread, 0, std::ptr::from_ref(registers) as usize) };
 }
 
-/// Lets a thread that is stopped before a system call return from it with `result`, without executing it.
+/// Skips a thread's system call and makes it return `result`. The thread must be stopped at syscall entry.
 pub(crate) fn skip_call(thread: pid_t, registers: &user_regs_struct, result: i64) {
     set_registers(
         thread,
@@ -301,7 +302,7 @@ pub(crate) fn skip_call(thread: pid_t, registers: &user_regs_struct, result: i64
     );
 }
 
-/// Waits until a thread stops or ends.
+/// Waits until a thread stops or exits.
 pub(crate) fn wait(thread: pid_t) -> Stop {
     loop {
         if let Some(stop) = wait_until_tick(thread) {
@@ -310,10 +311,10 @@ pub(crate) fn wait(thread: pid_t) -> Stop {
     }
 }
 
-/// Waits until a thread stops or ends. Returns nothing if a signal to the tracer comes first.
+/// Waits until a thread stops or exits. Returns `None` if a signal interrupts the tracer first.
 pub(crate) fn wait_until_tick(thread: pid_t) -> Option<Stop> {
     let mut status = 0;
-    // SAFETY: `status` is a place for the status.
+    // SAFETY: `status` is valid for writes.
     if unsafe { libc::waitpid(thread, &raw mut status, libc::__WALL) } == thread {
         return Some(decode(thread, status));
     }

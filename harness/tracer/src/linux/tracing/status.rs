@@ -1,22 +1,22 @@
-//! The kernel's description of a thread in `/proc`: its state, its numbers and its signals.
+//! Parses `/proc/PID/status` for a thread's state, IDs and signal masks.
 
 use std::fs::File;
 use std::io::Read;
 
 use libc::{c_int, pid_t};
 
-/// The room for a usual description, so that one call reads it.
+/// The initial buffer size, large enough to read a typical status file in one call.
 const TEXT_BYTES: usize = 4_096;
-/// The signals that do nothing unless a program catches them.
+/// The signals that are ignored by default.
 const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGCONT) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
 
-/// The description of a thread at one moment; empty if the thread is gone.
+/// The contents of a thread's `/proc/PID/status`. Empty if the thread is gone.
 #[derive(Debug)]
 pub(crate) struct Status(String);
 
 impl Status {
     pub(crate) fn read(thread: pid_t) -> Self {
-        // The name of the thread may be any bytes.
+        // The thread name may contain arbitrary bytes.
         let mut bytes = Vec::with_capacity(TEXT_BYTES);
         let _ = File::open(format!("/proc/{thread}/status"))
             .and_then(|file| file.take(u64::MAX).read_to_end(&mut bytes));
@@ -32,17 +32,17 @@ impl Status {
         u64::from_str_radix(self.field(name), 16).unwrap_or_default()
     }
 
-    /// Returns the letter of the state: `S` for a sleep that a signal ends, `D` for another one, `R` for running.
+    /// Returns the state letter, such as `S` for interruptible sleep, `D` for uninterruptible sleep or `R` for running.
     pub(crate) fn state(&self) -> Option<char> {
         self.field("\nState:").chars().next()
     }
 
-    /// Returns the number of the thread's process, as the tracer sees it.
+    /// Returns the PID of the thread's process, as seen by the tracer.
     pub(crate) fn process(&self) -> Option<pid_t> {
         self.field("\nTgid:").parse().ok()
     }
 
-    /// Returns the number that the thread has in its own namespace.
+    /// Returns the thread's ID in its own PID namespace.
     pub(crate) fn own_id(&self) -> Option<pid_t> {
         self.field("\nNSpid:").split_whitespace().last()?.parse().ok()
     }
@@ -51,17 +51,17 @@ impl Status {
         self.signals("\nSigIgn:") | HARMLESS & !self.signals("\nSigCgt:")
     }
 
-    /// Returns true if a signal has no effect on the process.
+    /// Returns true if the process ignores `signal`, explicitly or by default.
     pub(crate) fn ignores(&self, signal: c_int) -> bool {
         self.ignored() & bit(signal) != 0
     }
 
-    /// Returns true if a signal waits for the thread or its process.
+    /// Returns true if `signal` is pending for the thread or its process.
     pub(crate) fn is_pending(&self, signal: c_int) -> bool {
         (self.signals("\nSigPnd:") | self.signals("\nShdPnd:")) & bit(signal) != 0
     }
 
-    /// Returns true if a signal waits that the thread neither blocks nor ignores.
+    /// Returns true if the thread has a pending signal that is neither blocked nor ignored.
     pub(crate) fn has_signal(&self) -> bool {
         let pending = self.signals("\nSigPnd:") | self.signals("\nShdPnd:");
         pending != 0 && pending & !self.signals("\nSigBlk:") & !self.ignored() != 0

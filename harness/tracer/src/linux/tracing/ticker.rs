@@ -1,18 +1,20 @@
-//! A timer that interrupts the tracer's wait for a thread, so that it can look at one that computes or sleeps in the kernel.
+//! A periodic timer that interrupts the tracer's `waitpid`, so that it can check on a thread that is CPU-bound or
+//! blocked in the kernel.
 //!
-//! The program gets no signal, and what it does never depends on the moment of a tick.
+//! The tracee receives no signal, and its behavior never depends on when a tick occurs.
 
 use std::marker::PhantomData;
 use std::ptr::null_mut;
 
 use libc::c_int;
 
-/// The signal of the timer, which no program is known to use.
+/// The timer's signal number, which no known program uses.
 const TICK: c_int = 62;
-/// The time between two ticks. A call that blocks without a stop costs this much real time before the tracer notices it.
+/// The tick interval. Detecting that an untrapped syscall has blocked takes this much real time.
 pub(crate) const TICK_NS: u64 = 5_000_000;
 
-/// Lets ticks interrupt the calls of the current thread for as long as it lives. At other times, `connect` and others would fail.
+/// A guard that lets ticks interrupt the current thread's syscalls. Ticks are masked at other times, because they would
+/// make calls such as `connect` fail.
 #[derive(Debug)]
 pub(crate) struct Ticking(PhantomData<*const ()>);
 
@@ -37,7 +39,7 @@ fn mask(how: c_int) {
     unsafe { libc::syscall(libc::SYS_rt_sigprocmask, how, &raw const signals, 0, size_of::<u64>()) };
 }
 
-/// The timer of a thread.
+/// A per-thread tick timer.
 struct Timer(libc::timer_t);
 
 impl Timer {
@@ -45,7 +47,7 @@ impl Timer {
         extern "C" fn interrupt(_: c_int) {}
         let time = libc::timespec { tv_sec: 0, tv_nsec: TICK_NS as i64 };
         let times = libc::itimerspec { it_interval: time, it_value: time };
-        // SAFETY: the structures are valid with zeros and outlive the calls. The handler does nothing.
+        // SAFETY: all zeros is valid for the structs, and they outlive the calls. The handler does nothing.
         unsafe {
             let mut action: libc::sigaction = std::mem::zeroed();
             action.sa_sigaction = interrupt as extern "C" fn(c_int) as usize;
@@ -55,7 +57,7 @@ impl Timer {
             event.sigev_notify_thread_id = libc::gettid();
             let mut timer = null_mut();
             let created = libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer);
-            assert_eq!(created, 0, "the tracer has no timer: {}", std::io::Error::last_os_error());
+            assert_eq!(created, 0, "cannot create the tracer's timer: {}", std::io::Error::last_os_error());
             libc::timer_settime(timer, 0, &raw const times, null_mut());
             Self(timer)
         }
@@ -64,7 +66,7 @@ impl Timer {
 
 impl Drop for Timer {
     fn drop(&mut self) {
-        // SAFETY: this is the timer of `start`.
+        // SAFETY: this is the timer created in `start`.
         unsafe { libc::timer_delete(self.0) };
     }
 }

@@ -1,4 +1,4 @@
-//! The user and the groups of a thread, and the rules of Linux for changing them.
+//! A thread's simulated user and group IDs, and Linux's rules for changing them.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ pub(super) struct Credentials {
     pub(super) groups: Arc<[u32]>,
 }
 
-/// The three numbers that a thread has for its user, or for its group.
+/// A thread's real, effective and saved user IDs or group IDs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ids {
     pub(super) real: u32,
@@ -60,7 +60,7 @@ impl Credentials {
         if kind == IdKind::User { &mut self.user } else { &mut self.group }
     }
 
-    /// Returns the user and the group that count.
+    /// Returns the effective UID and GID.
     pub(super) fn effective(&self) -> (u32, u32) {
         (self.user.effective, self.group.effective)
     }
@@ -69,11 +69,11 @@ impl Credentials {
         self.user.effective == 0
     }
 
-    /// Changes the numbers. Returns false if the thread may not do that.
+    /// Changes the user or group IDs. Returns false if the thread is not permitted to.
     pub(super) fn change(&mut self, kind: IdKind, change: IdChange) -> bool {
         let (is_root, old) = (self.is_root(), *self.ids(kind));
         let new = old.after(change, is_root);
-        // `setpriv` keeps its capabilities, and sets all numbers of the group when it is no longer root.
+        // `setpriv` keeps its capabilities and sets the group IDs after dropping root.
         let is_allowed = is_root
             || kind == IdKind::Group && new.real != 0 && new.effective != 0
             || new.all().iter().all(|id| old.all().contains(id));

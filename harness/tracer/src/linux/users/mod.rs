@@ -1,8 +1,8 @@
-//! The users of a container. The kernel knows only one, so the tracer keeps the [`credentials`] of each thread and the [`owners`]
-//! of files, and answers the calls that ask for them.
+//! Emulates multiple users in a container. The kernel sees only one user, so the tracer tracks each thread's
+//! [`credentials`] and the [`owners`] of files, and emulates the related syscalls.
 //!
-//! Entry scripts need that much: they begin as root, give their data to a user, and become that user. No permission of a file is
-//! enforced.
+//! This is enough for entrypoint scripts, which start as root, `chown` their data and then switch users. File
+//! permissions are not enforced.
 
 mod credentials;
 mod owners;
@@ -24,13 +24,13 @@ use super::tracing::memory::{Address, BadAddress};
 use credentials::Credentials;
 use owners::Owners;
 
-/// The most groups of a thread: `NGROUPS_MAX` of Linux.
+/// The maximum number of supplementary groups (Linux's `NGROUPS_MAX`).
 const GROUPS_MAX: u32 = 1 << 16;
 
-/// The users of all programs of a container.
+/// The thread credentials and file owners for all programs in a container.
 #[derive(Clone, Debug)]
 pub(crate) struct Users {
-    /// The credentials by the numbers that threads have on the machine. They stay until a new thread gets the number.
+    /// Credentials, keyed by thread ID inside the sandbox. An entry stays until its ID is reused.
     threads: BTreeMap<pid_t, Credentials>,
     pub(crate) owners: Owners,
 }
@@ -40,12 +40,12 @@ impl Users {
         Self { threads: BTreeMap::new(), owners: Owners::new(files) }
     }
 
-    /// Notes the first thread of a program.
+    /// Sets the credentials of a program's initial thread.
     pub(crate) fn log_in(&mut self, thread: &Thread, account: &Account) {
         self.threads.insert(thread.own_id, Credentials::of(account));
     }
 
-    /// Gives the credentials of a thread to the one with this number on the machine.
+    /// Copies the credentials of `from` to the thread whose ID in the sandbox is `to`.
     pub(crate) fn pass_on(&mut self, from: &Thread, to: pid_t) {
         self.threads.insert(to, self.of(from).clone());
     }
@@ -54,7 +54,7 @@ impl Users {
         &self.threads[&thread.own_id]
     }
 
-    /// Returns the user and the group of a file. One that the tracer does not know, such as a pipe, belongs to the thread that asks.
+    /// Returns a file's UID and GID. Untracked files, such as pipes, appear to belong to the calling thread.
     fn owner(&self, thread: &Thread, path: Option<&Path>) -> (u32, u32) {
         path.and_then(|path| self.owners.get(path)).unwrap_or(self.of(thread).effective())
     }
@@ -63,7 +63,7 @@ impl Users {
         self.owners.set(path, self.of(thread).effective());
     }
 
-    /// Writes the user and the group of a file to a place in its description.
+    /// Patches a file's simulated UID and GID into a `stat` result.
     pub(crate) fn show_owner(
         &self,
         thread: &Thread,
@@ -109,7 +109,7 @@ impl Users {
             }
             UserRequest::ChangeOwner { file, user, group } => self.change_owner(thread, file, user, group),
             UserRequest::GetPeer { place, length } => {
-                // The answer has the process, the user and the group.
+                // The result is a `ucred`: PID, UID and GID.
                 if runner.execute(thread)? == 0
                     && thread.memory().read_u32(length)? as usize == size_of::<libc::ucred>()
                     && let Some(peer) = self.threads.get(&(thread.memory().read_u32(place)? as pid_t))

@@ -1,6 +1,6 @@
-//! The owners of the files in a container, by their paths. An overlay gives a file another inode when it is first changed.
+//! Tracks file ownership in a container. Files are keyed by path, because overlayfs changes a file's inode on copy-up.
 //!
-//! A path keeps its owner after the file has gone, because a power loss may bring the file back.
+//! A path keeps its owner after the file is deleted, because a power loss may bring the file back.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use crate::{ContainerFiles, Mount};
 
-/// The user and the group of each file.
+/// The UID and GID of each file, keyed by path.
 type ByPath = BTreeMap<PathBuf, (u32, u32)>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Owners {
     of_image: Arc<ByPath>,
-    /// The paths at which mounts hide the files of the image.
+    /// The mount points that hide files in the image.
     covered: Vec<PathBuf>,
     changed: ByPath,
 }
@@ -35,7 +35,8 @@ impl Owners {
         self.changed.insert(path.to_owned(), owner);
     }
 
-    /// Notes that a file has a new name, and so has everything below it. An overlay renames no directory of the image.
+    /// Moves the ownership records of a renamed file and its descendants. overlayfs never renames directories that come
+    /// from the image.
     pub(crate) fn rename(&mut self, from: &Path, to: &Path) {
         let moved =
             |(path, owner): (&PathBuf, &(u32, u32))| Some((to.join(path.strip_prefix(from).ok()?), *owner));

@@ -1,5 +1,5 @@
-//! Damage to the synced data of a disk, which is durable afterwards. Each kind returns the damage in words, or `None` if there was
-//! nothing to damage.
+//! Permanent corruption of data that was already fsynced. Bit flips and lost writes return a human-readable
+//! description, or `None` if there was nothing to corrupt.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,8 +16,7 @@ use crate::linux::random::Random;
 use super::Disk;
 
 impl Disk {
-    /// Flips a bit in a page that has more than zeros, and before the zeros at its end. Files of the data directory come
-    /// first.
+    /// Flips a random bit in a nonzero page, avoiding its trailing zeros. Prefers files in the data directory.
     pub(crate) fn flip_bit(&mut self, random: &mut Random) -> io::Result<Option<String>> {
         self.close_files();
         let mut files: Vec<(u64, PathBuf)> =
@@ -48,7 +47,7 @@ impl Disk {
         Ok(None)
     }
 
-    /// Takes back the last writes to the file that was synced last.
+    /// Erases the last `count` writes to the most recently fsynced file, by truncating or zeroing them.
     pub(crate) fn take_back(&mut self, count: usize) -> io::Result<Option<String>> {
         self.close_files();
         let Some(path) = self.files.all()?.remove(&self.last_synced) else { return Ok(None) };
@@ -70,7 +69,7 @@ impl Disk {
         Ok((lost_bytes > 0).then(|| format!("{name} loses the last {lost_bytes} bytes written to it")))
     }
 
-    /// Leaves nothing for the next boot.
+    /// Erases the disk, so that the next boot starts with no data.
     pub(crate) fn wipe(&mut self) {
         self.close_files();
         self.files.image = Image::default();

@@ -1,7 +1,8 @@
-//! A disk that follows the writes of programs. The crate `squall-durability` decides what a power loss leaves of them.
+//! A simulated disk that tracks programs' writes. The `squall-durability` crate decides which writes survive a power
+//! loss.
 //!
-//! Programs work on real files in memory, and an [image](super::image) holds what is durable. After a power loss, the files are
-//! written anew from the image, into the file system of the next boot.
+//! Programs use real files on tmpfs, while a separate [image](super::image) holds the durable state. After a power
+//! loss, the files are recreated from the image in the next boot's file system.
 
 mod damage;
 mod room;
@@ -28,10 +29,10 @@ use super::paths::path_of;
 use super::places::{self, Places};
 use super::rare_calls::CallCounts;
 
-/// The number of last writes that damage can take back.
+/// The maximum number of recent writes that a corruption fault can erase.
 const RECENT_WRITES_MAX: usize = 1_000;
 
-/// The disk of a machine.
+/// A machine's simulated disk.
 #[derive(Clone, Debug)]
 pub(crate) struct Disk {
     pub(crate) device: u64,
@@ -43,53 +44,53 @@ pub(crate) struct Disk {
     pub(crate) waits: Vec<Wait>,
     pub(crate) rare_calls: Vec<RareCall>,
     pub(super) call_counts: CallCounts,
-    /// The changes that no power loss takes.
+    /// Unsynced changes that are exempt from power losses.
     pub(crate) spared: Option<Spared>,
-    /// The first error that the conditions have caused.
+    /// The first error caused by an injected disk fault.
     pub(crate) error: Option<DiskError>,
-    /// The last writes, each with its file.
+    /// The most recent writes, as (inode, byte range).
     recent_writes: VecDeque<(u64, Range<u64>)>,
-    /// The regular file that was synced last.
+    /// The inode of the most recently fsynced regular file.
     last_synced: u64,
-    /// The fault whose one sync has failed last.
+    /// The ID of the most recent one-shot fsync fault that has fired.
     pub(crate) spent_failure: Option<u64>,
     /// True if a program has a shared mapping of a file that it could make writable.
     pub(super) has_protected_mapping: bool,
-    /// The path by which the tracer reaches the files that no power loss spares.
+    /// The tracer's path to the volatile file system, whose files never survive a power loss.
     stage: PathBuf,
-    /// The bytes that programs have written since the free room was looked at.
+    /// The number of bytes written since free space was last checked.
     unmeasured_bytes: u64,
-    /// The changes that the last power loss has taken.
+    /// The changes lost in the most recent power loss.
     pub(crate) losses: Vec<Loss>,
 }
 
-/// A file of the disk behind one that a program has open.
+/// The file on the simulated disk that backs a file opened by a program.
 #[derive(Debug)]
 pub(super) struct Located {
     pub(super) metadata: Metadata,
-    /// The path by which the tracer reaches the file while it has the program's open.
+    /// The tracer's path to the file, valid while it holds the program's file open.
     pub(super) path: PathBuf,
-    /// True if the program sees it through an overlay.
+    /// True if the program accesses the file through overlayfs.
     pub(super) is_covered: bool,
 }
 
-/// A sync that has begun.
+/// An fsync in progress.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingSync {
     ticket: SyncTicket,
-    /// The file or directory; `None` if the call cannot report an error.
+    /// The inode being synced, or `None` if the syscall cannot report an error.
     pub(crate) file: Option<u64>,
 }
 
 impl PendingSync {
-    /// Returns the same sync for a call that cannot report an error.
+    /// Marks the fsync as unable to fail, for syscalls that cannot report an error.
     pub(super) fn infallible(self) -> Self {
         Self { file: None, ..self }
     }
 }
 
 impl Disk {
-    /// Follows the files of a first boot, by the paths of its disk and its stage.
+    /// Starts tracking a machine's files at first boot, given the paths of its persistent and volatile file systems.
     pub(crate) fn new((disk, stage): (PathBuf, PathBuf), places: Places) -> io::Result<Self> {
         let path = disk.join(FOLLOWED);
         let (root, image) = (fs::metadata(&path)?, Image::read(&path)?);
@@ -115,8 +116,8 @@ impl Disk {
         })
     }
 
-    /// Returns the file of the disk behind one of a program. `None` for a file of the stage, and for one of the host that the
-    /// program has not changed.
+    /// Finds the disk file that backs a program's open file. Returns `None` for volatile files and unmodified host
+    /// files.
     pub(super) fn locate(&mut self, file: &File, metadata: &Metadata) -> io::Result<Option<Located>> {
         if metadata.dev() == self.device {
             return Ok(Some(Located { metadata: metadata.clone(), path: path_of(file), is_covered: false }));
@@ -132,7 +133,7 @@ impl Disk {
         Ok(Some(Located { metadata, path, is_covered: true }))
     }
 
-    /// Makes a file and its directories durable, as far as the overlay has just copied them from the host.
+    /// Makes a file and its parent directories durable if overlayfs has just copied them up from the host.
     fn adopt(&mut self, changed: &Path) -> io::Result<()> {
         let (mut directory, mut path) = (self.root, self.files.path.clone());
         for name in changed {
@@ -147,7 +148,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Makes the files durable as they are now, and follows these rules from now on.
+    /// Makes all files durable in their current state, and applies `rules` from now on.
     pub(crate) fn settle(&mut self, rules: Rules) -> io::Result<()> {
         self.files.begin(None);
         self.files.image = Image::read(&self.files.path)?;
@@ -155,7 +156,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Returns the reasons why pages of a file may change without [`note_write`](Self::note_write).
+    /// Returns the flags that mark a file's pages as possibly changing without [`note_write`](Self::note_write).
     pub(super) fn unnoted(&mut self, file: u64) -> &mut Unnoted {
         self.journal.note_write(file, &(0..0));
         self.files.unnoted.entry(file).or_default()
@@ -174,14 +175,14 @@ impl Disk {
         self.recent_writes.push_back((file, bytes.clone()));
     }
 
-    /// Notes the new length of a file.
+    /// Records a file's new size.
     pub(super) fn note_length(&mut self, file: &Metadata) {
-        assert_eq!(file.dev(), self.device, "only files of the disk are noted");
+        assert_eq!(file.dev(), self.device, "only files on the simulated disk are tracked");
         self.journal.note_length(&mut self.files, file.ino(), file.len());
     }
 
-    /// Notes that names have changed in one step, each in a directory. `is_replacement` says that the first one led to another file
-    /// before.
+    /// Records an atomic change to directory entries, given as (directory, name) pairs. `is_replacement` is true if the
+    /// first entry previously referred to another file.
     pub(super) fn note_names(&mut self, names: &[(Located, &OsStr)], is_replacement: bool) -> io::Result<()> {
         assert!(matches!(names.len(), 1 | 2), "a call changes one name, or two if it renames");
         self.activity.has_renamed |= names.len() == 2;
@@ -190,7 +191,7 @@ impl Disk {
             let path = &directory.path.join(name);
             let file = fs::symlink_metadata(path).ok();
             if let Some(file) = &file {
-                // An overlay copies a file of the host that gets a new name.
+                // overlayfs copies up a host file when it is renamed or linked.
                 if directory.is_covered && self.files.image.find(file.ino()).is_none() {
                     self.files.image.adopt(path, file)?;
                 }
@@ -217,8 +218,8 @@ impl Disk {
         self.error.get_or_insert(error);
     }
 
-    /// Begins to sync bytes of a file, or a directory. `is_data_only` is true for `fdatasync` and its kind. `opened` is the file
-    /// with a position of its own, if the caller has it.
+    /// Starts an fsync of a directory, or of a byte range of a file. `is_data_only` selects `fdatasync` semantics.
+    /// `opened` is an optional handle to the file, which must not share its offset with the program.
     pub(super) fn begin_sync(
         &mut self,
         file: u64,
@@ -239,14 +240,14 @@ impl Disk {
         Ok(PendingSync { ticket: self.journal.begin_sync_of_all(&mut self.files)?, file: None })
     }
 
-    /// Makes all changes durable, as the kernel does by itself after a while.
+    /// Makes all changes durable, like the kernel's periodic writeback.
     pub(crate) fn write_back(&mut self) -> io::Result<()> {
         let sync = self.begin_sync_of_all()?;
         self.finish_sync(sync);
         Ok(())
     }
 
-    /// Ends a sync. Returns false if it has failed.
+    /// Completes an fsync. Returns false if it failed.
     pub(super) fn finish_sync(&mut self, PendingSync { ticket, file }: PendingSync) -> bool {
         if let Some(file) = file.filter(|_| self.take_failure()) {
             self.journal.fail_sync(ticket);
@@ -269,7 +270,7 @@ impl Disk {
         is_durable
     }
 
-    /// Returns true if the sync that ends now is to fail.
+    /// Returns true if the completing fsync should fail. This consumes a one-shot fault.
     fn take_failure(&mut self) -> bool {
         match self.conditions.failing_syncs {
             None => false,
@@ -278,7 +279,8 @@ impl Disk {
         }
     }
 
-    /// Decides what a power loss leaves, and notes what it takes. The next boot gets that by [`restore`](Self::restore).
+    /// Simulates a power loss and records the lost changes. [`restore`](Self::restore) passes the surviving state to
+    /// the next boot.
     pub(crate) fn lose_power(&mut self, random: &mut Random, tearing: Tearing) -> io::Result<()> {
         self.files.begin(None);
         self.journal.lose_power(&mut self.files, tearing, &mut |bound| random.below(bound))?;
@@ -300,13 +302,13 @@ impl Disk {
         Ok(())
     }
 
-    /// Writes the durable files into a new boot, by the paths of its disk and its stage.
+    /// Recreates the durable files after a reboot, given the paths of the new persistent and volatile file systems.
     pub(crate) fn restore(&mut self, (disk, stage): (PathBuf, PathBuf)) -> io::Result<()> {
         let DiskFiles { mut image, places, .. } = std::mem::take(&mut self.files);
         let path = disk.join(FOLLOWED);
         let written = image.write_out(self.root, &path, &disk.join(NURSERY));
         (self.device, self.stage) = (fs::metadata(&path)?.dev(), stage);
-        // A wiped disk has only the layout.
+        // A wiped disk contains only the initial directory layout.
         if image.find(self.root).is_none() {
             image = Image::read(&path)?;
         }
@@ -317,7 +319,7 @@ impl Disk {
         written
     }
 
-    /// Returns the same disk in another boot, which gets the same files.
+    /// Clones the disk state for another boot, which will be populated with the same files.
     pub(crate) fn moved_to(&self, (disk, stage): (PathBuf, PathBuf)) -> io::Result<Self> {
         let mut moved = Self { device: fs::metadata(&disk)?.dev(), stage, ..self.clone() };
         moved.files.path = disk.join(FOLLOWED);

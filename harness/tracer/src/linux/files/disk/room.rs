@@ -1,5 +1,5 @@
-//! The room on a disk. A fault may take it away, and programs must then cope. The limit of the machine protects the host, and a
-//! program that reaches it is ended without a verdict.
+//! Disk space accounting. A disk-full fault removes free space, which programs must handle. Separately, a per-machine
+//! quota protects the host, and a program that reaches it is killed without a verdict.
 
 use std::fs::File;
 use std::io;
@@ -15,17 +15,17 @@ use crate::{DiskError, Fullness};
 
 use super::{Disk, Located};
 
-/// The bytes that programs write between two looks at the free room. The file systems are larger than the limit by twice as many,
-/// so no write meets their end.
+/// The number of bytes written between free space checks. The file systems exceed the quota by twice this amount, so
+/// they never actually fill up.
 const BYTES_PER_LOOK: u64 = 8 << 20;
 
 impl Disk {
-    /// Returns the size of the file systems of a machine whose files may take so many bytes.
+    /// Returns the file system size needed for a disk quota of `limit_bytes`.
     pub(crate) fn size_for(limit_bytes: u64) -> u64 {
         limit_bytes.saturating_add(2 * BYTES_PER_LOOK)
     }
 
-    /// Returns false if a write of so many bytes would take the machine beyond its limit.
+    /// Accounts for a write of `bytes` bytes. Returns false if it would exceed the machine's disk quota.
     pub(in crate::linux::files) fn is_within_limit(&mut self, bytes: u64) -> bool {
         self.unmeasured_bytes = self.unmeasured_bytes.saturating_add(bytes);
         if self.unmeasured_bytes < BYTES_PER_LOOK {
@@ -35,7 +35,7 @@ impl Disk {
         self.has_room_for(bytes)
     }
 
-    /// Returns true if the machine is within its limit with so many more bytes.
+    /// Returns true if another `bytes` bytes fit within the machine's disk quota.
     pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
         let wanted = bytes.saturating_add(BYTES_PER_LOOK);
         [&self.files.path, &self.stage]
@@ -43,7 +43,7 @@ impl Disk {
             .all(|path| free_bytes(path).is_none_or(|free| free >= wanted))
     }
 
-    /// Returns the number of these bytes of a file for which the disk has room, from the first one on.
+    /// Returns how many leading bytes of a write to this range fit on the disk.
     pub(in crate::linux::files) fn fitting_bytes(
         &mut self,
         file: &Located,
@@ -57,12 +57,12 @@ impl Disk {
         let inode = self.files.image.find(file.metadata.ino());
         let used: Vec<_> = used.collect();
         let fitting = covered(bytes, [&used[..], inode.map_or(&[], |inode| &inode.reserved)].concat());
-        // The fault has tested the reservation, although the call succeeds.
+        // The write succeeds, but the fault still counts as having an effect because it exercised the preallocation.
         self.activity.is_disk_disturbed |= fitting > covered(bytes, used);
         Ok(fitting)
     }
 
-    /// Notes that writes to these bytes of a file never fail for lack of room.
+    /// Records a preallocated byte range, within which writes never fail with `ENOSPC`.
     pub(in crate::linux::files) fn reserve(&mut self, file: &Located, bytes: Range<u64>) {
         let reserved = &mut self.files.image.inode(file.metadata.ino()).reserved;
         match reserved.last_mut() {
@@ -73,24 +73,24 @@ impl Disk {
         }
     }
 
-    /// Notes that a call has got less room than it needs.
+    /// Records that a syscall failed or was cut short because the disk is full.
     pub(in crate::linux::files) fn note_refusal(&mut self, call: &str, is_short: bool) {
-        assert!(self.conditions.fullness.is_some(), "only a full disk refuses room");
+        assert!(self.conditions.fullness.is_some(), "only a full disk denies space");
         let call = call.to_owned();
         self.note_error(if is_short { DiskError::ShortWrite { call } } else { DiskError::Full { call } });
     }
 }
 
-/// Returns the number of bytes at the beginning of a range that lie in some of these others.
+/// Returns the length of the longest prefix of `bytes` that the given ranges cover.
 fn covered(bytes: &Range<u64>, mut rooms: Vec<Range<u64>>) -> u64 {
     rooms.sort_by_key(|room| room.start);
     let end = rooms.iter().fold(bytes.start, |end, room| if room.contains(&end) { room.end } else { end });
     end.min(bytes.end) - bytes.start
 }
 
-/// Returns the free bytes of the file system at a path, which are none if it has no room for a further file.
+/// Returns the free space, in bytes, of the file system at `path`. Reports 0 if it has no free inodes.
 fn free_bytes(path: &Path) -> Option<u64> {
-    // SAFETY: the structure is valid with zeros, and the path ends with a zero.
+    // SAFETY: all zeros is a valid `statvfs`, and the path is NUL-terminated.
     let (result, system) = unsafe {
         let mut system: libc::statvfs = std::mem::zeroed();
         (libc::statvfs(text(path).as_ptr(), &raw mut system), system)

@@ -1,4 +1,5 @@
-//! Spares unsynced changes at a power loss. If a failing plan then passes, their loss was its cause.
+//! Exempts selected unsynced changes from a power loss. If a failing plan then passes, losing those changes caused the
+//! failure.
 
 use std::fs;
 use std::io;
@@ -12,7 +13,7 @@ use crate::linux::files::places;
 use super::Disk;
 
 impl Disk {
-    /// Adds the spared changes to what a power loss has left. All others stay as that has decided.
+    /// Adds the exempt changes to the state that survived a power loss, without affecting other changes.
     pub(super) fn keep_spared(&mut self) -> io::Result<()> {
         let Some(spared) = self.spared.clone() else { return Ok(()) };
         for (file, path) in self.files.all()? {
@@ -36,10 +37,10 @@ impl Disk {
         Ok(())
     }
 
-    /// Makes the names durable that lead to a file.
+    /// Makes every directory entry along `path` durable.
     fn keep_path(&mut self, path: &Path) -> io::Result<()> {
         let (mut directory, mut walked) = (self.root, self.files.path.clone());
-        for name in path.strip_prefix(&self.files.path).expect("a file of the disk") {
+        for name in path.strip_prefix(&self.files.path).expect("the path is on the simulated disk") {
             walked.push(name);
             let file = fs::symlink_metadata(&walked)?.ino();
             self.files.image.rename(vec![Name { directory, name: name.into(), file: Some(file) }]);
@@ -49,7 +50,7 @@ impl Disk {
     }
 }
 
-/// Makes the names in a directory durable as they are now.
+/// Makes a directory's current entries durable.
 fn keep_entries(image: &mut Image, directory: u64, path: &Path) -> io::Result<()> {
     let old = image.inode(directory).entries.keys();
     let mut names: Vec<Name> = old.map(|name| Name { directory, name: name.clone(), file: None }).collect();

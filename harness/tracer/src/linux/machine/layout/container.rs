@@ -1,4 +1,4 @@
-//! The root directory of a container: an overlay on its image, whose changes lie on the disk.
+//! A container's root file system: an overlay on its image, with the upper directory on the simulated disk.
 
 use std::path::{Path, PathBuf};
 
@@ -7,11 +7,12 @@ use crate::{ContainerFiles, Mount};
 
 use super::{DATA_DIRECTORY, DISK, FOLLOWED, Layout, STAGE, configuration, overlay_steps, staged};
 
-/// With `xino`, the files of an overlay have one device, and its directories have inodes that do not depend on the kernel's caches.
+/// overlayfs mount options. With `xino`, all files report the same device, and directory inode numbers do not depend on
+/// kernel caches.
 const OPTIONS: &str = "userxattr,xino=on";
 
 impl Layout {
-    /// Plans the root of a container with this name. The disk and the stage each hold so many bytes.
+    /// Plans a container's root file system. The persistent and volatile file systems each hold `disk_bytes`.
     pub(in crate::linux::machine) fn of_container(
         name: &str,
         files: &ContainerFiles,
@@ -67,15 +68,15 @@ impl Layout {
             Mount::Host { source, is_read_only: true } if source.is_file() => {
                 self.steps.push(Step::Bind(text(source), place));
             }
-            // Also a directory that is read-only may need places for further mounts.
+            // Even a read-only directory may need mount points for nested mounts.
             Mount::Host { source, .. } => self.add_writable(source, path),
         }
     }
 
-    /// Creates a directory and those above it, and lets the overlay copy them to the disk.
+    /// Creates a directory and its ancestors, and forces overlayfs to copy them up to the disk.
     ///
-    /// After a power loss, the durable files are written to the disk behind the back of the overlay. It would miss those in a
-    /// directory that it has already seen in the image alone.
+    /// After a power loss, durable files are written directly to the upper directory. overlayfs would miss them in any
+    /// directory that it has already cached as existing only in the image.
     fn add_path(&mut self, path: &Path) {
         let directories: Vec<&Path> = path.ancestors().collect();
         for directory in directories.into_iter().rev() {
@@ -84,7 +85,7 @@ impl Layout {
         }
     }
 
-    /// Shows a directory or a file of the host at a path, and keeps the changes to it on the disk.
+    /// Mounts a host file or directory at `path`, with changes stored on the simulated disk.
     fn add_writable(&mut self, source: &Path, path: &Path) {
         let number = self.steps.len();
         let directory = format!("changes{number}");
@@ -94,7 +95,7 @@ impl Layout {
             self.places.add_overlay(&directory, path);
             return self.steps.extend(overlay_steps(source, &staged(path), (&changes, &work), OPTIONS));
         };
-        // Only a directory can have an overlay. The machine sees one file of it.
+        // overlayfs works only on directories, so overlay the parent and expose just this file.
         let hidden = PathBuf::from(format!("{STAGE}/{directory}"));
         self.places.add_overlay(Path::new(&directory).join(name), path);
         self.steps.push(Step::Directory(text(&hidden)));

@@ -1,7 +1,7 @@
-//! The root directory of a sandbox, as the steps that build it.
+//! A sandbox's root file system, described as the steps that build it.
 //!
-//! Whatever a program can write lies on one of two file systems in memory. The *disk* outlasts a power loss. The *stage* does not:
-//! it has `/run`, `/dev/shm`, and the files of Squall itself.
+//! All writable files live on one of two tmpfs mounts. The persistent one (the *disk*) survives a power loss. The
+//! volatile one does not; it holds `/run`, `/dev/shm` and Squall's own files.
 
 mod container;
 
@@ -15,28 +15,29 @@ use crate::linux::random::mix;
 use super::host_files::HostFiles;
 use super::steps::{Step, text};
 
-/// The directory of a machine in which its server keeps its data.
+/// The server's data directory inside the sandbox.
 pub const DATA_DIRECTORY: &str = "/squall/data";
-/// The number of the only user of a machine, and of its group.
+/// The UID and GID of the sandbox's only user.
 pub(crate) const USER: u32 = 1_000;
 
-/// The root is put together over a directory of the host that the machine does not get.
+/// The mount point of the volatile file system, where the root is assembled. It covers a host directory that the
+/// sandbox does not use.
 const STAGE: &str = "/sys";
 const ROOT: &str = "/sys/root";
 const DISK: &str = "/sys/disk";
 
-/// The directory that the disk follows, and one beside it in which files are made anew after a power loss.
+/// The directory that the simulated disk tracks, and a sibling in which files are recreated after a power loss.
 pub(crate) const FOLLOWED: &str = "files";
 pub(crate) const NURSERY: &str = "new";
 
-/// The descriptors by which the first process of a machine keeps the disk and the stage.
+/// The descriptors through which the init process holds the persistent and volatile file systems open.
 pub(super) const DISK_DESCRIPTOR: libc::c_int = 100;
 pub(super) const STAGE_DESCRIPTOR: libc::c_int = 101;
 
-/// The directories for programs that every boot empties, each with its name on the stage.
+/// The directories cleared on every boot, as (name on the volatile file system, path in the sandbox).
 const VOLATILE: [(&str, &str); 2] = [("run", "/run"), ("shm", "/dev/shm")];
 
-/// The most files on the disk, and on the stage.
+/// The inode limit for each of the two file systems.
 const FILES_MAX: u64 = 500_000;
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 const DEVICE_LINKS: [(&str, &str); 5] = [
@@ -47,21 +48,21 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
     ("pts/ptmx", "ptmx"),
 ];
 
-/// Returns the path that a file of the machine has while its root is built.
+/// Returns the location of a sandbox path while the root is still being assembled.
 fn staged(path: impl AsRef<Path>) -> PathBuf {
     Path::new(ROOT).join(path.as_ref().strip_prefix("/").expect("an absolute path"))
 }
 
-/// The root directory of a machine.
+/// The layout of a sandbox's root file system.
 #[derive(Debug)]
 pub(super) struct Layout {
-    /// The steps that build it and enter it. They create the same files with the same inodes at every boot.
+    /// The steps that build and enter the root. They create the same files with the same inode numbers on every boot.
     pub(super) steps: Vec<Step>,
     pub(super) places: Places,
 }
 
 impl Layout {
-    /// Plans the root of a machine with this name. The disk and the stage each hold so many bytes.
+    /// Plans a sandbox's root file system. The persistent and volatile file systems each hold `disk_bytes`.
     pub(super) fn new(name: &str, files: &HostFiles, disk_bytes: u64) -> Self {
         let mut layout = Self::with_file_systems(disk_bytes);
         layout.add_on_disk("root", "/");
@@ -81,7 +82,7 @@ impl Layout {
         layout
     }
 
-    /// Begins with an empty disk and an empty stage.
+    /// Starts a layout with empty persistent and volatile file systems.
     fn with_file_systems(disk_bytes: u64) -> Self {
         let options = text(format!("mode=755,size={disk_bytes},nr_inodes={FILES_MAX}"));
         let steps = vec![
@@ -96,7 +97,7 @@ impl Layout {
         Self { steps, places: Places::default() }
     }
 
-    /// Ends the work on the disk, and enters the root.
+    /// Adds the steps that finish setting up the disk and switch to the new root.
     fn enter(&mut self, name: &str) {
         self.steps.extend([
             Step::Directory(text(format!("{DISK}/{NURSERY}"))),
@@ -124,7 +125,7 @@ impl Layout {
         self.add_directory(format!("{DISK}/{FOLLOWED}/{directory}"), path);
     }
 
-    /// Creates a directory, and shows it at a path of the machine.
+    /// Creates a directory and bind-mounts it at `path` in the sandbox.
     fn add_directory(&mut self, directory: String, path: impl AsRef<Path>) {
         let (directory, place) = (text(directory), text(staged(path)));
         self.steps.extend([
@@ -152,13 +153,13 @@ impl Layout {
         self.steps.extend([Step::Directory(place), Step::Try(vec![terminals], Vec::new())]);
     }
 
-    /// Shows a path of the host: read-only, or with an overlay.
+    /// Exposes a host path, either read-only or through a writable overlay.
     fn show(&mut self, path: &Path, is_writable: bool) {
         let place = text(staged(path));
         if let Ok(target) = fs::read_link(path) {
             return self.steps.push(Step::Link(text(target), place));
         }
-        // A path that has vanished, or that the user may not examine, stays away.
+        // Skip paths that have vanished or are inaccessible to the user.
         if !path.exists() {
             return;
         }
@@ -177,7 +178,7 @@ impl Layout {
         }
     }
 
-    /// Returns the steps that show a directory of the host, and keep the changes to it on the machine.
+    /// Returns the steps that overlay a host directory, so that changes stay in the sandbox.
     fn overlay(&mut self, path: &Path) -> Vec<Step> {
         let number = self.steps.len();
         let directory = format!("changes{number}");
@@ -190,14 +191,14 @@ impl Layout {
         overlay_steps(path, &staged(path), (&changes, &work), "userxattr")
     }
 
-    /// Replaces the files of `/etc` that describe the machine.
+    /// Replaces the machine-specific files in `/etc`.
     fn add_configuration(&mut self, name: &str) {
         self.steps.push(Step::Directory(text("/squall/etc")));
         let files = configuration(name);
         for (file, content) in &files {
             self.steps.push(Step::Write(text(format!("/squall/etc/{file}")), content.clone().into()));
         }
-        // Only an overlay can add a file that the host lacks. The kernel refuses it to some users.
+        // Adding a file that is missing on the host requires an overlay, which the kernel denies to some users.
         if files.iter().any(|(file, _)| !Path::new("/etc").join(file).exists()) {
             let overlay = Step::Mount(c"overlay", text("/etc"), text("lowerdir=/squall/etc:/etc"));
             self.steps.push(Step::Try(vec![overlay], Vec::new()));
@@ -209,8 +210,7 @@ impl Layout {
     }
 }
 
-/// Returns the steps that show a directory of the host at a place. They create the directories for its changes and for the work of
-/// the kernel.
+/// Returns the steps that mount an overlay of a host directory, including creating its upper and work directories.
 fn overlay_steps(source: &Path, place: &Path, (changes, work): (&str, &str), options: &str) -> Vec<Step> {
     let mut options = format!("{options},upperdir={changes},workdir={work},lowerdir=").into_bytes();
     for byte in source.as_os_str().as_bytes() {
@@ -220,12 +220,12 @@ fn overlay_steps(source: &Path, place: &Path, (changes, work): (&str, &str), opt
     vec![Step::Directory(text(changes)), Step::Directory(text(work)), mount]
 }
 
-/// Returns a number that only the machine with this name has.
+/// Derives a unique machine ID from the machine's name.
 pub(super) fn identity(name: &str) -> u64 {
     name.bytes().fold(1, |hash, byte| mix(hash ^ u64::from(byte)))
 }
 
-/// Returns the files of `/etc` that describe the machine, with their contents.
+/// Returns the names and contents of the machine-specific files in `/etc`.
 fn configuration(name: &str) -> [(&'static str, String); 7] {
     let with_own = |file: &str, own: String| {
         let known = fs::read_to_string(file).unwrap_or_default();
@@ -237,7 +237,7 @@ fn configuration(name: &str) -> [(&'static str, String); 7] {
         ("passwd", with_own("/etc/passwd", format!("squall:x:{USER}:{USER}::/tmp:/bin/sh"))),
         ("group", with_own("/etc/group", format!("squall:x:{USER}:"))),
         ("hosts", format!("127.0.0.1 localhost\n127.0.0.1 {name}{nodes}\n::1 ip6-localhost\n")),
-        // No server of names listens there, so an unknown name fails at once.
+        // No DNS server listens there, so lookups of unknown names fail immediately.
         ("resolv.conf", "nameserver 127.0.0.1\n".into()),
         ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n".into()),
         ("hostname", format!("{name}\n")),

@@ -1,5 +1,5 @@
-//! The entries of an epoll. The kernel shows which of them are ready, and in which order, only by reporting them. So a snapshot takes
-//! the events, and adds their entries anew.
+//! Saves and restores epoll interest lists. The kernel reveals which entries are ready, and in what order, only by
+//! delivering their events. A snapshot therefore consumes the events and then re-adds their entries.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -13,8 +13,9 @@ use crate::linux::snapshot::kernel::{bytes_of, checked, fields, number};
 use crate::linux::snapshot::refuse;
 use crate::linux::snapshot::remote::Remote;
 
-/// The bytes of an event, and the most events that one call takes.
+/// The size of an `epoll_event` struct.
 const EVENT_BYTES: usize = size_of::<libc::epoll_event>();
+/// The maximum number of events fetched per `epoll_wait`.
 const EVENTS_MAX: usize = 256;
 
 #[derive(Clone, Copy)]
@@ -23,11 +24,11 @@ pub(super) struct Entry {
     pub(super) inode: u64,
     events: c_int,
     data: u64,
-    /// Its place among the entries that are ready.
+    /// The entry's position in the ready list, if it is ready.
     turn: Option<usize>,
 }
 
-/// Returns the entries in what `/proc` says about a descriptor; none if it is no epoll.
+/// Parses the epoll entries in a descriptor's `fdinfo`. Returns an empty list for other kinds of descriptor.
 pub(super) fn entries(details: &str) -> io::Result<Vec<Entry>> {
     let entry = |line: &str| {
         let after = |name| line.split_once(name).and_then(|(_, rest)| rest.split_whitespace().next());
@@ -44,13 +45,14 @@ pub(super) fn entries(details: &str) -> io::Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// Returns true if the order of the next events may depend on the last ones. The kernel remembers an entry that reports levels until
-/// a call finds it idle, and a snapshot cannot.
+/// Returns true if the order of future events may depend on past ones. The kernel keeps a level-triggered entry on the
+/// ready list until `epoll_wait` finds it idle, and a snapshot cannot capture that.
 pub(super) fn may_remember_order(entries: &[Entry]) -> bool {
     entries.iter().filter(|entry| !entry.reports_once()).count() > 1
 }
 
-/// Notes which entries are ready. Their process must ask, because only it sees its signals.
+/// Records which entries are ready. The query runs in the tracee, because signalfd readiness depends on the calling
+/// process.
 pub(super) fn find_ready(remote: &mut Remote, number: c_int, entries: &mut [Entry]) -> io::Result<()> {
     let asked = remote.place_words(&[number as u64 | (libc::POLLIN as u64) << 32]);
     if remote.call(libc::SYS_poll, &[asked, 1, 0])? == 0 {
@@ -58,7 +60,7 @@ pub(super) fn find_ready(remote: &mut Remote, number: c_int, entries: &mut [Entr
     }
     let marks: BTreeSet<u64> = entries.iter().map(|entry| entry.data).collect();
     if marks.len() < entries.len() || entries.len() > EVENTS_MAX {
-        return refuse("events in an epoll whose entries cannot be told apart");
+        return refuse("pending epoll events whose entries are indistinguishable");
     }
     let words: [u64; EVENTS_MAX * EVENT_BYTES / 8] =
         remote.ask(libc::SYS_epoll_wait, |place| [number as u64, place, EVENTS_MAX as u64, 0])?;
@@ -76,20 +78,20 @@ pub(super) fn find_ready(remote: &mut Remote, number: c_int, entries: &mut [Entr
     remote.flush().map(drop)
 }
 
-/// Adds entries to the epoll that a process has under a number.
+/// Adds the saved entries to the tracee's epoll instance at descriptor `number`.
 pub(super) fn restore(
     remote: &mut Remote,
     (number, epoll): (c_int, &File),
     saved: &[Entry],
 ) -> io::Result<()> {
     let (mut ready, idle): (Vec<Entry>, Vec<Entry>) = saved.iter().partition(|entry| entry.turn.is_some());
-    // No call makes an entry that is spent. It must report once more.
+    // A disarmed one-shot entry cannot be created directly, so make it fire once more.
     for entry in &idle {
         let any = if entry.is_spent() { libc::EPOLLIN | libc::EPOLLOUT } else { 0 };
         Entry { events: entry.events | any, ..*entry }.apply(remote, number, libc::EPOLL_CTL_ADD)?;
     }
     remote.flush()?;
-    // These are the edges that the program has seen.
+    // Discard the edge-triggered events that the program has already seen.
     take_events(epoll, saved.len())?;
     if idle.iter().any(Entry::is_spent) {
         for (entry, now) in idle.iter().zip(entries(&details_of(epoll)?)?) {
@@ -107,7 +109,7 @@ impl Entry {
         self.events & (libc::EPOLLET | libc::EPOLLONESHOT) != 0
     }
 
-    /// Returns true if the entry was for one event, and has reported it. All others wait for errors.
+    /// Returns true for a one-shot entry that has fired. Every armed entry has `EPOLLERR` set.
     fn is_spent(&self) -> bool {
         self.events & libc::EPOLLERR == 0
     }
@@ -118,10 +120,10 @@ impl Entry {
     }
 }
 
-/// Takes the events of an epoll with so many entries.
+/// Consumes up to `entries` pending events from an epoll instance, without blocking.
 fn take_events(epoll: &File, entries: usize) -> io::Result<i64> {
     let mut events = vec![libc::epoll_event { events: 0, u64: 0 }; entries];
-    // SAFETY: there is room for so many events, and the call does not wait.
+    // SAFETY: the buffer holds `entries` events, and the call does not block.
     checked("epoll_wait", unsafe {
         libc::epoll_wait(epoll.as_raw_fd(), events.as_mut_ptr(), entries as c_int, 0)
     })

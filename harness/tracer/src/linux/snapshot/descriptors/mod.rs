@@ -1,5 +1,6 @@
-//! Everything that programs and their tracer have open. Descriptors that share an open file, with its position and its flags, do
-//! so again: the tracer makes each open file once, and passes it into the [`table`] of every process that had it.
+//! Saves and restores the open files of programs and their tracer. Sharing of open file descriptions, including offsets
+//! and flags, is preserved: the tracer recreates each one once and passes it into the descriptor [`table`] of every
+//! process that had it.
 
 mod epoll;
 mod pipe;
@@ -24,26 +25,26 @@ use crate::linux::files::paths::path_of;
 use crate::linux::time::timers::SET_EXPIRATIONS;
 use crate::linux::tracing::copies::{open_flags, own};
 
-/// The major number of `/dev/null`, `/dev/urandom` and their kind, which have no state.
+/// The major device number of stateless devices such as `/dev/null` and `/dev/urandom`.
 const MEMORY_DEVICES: u32 = 1;
 
-/// The number of an open file in a snapshot.
+/// The index of an open file description in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FileIndex(usize);
 
-/// The open files that were made again.
+/// The restored open files, by index.
 pub(super) type Opened = BTreeMap<FileIndex, File>;
 
-/// Finds the open files behind descriptors.
+/// Collects the distinct open file descriptions that descriptors refer to.
 #[derive(Default)]
 pub(super) struct Collector {
     found: Vec<Found>,
     by_inode: BTreeMap<FileId, Vec<FileIndex>>,
-    /// The files that the tracer has open. It has just looked at the epolls among them.
+    /// The files that the tracer itself has open. It has just polled any epoll instances among them.
     watched: Vec<FileIndex>,
 }
 
-/// An open file, with the first program and process that have it. Only the tracer has one without a process.
+/// An open file, with the first program and process found to hold it. `process` is `None` if only the tracer holds it.
 pub(super) struct Found {
     pub(super) file: File,
     pub(super) seat: Seat,
@@ -51,7 +52,7 @@ pub(super) struct Found {
 }
 
 impl Collector {
-    /// Adds the descriptors of the processes of a program.
+    /// Collects the descriptor tables of a program's processes.
     pub(super) fn add_processes(&mut self, processes: &[pid_t], seat: Seat) -> io::Result<Vec<Table>> {
         let mut read = |id: pid_t| Table::read(id, |file| self.add(Found { file, seat, process: Some(id) }));
         let mut tables = processes.iter().map(|id| read(*id)).collect::<io::Result<Vec<_>>>()?;
@@ -59,24 +60,24 @@ impl Collector {
         Ok(tables)
     }
 
-    /// Adds a descriptor that the tracer has for a program.
+    /// Collects a descriptor that the tracer holds on a program's behalf.
     pub(super) fn add_own(&mut self, file: &File, seat: Seat) -> io::Result<FileIndex> {
         self.add(Found { file: file.try_clone()?, seat, process: None })
             .inspect(|index| self.watched.push(*index))
     }
 
-    /// Checks that a program which is at work has not just taken events from an epoll that remembers their order.
+    /// Fails if a busy program may have just consumed events from an epoll instance whose event order cannot be saved.
     pub(super) fn check_epolls(&self, tables: &[Table]) -> io::Result<()> {
         let are_watched =
             tables.iter().flat_map(Table::ordered_epolls).all(|epoll| self.watched.contains(&epoll));
-        if are_watched { Ok(()) } else { refuse("events of an epoll in progress") }
+        if are_watched { Ok(()) } else { refuse("epoll events in progress") }
     }
 
     fn add(&mut self, new: Found) -> io::Result<FileIndex> {
         let similar = self.by_inode.entry(id_of(&new.file.metadata()?)).or_default();
         for index in &*similar {
             let (one, other) = (self.found[index.0].file.as_raw_fd(), new.file.as_raw_fd());
-            // SAFETY: the calls have no pointers.
+            // SAFETY: these calls take no pointers.
             let order =
                 unsafe { libc::syscall(libc::SYS_kcmp, libc::gettid(), libc::gettid(), 0, one, other) };
             if checked("kcmp", order)? == 0 {
@@ -118,7 +119,7 @@ impl Collector {
                     Source::Named(_) if form.is_file() || form.is_dir() || is_plain_device => {}
                     _ => return refuse(format!("opened {}", path.display())),
                 }
-                // A descriptor that only names a path has no position.
+                // An `O_PATH` descriptor has no offset.
                 Kind::File {
                     machine: seat.machine,
                     source,
@@ -133,7 +134,7 @@ impl Collector {
 
 #[derive(Default)]
 pub(super) struct OpenFiles {
-    /// Each open file with its flags, by its index.
+    /// The kind and status flags of each open file, by index.
     all: Vec<(Kind, c_int)>,
     pipes: BTreeMap<u64, Pipe>,
     pub(super) sockets: Sockets,
@@ -152,7 +153,7 @@ enum Kind {
 }
 
 impl OpenFiles {
-    /// Makes all open files but the sockets, which exist already.
+    /// Recreates all open files except sockets, which have already been restored.
     pub(super) fn open(
         &self,
         mut sockets: Opened,
@@ -172,7 +173,7 @@ impl OpenFiles {
                     file
                 }
                 Kind::Pipe(inode) => pipes.get_mut(inode).expect("each end has its pipe").open(*flags)?,
-                Kind::Socket => sockets.remove(&index).expect("all sockets are made"),
+                Kind::Socket => sockets.remove(&index).expect("all sockets have been restored"),
                 Kind::Counter(counter) => counter.create()?,
             };
             if flags & libc::O_PATH == 0 {
@@ -184,9 +185,9 @@ impl OpenFiles {
     }
 }
 
-/// A descriptor that only reports events.
+/// An event notification descriptor, such as an epoll instance, eventfd or timerfd.
 enum Counter {
-    /// Its entries belong to the table of a process.
+    /// An epoll instance. Its entries are saved with a process's descriptor table.
     Epoll,
     Events {
         count: u64,
@@ -195,7 +196,7 @@ enum Counter {
     Signals {
         mask: u64,
     },
-    /// Its deadline belongs to the tracer.
+    /// A timerfd. Its deadline is saved with the tracer's state.
     Timer {
         clock: c_int,
         expirations: u64,
@@ -216,7 +217,7 @@ impl Counter {
                 clock: field(&details, "clockid:", 10)? as c_int,
                 expirations: field(&details, "ticks:", 10)?,
             },
-            other => return refuse(format!("a descriptor of {other}")),
+            other => return refuse(format!("a descriptor of type {other}")),
         })
     }
 
@@ -235,7 +236,7 @@ impl Counter {
         match self {
             Self::Events { count, .. } => file.write_all(&count.to_ne_bytes())?,
             Self::Timer { expirations: count @ 1.., .. } => {
-                // SAFETY: the request reads one number.
+                // SAFETY: the ioctl reads one integer.
                 checked("ioctl", unsafe { libc::ioctl(file.as_raw_fd(), SET_EXPIRATIONS, count) })?;
             }
             _ => {}
@@ -244,7 +245,7 @@ impl Counter {
     }
 }
 
-/// Returns what `/proc` says about a descriptor of the tracer.
+/// Reads the `fdinfo` of one of the tracer's descriptors.
 fn details_of(file: &File) -> io::Result<String> {
     read_text(format!("/proc/thread-self/fdinfo/{}", file.as_raw_fd()))
 }

@@ -1,4 +1,4 @@
-//! A pipe with the bytes in it. An end that no process has open is closed again.
+//! Saves and restores a pipe and its buffered data. An end that no process held is closed again after the restore.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -16,11 +16,11 @@ pub(super) struct Pipe {
     bytes: Vec<u8>,
 }
 
-/// The end for reading and that for writing, each with true once it was given away.
+/// The read and write ends of a restored pipe, each with a flag that is set once it has been handed out.
 pub(super) struct Ends([(File, bool); 2]);
 
 impl Pipe {
-    /// Reads what an end with these flags shows. The bytes stay in the pipe.
+    /// Saves the pipe state that is visible through `end`, without consuming the buffered data.
     pub(super) fn read(&mut self, end: &File, flags: c_int) -> io::Result<()> {
         self.capacity = control(end, libc::F_GETPIPE_SZ, 0)?;
         let length = count(end, libc::FIONREAD)?;
@@ -29,7 +29,7 @@ impl Pipe {
         }
         if length > self.bytes.len() && flags & libc::O_ACCMODE != libc::O_WRONLY {
             let Ends([(mut reader, _), (writer, _)]) = self.create()?;
-            // SAFETY: the call has no pointers.
+            // SAFETY: the call takes no pointers.
             checked("tee", unsafe {
                 libc::tee(end.as_raw_fd(), writer.as_raw_fd(), length, libc::SPLICE_F_NONBLOCK)
             } as i64)?;
@@ -43,7 +43,7 @@ impl Pipe {
     pub(super) fn create(&self) -> io::Result<Ends> {
         let (reader, writer) = io::pipe()?;
         let [reader, mut writer] = [OwnedFd::from(reader), writer.into()].map(File::from);
-        // A user with many large pipes gets no further one, as at the start of a program.
+        // As at launch, this may fail if the user already has many large pipes.
         let _ = control(&writer, libc::F_SETPIPE_SZ, self.capacity);
         control(&writer, libc::F_SETFL, libc::O_NONBLOCK)?;
         writer.write_all(&self.bytes)?;
@@ -52,7 +52,7 @@ impl Pipe {
 }
 
 impl Ends {
-    /// Returns an end for these flags that shares them with no other.
+    /// Returns a pipe end for the access mode in `flags`. Each result is a separate open file description.
     pub(super) fn open(&mut self, flags: c_int) -> io::Result<File> {
         let access = flags & libc::O_ACCMODE;
         if let Some((end, is_given @ false)) = self.0.get_mut(access as usize) {

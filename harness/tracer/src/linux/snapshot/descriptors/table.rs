@@ -1,4 +1,5 @@
-//! The descriptors of one process, with its locks, and the socket through which a new process gets open files.
+//! Saves and restores a process's file descriptor table and file locks. Open files reach the restored process over a
+//! Unix socket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -26,14 +27,14 @@ struct Descriptor {
     /// `O_CLOEXEC` or 0.
     flags: u64,
     locks: Vec<Lock>,
-    /// The entries that this process adds, if the file is an epoll.
+    /// For an epoll instance, the entries that this process re-adds on restore.
     entries: Vec<epoll::Entry>,
 }
 
 enum Lock {
-    /// The operation of `flock`.
+    /// A whole-file lock, stored as the `flock` operation.
     Whole(c_int),
-    /// The command of `fcntl`, and its structure.
+    /// A byte-range lock, stored as the `fcntl` command and its `flock` struct.
     Bytes(c_int, [u64; 4]),
 }
 
@@ -62,18 +63,19 @@ impl Table {
         Ok(Self { process, descriptors })
     }
 
-    /// Returns the epolls in which the order of the next events may depend on the last ones.
+    /// Returns the epoll instances whose future event order may depend on past events.
     pub(super) fn ordered_epolls(&self) -> impl Iterator<Item = FileIndex> {
         self.descriptors.values().filter(|one| epoll::may_remember_order(&one.entries)).map(|one| one.file)
     }
 
-    /// Completes the table with what only its process can see.
+    /// Fills in epoll readiness, which can be queried only from inside the process.
     pub(in crate::linux::snapshot) fn complete(&mut self, remote: &mut Remote) -> io::Result<()> {
         let mut epolls = self.descriptors.iter_mut().filter(|(_, one)| !one.entries.is_empty());
         epolls.try_for_each(|(number, one)| epoll::find_ready(remote, *number, &mut one.entries))
     }
 
-    /// Closes the standard streams of a new process, and gives it a chute under a number that this table does not use.
+    /// Closes a new process's standard streams and creates a descriptor-passing socket at a number that this table does
+    /// not use.
     pub(in crate::linux::snapshot) fn open_chute(&self, remote: &mut Remote) -> io::Result<Chute> {
         let is_free = |number: &c_int| *number != DESCRIPTOR && !self.descriptors.contains_key(number);
         let number = (2..c_int::MAX).find(is_free).expect("a free number") as u64;
@@ -92,7 +94,7 @@ impl Table {
         chute: Chute,
         opened: &Opened,
     ) -> io::Result<()> {
-        // The descriptor in which files arrive comes last.
+        // Restore descriptor 0 last, because passed files arrive there.
         for (number, Descriptor { file, flags, .. }) in self.descriptors.iter().rev() {
             chute.pass(remote, &opened[file])?;
             match *number as u64 {
@@ -110,7 +112,7 @@ impl Table {
                 remote.queue(libc::SYS_close, &[number])?;
             }
         }
-        // Closing any descriptor of a file would release its locks.
+        // Take locks last, because closing any descriptor for a file would release them.
         for (number, Descriptor { file, locks, entries, .. }) in &self.descriptors {
             locks.iter().try_for_each(|lock| lock.take(remote, *number as u64))?;
             if !entries.is_empty() {
@@ -121,7 +123,8 @@ impl Table {
     }
 }
 
-/// Leaves the entries of each epoll to one process: the first that still has their files under their numbers.
+/// Assigns each epoll instance's entries to one process: the first that still has the watched files at their registered
+/// descriptors.
 pub(super) fn assign_epolls(tables: &mut [Table]) -> io::Result<()> {
     let (mut all, mut assigned) = (BTreeSet::new(), BTreeSet::new());
     for Table { descriptors, .. } in tables {
@@ -139,7 +142,7 @@ pub(super) fn assign_epolls(tables: &mut [Table]) -> io::Result<()> {
 }
 
 impl Lock {
-    /// Reads a line such as `1: POSIX ADVISORY WRITE 12 00:2a:45 0 EOF`.
+    /// Parses a lock line such as `1: POSIX ADVISORY WRITE 12 00:2a:45 0 EOF`.
     fn parse(line: &str) -> io::Result<Self> {
         let words: Vec<_> = line.split_whitespace().collect();
         let [_, kind @ ("FLOCK" | "POSIX" | "OFDLCK"), _, access, _, _, first, last] = words[..] else {
@@ -169,24 +172,24 @@ impl Lock {
     }
 }
 
-/// A pair of sockets: the tracer's end, and the number of the other one in a process.
+/// A socket pair for passing descriptors to a tracee: the tracer's end, and the tracee's descriptor for the other end.
 pub(in crate::linux::snapshot) struct Chute {
     socket: File,
     number: u64,
 }
 
 impl Chute {
-    /// The descriptor in which each file replaces the one before.
+    /// The tracee descriptor at which each passed file arrives, replacing the previous one.
     pub(in crate::linux::snapshot) const ARRIVAL: u64 = 0;
 
     pub(in crate::linux::snapshot) fn pass(&self, remote: &mut Remote, file: &File) -> io::Result<()> {
-        // A `cmsghdr` with one descriptor, and a `msghdr` that has nothing else.
+        // A `cmsghdr` with one descriptor, inside an otherwise empty `msghdr`.
         let length = (size_of::<libc::cmsghdr>() + size_of::<c_int>()) as u64;
         let rights =
             [length, libc::SOL_SOCKET as u64 | (libc::SCM_RIGHTS as u64) << 32, file.as_raw_fd() as u64];
         let message = |rights_at: u64| [0, 0, 0, 0, rights_at, size_of_val(&rights) as u64, 0];
         let sent = message(rights.as_ptr() as u64);
-        // SAFETY: both arrays have the layouts of their structures, and outlive the call.
+        // SAFETY: both arrays match the layout of the C structs and outlive the call.
         checked("sendmsg", unsafe {
             libc::sendmsg(self.socket.as_raw_fd(), sent.as_ptr().cast(), libc::MSG_DONTWAIT)
         } as i64)?;

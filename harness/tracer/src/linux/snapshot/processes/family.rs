@@ -1,6 +1,8 @@
-//! Creates empty processes and threads with their old numbers, parents, groups and sessions.
+//! Recreates the process tree: empty processes and threads with their original IDs, parents, process groups and
+//! sessions.
 //!
-//! All descend from a helper that starts like any program, so they have its namespaces, its filter and its time page.
+//! All of them are cloned from a helper that is launched like a normal program, so they inherit its namespaces, seccomp
+//! filter and time page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,9 +20,9 @@ use crate::linux::time::page::TimePage;
 use crate::linux::tracing::ptrace::{self, Stop};
 use crate::linux::tracing::status::Status;
 
-/// The number of the process that adopts the orphans of a machine.
+/// The PID of the sandbox's init process, which adopts orphans.
 const INIT: pid_t = 1;
-/// The flags of `clone` for a child, for a sibling, and for a thread.
+/// `clone` flags for creating a child, a sibling and a thread.
 const CHILD: c_int = libc::SIGCHLD;
 const SIBLING: c_int = libc::SIGCHLD | libc::CLONE_PARENT;
 const THREAD: c_int = libc::CLONE_VM
@@ -30,7 +32,7 @@ const THREAD: c_int = libc::CLONE_VM
     | libc::CLONE_THREAD
     | libc::CLONE_SYSVSEM;
 
-/// The numbers of a process on its machine.
+/// A process's PID, parent PID, process group and session, as seen inside its sandbox.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Kin {
     pub(super) number: pid_t,
@@ -48,7 +50,7 @@ impl Kin {
     }
 }
 
-/// A child that has exited, and for which its parent has not waited yet.
+/// A child that has exited but has not been reaped yet.
 pub(super) struct Zombie {
     number: pid_t,
     code: c_int,
@@ -65,7 +67,7 @@ impl Zombie {
                 if Status::read(child).state() == Some('Z') {
                     let [status] = statistics(child, [EXIT_STATUS])?.map(|status| status as c_int);
                     if !libc::WIFEXITED(status) {
-                        return refuse("a child that was killed, and for which it has not waited");
+                        return refuse("an unreaped child that was killed by a signal");
                     }
                     let Kin { number, session, .. } = Kin::read(child)?;
                     zombies.push(Self {
@@ -80,16 +82,16 @@ impl Zombie {
     }
 }
 
-/// New threads. They end with this value, unless a program has taken them over.
+/// The threads created by a restore. They are killed on drop unless ownership has passed to a program.
 #[derive(Default)]
 pub(in crate::linux::snapshot) struct Newborn {
-    /// All that live, in the order of their creation.
+    /// The live threads, in creation order.
     alive: Vec<pid_t>,
     by_old_id: BTreeMap<pid_t, pid_t>,
 }
 
 impl Newborn {
-    /// Returns the thread that stands for a saved one. One that had ended by then gets a number that no thread has.
+    /// Maps a saved thread ID to the restored thread's ID. A thread that had already exited maps to an unused ID.
     pub(in crate::linux::snapshot) fn id_of(&self, old: pid_t) -> pid_t {
         self.by_old_id.get(&old).copied().unwrap_or(pid_t::MAX)
     }
@@ -107,12 +109,12 @@ impl Newborn {
 impl Drop for Newborn {
     fn drop(&mut self) {
         self.alive.iter().for_each(|id| ptrace::send_signal(*id, libc::SIGKILL));
-        // The kernel reports the first thread of a process last.
+        // The kernel reports a thread group leader's exit last.
         self.alive.iter().rev().copied().for_each(launch::wait_for_end);
     }
 }
 
-/// A new process that can create others, with the program that it has loaded.
+/// A restored process from which others can be cloned, and its executable.
 #[derive(Clone, Copy)]
 struct Creator<'a> {
     id: pid_t,
@@ -124,7 +126,7 @@ struct Nursery<'a> {
     time: &'a TimePage,
     numbers: &'a Numbers,
     newborn: Newborn,
-    /// The last of the spare numbers that is in use. The start of the first helper takes two.
+    /// The highest helper PID in use. Launching the first helper consumes two.
     spare: pid_t,
 }
 
@@ -149,7 +151,7 @@ impl Family {
         {
             nursery.create(leader, helper, SIBLING)?;
         }
-        // The leader of a daemon's session is gone.
+        // A daemon's session leader has exited, so a helper must take its place.
         let mut sessions: BTreeSet<pid_t> = self.0.iter().map(|process| process.kin.session).collect();
         for Process { kin, zombies, .. } in &self.0 {
             sessions.retain(|leader| {
@@ -201,7 +203,7 @@ impl<'a> Nursery<'a> {
         Ok(())
     }
 
-    /// Lets a new process lead a session, and creates the orphans in it.
+    /// Makes a restored process a session leader, and creates the session's orphans.
     fn begin_session(&mut self, leader: Creator<'a>, session: pid_t) -> io::Result<()> {
         Remote::new(leader.id).call(libc::SYS_setsid, &[])?;
         let is_orphan = |one: &&Process| {
@@ -225,7 +227,7 @@ impl<'a> Nursery<'a> {
         self.newborn.alive.extend(remote.born);
         match (given? as pid_t == number, remote.born) {
             (true, Some(id)) => Ok(id),
-            _ => refuse("a process that cannot get its number again"),
+            _ => refuse("a process whose PID cannot be restored"),
         }
     }
 
@@ -235,7 +237,7 @@ impl<'a> Nursery<'a> {
         let arguments = remote.place_words(&[path, 0]);
         match remote.leave(libc::SYS_execve, &[path, arguments, 0])? {
             Stop::Executed => self.time.install(id),
-            _ => refuse(format!("executed {}, which does not start again", executable.display())),
+            _ => refuse(format!("executed {}, which cannot be started again", executable.display())),
         }
     }
 
@@ -246,7 +248,7 @@ impl<'a> Nursery<'a> {
                 Remote::new(id).call(libc::SYS_setpgid, &[0, kin.group as u64])?;
             }
             if Kin::read(id)? != *kin {
-                return refuse("a process that cannot join its session again");
+                return refuse("a process whose session cannot be restored");
             }
         }
         Ok(())

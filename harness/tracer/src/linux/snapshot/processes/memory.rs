@@ -1,4 +1,4 @@
-//! The memory of a process: its mappings, and the pages that no file has.
+//! Saves and restores a process's address space: its mappings and the pages that are not backed by a file.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,7 +18,7 @@ use crate::linux::snapshot::store::{Content, Store, joined};
 use crate::linux::time::page::{SPARE_CODE, SPARE_DATA};
 use crate::linux::tracing::memory::{Address, Memory};
 
-/// The words of `VmFlags` in `/proc/PID/smaps`, with the arguments of `mmap` and `madvise` that give them.
+/// Maps `VmFlags` mnemonics in `/proc/PID/smaps` to the corresponding `mmap` and `madvise` arguments.
 const PROTECTIONS: [(&str, c_int); 3] =
     [("rd", libc::PROT_READ), ("wr", libc::PROT_WRITE), ("ex", libc::PROT_EXEC)];
 const FLAGS: [(&str, c_int); 2] = [("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)];
@@ -29,12 +29,13 @@ const ADVICE: [(&str, c_int); 5] = [
     ("hg", libc::MADV_HUGEPAGE),
     ("nh", libc::MADV_NOHUGEPAGE),
 ];
-/// The bits of `/proc/PID/pagemap` for a page in memory or in swap, and for a page of a file or a guard.
+/// The `/proc/PID/pagemap` bits for a present or swapped page, and for a file-backed or guard page.
 const EXISTS: u64 = 1 << 63 | 1 << 62;
 const IS_NOT_OWN: u64 = 1 << 61 | 1 << 58;
-/// The number of pages that are asked about at once.
+/// The number of pages queried at once.
 const PAGES_PER_LOOK: usize = 2_048;
-/// The fields of `/proc/PID/stat` in the order of `prctl_mm_map`. It lacks the end of the heap, which has this index.
+/// The `/proc/PID/stat` field numbers, in `prctl_mm_map` order. That file omits the program break, which goes at index
+/// `HEAP_END`.
 const LANDMARKS: [usize; 11] = [26, 27, 45, 46, 47, 47, 28, 48, 49, 50, 51];
 const HEAP_END: usize = 5;
 
@@ -60,11 +61,11 @@ struct Area {
 enum Backing {
     Anonymous,
     File(Source),
-    /// The shared memory of System V with this id.
+    /// The System V shared memory segment with this ID.
     Segment(u64),
-    /// The ring of `io_setup`, with room for so many events.
+    /// An AIO ring created by `io_setup`, with its capacity in events.
     Ring(u64),
-    /// Every process has it from its start: the kernel's code, or the time page.
+    /// A mapping that every process starts with, such as the vDSO or the time page.
     Given,
 }
 
@@ -77,7 +78,7 @@ impl AddressSpace {
         let process = remote.id;
         let page_map = File::open(format!("/proc/{process}/pagemap"))?;
         let forced = File::open(format!("/proc/{process}/mem"))?;
-        // The first way is faster, and the second one ignores the protection.
+        // Try the fast read first, then fall back to one that ignores page protections.
         let read = |at, room: &mut [u8]| {
             Memory::of(process).read_into(Address(at), room).or_else(|_| forced.read_exact_at(room, at))
         };
@@ -98,11 +99,11 @@ impl AddressSpace {
                     let field = |nth: u64| Memory::of(process).read_u32(Address(start + 4 * nth));
                     let (room, head, tail) = (field(1)?, field(2)?, field(3)?);
                     if head != tail {
-                        return refuse("results of asynchronous I/O that it has not taken");
+                        return refuse("unconsumed asynchronous I/O completions");
                     }
                     area.backing = Backing::Ring(room.into());
                 }
-                // This is mostly a library that was unpacked, loaded and removed.
+                // This is usually a library that was extracted, loaded and then deleted.
                 Backing::File(Source::Nameless(_)) => {
                     (area.backing, area.offset) = (Backing::Anonymous, 0);
                     area.content = store.keep(area.has("rd").then_some(start..end), read)?;
@@ -129,7 +130,7 @@ impl AddressSpace {
             if backing != Backing::Given {
                 remote.queue(libc::SYS_munmap, &[addresses.start, addresses.end - addresses.start])?;
             } else if !self.areas.iter().any(|old| old.backing == backing && old.addresses == addresses) {
-                return refuse("the kernel's code at an unusual address");
+                return refuse("a kernel-provided mapping at an unexpected address");
             }
         }
         let mut arrived = None;
@@ -143,7 +144,7 @@ impl AddressSpace {
             area.map(remote)?;
         }
         let vector = remote.place(&self.auxiliary_vector);
-        // The upper half of the last word leaves the executable as it is.
+        // Setting `exe_fd`, the high half of the last word, to -1 leaves the executable unchanged.
         let layout =
             [&self.landmarks[..], &[vector, self.auxiliary_vector.len() as u64 | u64::MAX << 32]].concat();
         let (place, length) = (remote.place_words(&layout), size_of_val(&layout[..]) as u64);
@@ -158,7 +159,7 @@ impl AddressSpace {
 }
 
 impl Area {
-    /// Reads a line of `/proc/PID/maps`.
+    /// Parses a line of `/proc/PID/maps`.
     fn parse(line: &str) -> io::Result<Self> {
         let pair = |word: Option<&str>, separator| -> io::Result<(u64, u64)> {
             let (first, second) = word.and_then(|word| word.split_once(separator)).unzip();
@@ -199,7 +200,7 @@ impl Area {
         table.into_iter().filter(|(flag, _)| self.has(flag)).map(|(_, argument)| argument as u64)
     }
 
-    /// Returns the numbers of its pages, in pieces.
+    /// Splits the mapping's page numbers into batches.
     fn pieces(&self) -> impl Iterator<Item = Range<u64>> {
         let (first, end) = (self.addresses.start / PAGE_BYTES, self.addresses.end / PAGE_BYTES);
         (first..end).step_by(PAGES_PER_LOOK).map(move |start| start..end.min(start + PAGES_PER_LOOK as u64))
@@ -219,7 +220,8 @@ impl Area {
         Ok(pages)
     }
 
-    /// Returns the pages of the file behind a shared mapping that any process has used. Reading the others would create them.
+    /// Returns the pages of a shared mapping's backing file that any process has touched. Reading the others would
+    /// allocate them.
     fn used_pages(&self, remote: &mut Remote) -> io::Result<Vec<u64>> {
         let mut pages = Vec::new();
         for piece in self.pieces() {
@@ -234,13 +236,13 @@ impl Area {
         Ok(pages)
     }
 
-    /// Maps the area in a process at which its file has just arrived.
+    /// Recreates the mapping in a tracee that has just been passed the backing file.
     fn map(&self, remote: &mut Remote) -> io::Result<()> {
         let (start, length) = (self.addresses.start, self.addresses.end - self.addresses.start);
         let kind = match self.backing {
             Backing::Given => return Ok(()),
             Backing::Ring(room) => {
-                // The kernel doubles the room, and chooses an address that may overlap the right one.
+                // The kernel doubles the capacity, and picks an address that may overlap the target range.
                 let [chosen] = remote.ask(libc::SYS_io_setup, |place| [room.saturating_sub(2) / 2, place])?;
                 let (aside, flags) = (SPARE_CODE.end, (libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED) as u64);
                 remote.queue(libc::SYS_mremap, &[chosen, length, length, flags, aside])?;
@@ -262,7 +264,7 @@ impl Area {
     }
 }
 
-/// Reads the areas of a process from its file `maps`, or with their details from `smaps`.
+/// Reads a process's mappings from `maps`, or from `smaps` for more detail.
 fn areas_of(process: pid_t, file: &str) -> io::Result<Vec<Area>> {
     let mut areas: Vec<Area> = Vec::new();
     for line in read_text(format!("/proc/{process}/{file}"))?.lines() {
@@ -270,7 +272,7 @@ fn areas_of(process: pid_t, file: &str) -> io::Result<Vec<Area>> {
         match (name, areas.last_mut()) {
             ("Anonymous:", Some(area)) => area.has_own_pages = value.trim() != "0 kB",
             ("Swap:", Some(area)) => area.is_swapped = value.trim() != "0 kB",
-            ("VmFlags:", _) if value.contains("ht") => return refuse("huge pages of hugetlbfs"),
+            ("VmFlags:", _) if value.contains("ht") => return refuse("hugetlbfs pages"),
             ("VmFlags:", Some(area)) => area.flags = value.into(),
             _ if name.ends_with(':') => {}
             _ => areas.push(Area::parse(line)?),

@@ -1,7 +1,7 @@
-//! The processes of a program. They are made again in two steps.
+//! Saves and restores a program's processes. Restoring has two phases.
 //!
-//! First the [`family`] is created: each process with its number, its parent, its executable and its threads, none of which runs an
-//! instruction of its own. Then each is filled with its [`memory`], its descriptors, its [`settings`], and the state of each [`thread`].
+//! First, [`family`] recreates each process with its PID, parent, executable and threads, without running any of its
+//! code. Then each process gets back its [`memory`], descriptors, [`settings`] and per-[`thread`] state.
 
 mod family;
 mod memory;
@@ -26,7 +26,7 @@ use super::sources::{Files, NamelessFiles};
 use super::store::Store;
 use crate::linux::SealedMachine;
 
-/// The processes of a program, by their numbers on the machine.
+/// A program's saved processes, ordered by their PID in the sandbox.
 pub(super) struct Family(Vec<Process>);
 
 struct Process {
@@ -36,11 +36,11 @@ struct Process {
     table: Table,
     memory: AddressSpace,
     settings: Settings,
-    /// The first thread comes first.
+    /// The saved threads, starting with the thread group leader.
     threads: Vec<ThreadImage>,
 }
 
-/// The things with which new processes are filled.
+/// The resources needed to restore the state of newly created processes.
 pub(super) struct Supplies<'a> {
     pub(super) machine: &'a SealedMachine,
     pub(super) files: &'a Files<'a>,
@@ -49,7 +49,7 @@ pub(super) struct Supplies<'a> {
 }
 
 impl Family {
-    /// Saves the processes that have these tables of descriptors.
+    /// Saves the processes that own the given descriptor tables.
     pub(super) fn save(
         tables: Vec<Table>,
         machine: &SealedMachine,
@@ -62,7 +62,7 @@ impl Family {
             for view in ["root", "ns/mnt", "ns/user", "ns/pid_for_children", "ns/ipc"] {
                 if fs::read_link(format!("/proc/{id}/{view}"))? != fs::read_link(machine.boot().about(view))?
                 {
-                    return refuse("a root directory or a namespace of its own");
+                    return refuse("its own root directory or namespace");
                 }
             }
             let threads = threads_of(id)?;
@@ -102,10 +102,10 @@ fn threads_of(process: pid_t) -> io::Result<Vec<pid_t>> {
     entries.map(|entry| Ok(number(entry?.file_name().to_str(), 10)? as pid_t)).collect()
 }
 
-/// Returns fields of `/proc/PID/stat`, by their numbers in proc(5).
+/// Returns the given fields of `/proc/PID/stat`, numbered as in proc(5).
 fn statistics<const N: usize>(process: pid_t, numbers: [usize; N]) -> io::Result<[u64; N]> {
     let line = read_text(format!("/proc/{process}/stat"))?;
-    // The second field is the name, which may have spaces.
+    // The second field is the command name, which may contain spaces.
     let (_, from_third) = line.rsplit_once(") ").unwrap_or_default();
     let mut values = [0; N];
     for (value, nth) in values.iter_mut().zip(numbers) {

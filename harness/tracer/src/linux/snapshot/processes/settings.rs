@@ -1,4 +1,4 @@
-//! The settings of a process in the kernel: its directory, its limits, and how it takes signals.
+//! Saves and restores per-process kernel state: the working directory, resource limits and signal dispositions.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -12,7 +12,7 @@ use crate::linux::tracing::ptrace::{self, SignalDetails};
 
 const SIGNALS: u64 = 64;
 const LIMITS: u64 = 16;
-/// The command of `membarrier` that lists the registrations of a process, and the commands that make them.
+/// The `membarrier` commands that query and create a process's registrations.
 const GET_REGISTRATIONS: u64 = 1 << 9;
 const REGISTRATIONS: [u64; 3] = [1 << 2, 1 << 4, 1 << 6];
 
@@ -32,9 +32,9 @@ impl Settings {
         let status = read_text(format!("/proc/{}/status", remote.id))?;
         let filters = |status: &str| field(status, "Seccomp_filters:", 10);
         if filters(&status)? > filters(&read_text("/proc/thread-self/status")?)? + 1 {
-            return refuse("a filter of system calls of its own");
+            return refuse("its own seccomp filter");
         }
-        // The action for a child's end has flags that count without a handler.
+        // Always save `SIGCHLD`, whose flags matter even without a handler.
         let changed =
             field(&status, "SigCgt:", 16)? | field(&status, "SigIgn:", 16)? | 1 << (libc::SIGCHLD - 1);
         let mut actions = Vec::new();
@@ -51,7 +51,7 @@ impl Settings {
         let limits = limits.collect::<io::Result<_>>()?;
         let [adopts_orphans] =
             remote.ask(libc::SYS_prctl, |place| [libc::PR_GET_CHILD_SUBREAPER as u64, place])?;
-        // Before Linux 6.3, a process gets all that the kernel offers.
+        // Before Linux 6.3, registrations cannot be queried, so register everything the kernel supports.
         let mut barriers = |command| remote.call(libc::SYS_membarrier, &[command]);
         Ok(Self {
             barriers: barriers(GET_REGISTRATIONS).or_else(|_| barriers(0)).unwrap_or(0),
@@ -64,7 +64,7 @@ impl Settings {
         })
     }
 
-    /// Gives the settings to the process with this number on its machine.
+    /// Applies the settings to a restored process. `number` is its PID in the sandbox.
     pub(super) fn restore(&self, remote: &mut Remote, number: pid_t) -> io::Result<()> {
         let directory = remote.place_path(&self.directory);
         remote.queue(libc::SYS_chdir, &[directory])?;
@@ -77,7 +77,7 @@ impl Settings {
         for command in REGISTRATIONS.into_iter().filter(|command| self.barriers & command != 0) {
             remote.queue(libc::SYS_membarrier, &[command])?;
         }
-        // The first action discards the signal that the new zombies have sent.
+        // The first action discards the `SIGCHLD` raised by recreating zombies.
         for (signal, action) in [(libc::SIGCHLD as u64, [0; 4])].iter().chain(&self.actions) {
             let place = remote.place_words(action);
             remote.queue(libc::SYS_rt_sigaction, &[*signal, place, 0, SIGNALS / 8])?;

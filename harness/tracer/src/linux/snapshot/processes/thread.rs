@@ -1,4 +1,4 @@
-//! What the kernel knows of one thread: its registers, its signals, and the place at which it has stopped.
+//! Saves and restores per-thread kernel state: registers, signals and the current ptrace stop.
 
 use std::io;
 
@@ -8,11 +8,12 @@ use crate::linux::snapshot::kernel::{field, read_text};
 use crate::linux::snapshot::remote::Remote;
 use crate::linux::tracing::ptrace::{self, SignalDetails, Stop};
 
-/// The way in which a thread has stopped. Calls for the tracer change just this.
+/// A stopped thread's registers and signal masks. This is the only state that injecting syscalls clobbers.
 pub(super) struct Halt {
     registers: user_regs_struct,
     blocked: u64,
-    /// The signals that are blocked until the thread goes on, as behind `ppoll`; `None` if it stands before a call.
+    /// The temporary signal mask that applies until the thread resumes, as after `ppoll`. `None` if the thread is
+    /// stopped at syscall entry.
     blocked_for_now: Option<u64>,
 }
 
@@ -26,7 +27,7 @@ impl Halt {
         })
     }
 
-    /// Lets a thread make calls, and then stops it in this way, also after an error.
+    /// Runs `act` to inject syscalls into a thread, then returns the thread to this stop state, even on error.
     pub(super) fn lend<T>(&self, id: pid_t, act: impl FnOnce(&mut Remote) -> io::Result<T>) -> io::Result<T> {
         let mut remote = Remote::new(id);
         let result = act(&mut remote);
@@ -34,7 +35,7 @@ impl Halt {
         let rest = remote.flush();
         ptrace::block_signals(id, self.blocked);
         if self.blocked_for_now.is_some() {
-            // This call leaves the kernel with both sets of signals when it is interrupted.
+            // An interrupted `rt_sigsuspend` leaves the kernel holding both the temporary and the saved mask.
             let (orig_rax, rsi) = (libc::SYS_rt_sigsuspend as u64, size_of::<u64>() as u64);
             ptrace::set_registers(
                 id,
@@ -43,7 +44,7 @@ impl Halt {
             ptrace::interrupt(id);
             ptrace::resume(id, 0);
             if ptrace::wait(id) != Stop::Interrupted {
-                return Err(io::Error::other("a thread has not stopped again"));
+                return Err(io::Error::other("a thread did not stop again"));
             }
         }
         ptrace::set_registers(id, &self.registers);
@@ -52,7 +53,7 @@ impl Halt {
 }
 
 pub(super) struct ThreadImage {
-    /// Its number for the tracer, and that on its machine.
+    /// The thread ID as seen by the tracer. `number` is the ID inside the sandbox.
     pub(super) id: pid_t,
     pub(super) number: pid_t,
     halt: Halt,
@@ -61,10 +62,11 @@ pub(super) struct ThreadImage {
     niceness: i64,
     signal_stack: [u64; 3],
     pending: Vec<SignalDetails>,
-    /// The signal for the end of its parent.
+    /// The parent-death signal (`PR_SET_PDEATHSIG`).
     orphan_signal: u64,
-    /// The word that the kernel clears at the end of the thread, and the list of the futexes that it releases then.
+    /// The address that the kernel clears when the thread exits (`clear_child_tid`).
     cleared_word: u64,
+    /// The list of robust futexes that the kernel releases when the thread exits.
     robust_list: [u64; 2],
 }
 
@@ -83,7 +85,7 @@ impl ThreadImage {
                 halt: Halt { ..halt },
                 vector_registers: ptrace::extended_state(id)?,
                 name,
-                // The call adds 20, so that no result looks like an error.
+                // The raw syscall returns 20 minus the nice value, so that no result looks like an error.
                 niceness: 20 - remote.call(libc::SYS_getpriority, &[0, 0])? as i64,
                 signal_stack: remote.ask(libc::SYS_sigaltstack, |place| [0, place])?,
                 pending: ptrace::pending_signals(id, false),
@@ -94,7 +96,7 @@ impl ThreadImage {
         })
     }
 
-    /// Makes a new thread this one. Its process has this number on the machine.
+    /// Restores this state into the new thread `id`. `process` is its process's PID in the sandbox.
     pub(super) fn restore(&self, id: pid_t, process: pid_t) -> io::Result<()> {
         self.halt.lend(id, |remote| {
             let name = remote.place_words(&self.name);

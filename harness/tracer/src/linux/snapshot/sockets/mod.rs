@@ -1,4 +1,4 @@
-//! The sockets of programs: those of [`tcp`], of UDP and of [`unix`], each with its [`options`].
+//! Saves and restores [`tcp`], UDP and [`unix`] sockets, along with their [`options`].
 
 mod options;
 mod tcp;
@@ -29,14 +29,14 @@ struct Socket {
     family: c_int,
     kind: c_int,
     options: Options,
-    /// Its address and that of its peer, which may be empty.
+    /// The raw local and peer addresses. The peer address may be empty.
     local: Vec<u8>,
     peer: Vec<u8>,
     state: State,
 }
 
 enum State {
-    /// A socket of UDP, or one of TCP that is new.
+    /// A UDP socket, or a TCP socket that is neither listening nor connected.
     Plain,
     Listening,
     Connection(tcp::Connection),
@@ -50,10 +50,10 @@ impl Sockets {
         let (family, kind) = (property(libc::SO_DOMAIN)?, property(libc::SO_TYPE)?);
         let is_listening = property(libc::SO_ACCEPTCONN)? == 1;
         if shows(file, libc::POLLERR | libc::POLLPRI) {
-            return refuse("a socket with an error that it has not seen");
+            return refuse("a socket with a pending error");
         }
         if (is_listening || kind != libc::SOCK_STREAM) && shows(file, libc::POLLIN) {
-            return refuse("connections or datagrams that wait for it");
+            return refuse("unaccepted connections or unread datagrams");
         }
         let (options, local) = (Options::read(file), addresses::query(libc::getsockname, file));
         let state = match (family, property(libc::SO_PROTOCOL)?) {
@@ -67,26 +67,26 @@ impl Sockets {
             (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_UDP) if !card.enter(has_joined_group) => {
                 State::Plain
             }
-            (_, libc::IPPROTO_UDP) => return refuse("joined a group for multicast"),
-            _ => return refuse("a socket that is not of TCP, UDP or Unix"),
+            (_, libc::IPPROTO_UDP) => return refuse("joined a multicast group"),
+            _ => return refuse("a socket that is not a TCP, UDP or Unix socket"),
         };
-        // Unlike `getpeername`, this also knows the peer that has not answered yet.
+        // Unlike `getpeername`, this also works while the connection is being established.
         let peer = options::get(file, libc::SOL_SOCKET, libc::SO_PEERNAME, local.len()).unwrap_or_default();
         let (machine, card) = (seat.machine, seat.card);
         self.0.insert(index, Socket { machine, card, family, kind, options, local, peer, state });
         Ok(())
     }
 
-    /// Makes the sockets. They are [complete](Self::complete) once their [bindings](Self::bindings) are made.
+    /// Recreates the sockets. Call [`complete`](Self::complete) after applying their [bindings](Self::bindings).
     pub(super) fn create(&self, cards: &[NetworkCard]) -> io::Result<Opened> {
         let (mut opened, mut pairs) = (Opened::new(), unix::Pairs::default());
-        // A connection may take a port that is in use, and the others may not.
+        // Restore connections last, because only they can bind to a port that is in use.
         let mut in_order: Vec<_> = self.0.iter().collect();
         in_order.sort_by_key(|(_, socket)| matches!(socket.state, State::Connection(_)));
         for (index, socket) in in_order {
             opened.insert(*index, cards[socket.card].enter(|| socket.create(&mut pairs))?);
         }
-        // A connection within a machine sends nothing before both of its ends exist.
+        // A connection within one machine must not send anything until both ends exist.
         for (index, socket) in &self.0 {
             if let State::Connection(connection) = &socket.state {
                 cards[socket.card]
@@ -97,7 +97,7 @@ impl Sockets {
         Ok(opened)
     }
 
-    /// Returns the sockets that have a file on the machine with this index.
+    /// Returns the Unix sockets that must be bound to a path on the given machine.
     pub(super) fn bindings<'a>(&'a self, machine: usize, opened: &'a Opened) -> Vec<Binding<'a>> {
         let binding = |(index, socket): (_, &'a Socket)| match &socket.state {
             State::Unix(own) if socket.machine == machine => own.binding(&opened[index], &socket.local),
@@ -142,33 +142,35 @@ impl Socket {
     }
 }
 
-/// Returns true if a socket in the current network has joined a group. Every device is in that of all hosts.
+/// Returns true if any socket in the current namespace has joined a multicast group, ignoring the implicit all-hosts
+/// group.
 fn has_joined_group() -> bool {
     let groups = read_text("/proc/thread-self/net/igmp").unwrap_or_default();
     groups.lines().any(|line| line.starts_with('\t') && !line.contains("010000E0"))
 }
 
-/// Checks that no closed socket of the current network has bytes left to send. No descriptor leads to such a one.
+/// Fails if a closed socket in the current namespace has unsent data. No descriptor refers to such a socket, so it
+/// cannot be saved.
 pub(super) fn check_closed_ones() -> io::Result<()> {
     for table in ["tcp", "tcp6"] {
         for line in read_text(format!("/proc/thread-self/net/{table}")).unwrap_or_default().lines() {
-            // Its inode is 0, and its timer is the one that asks for room.
+            // Such a socket has inode 0 and a pending zero-window probe timer.
             if let [_, _, _, _, _, timer, _, _, _, "0", ..] = line.split_whitespace().collect::<Vec<_>>()[..]
                 && timer.starts_with("04:")
             {
-                return refuse("closed a connection whose last bytes are under way");
+                return refuse("closed a connection that still has data in flight");
             }
         }
     }
     Ok(())
 }
 
-/// Returns the bytes that wait in a stream, and leaves them there.
+/// Returns a stream socket's unread data without consuming it.
 fn unread(socket: &File) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0_u8; count(socket, libc::FIONREAD)?];
     if !bytes.is_empty() {
         let mut room = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
-        // SAFETY: a message is valid with zeros.
+        // SAFETY: all zeros is a valid `msghdr`.
         let mut message =
             libc::msghdr { msg_iov: &raw mut room, msg_iovlen: 1, ..unsafe { std::mem::zeroed() } };
         // SAFETY: the message has one buffer, of the given length.
@@ -178,7 +180,7 @@ fn unread(socket: &File) -> io::Result<Vec<u8>> {
         if checked("recvmsg", length as i64)? != bytes.len() as i64
             || message.msg_flags & libc::MSG_CTRUNC != 0
         {
-            return refuse("descriptors that wait in a socket");
+            return refuse("file descriptors queued in a socket");
         }
     }
     Ok(bytes)
@@ -193,7 +195,7 @@ fn connect(socket: &File, address: &[u8]) -> io::Result<()> {
 }
 
 fn shut_down(socket: &File, how: c_int) -> io::Result<()> {
-    // SAFETY: the call has no pointers.
+    // SAFETY: the call takes no pointers.
     checked("shutdown", unsafe { libc::shutdown(socket.as_raw_fd(), how) }).map(drop)
 }
 

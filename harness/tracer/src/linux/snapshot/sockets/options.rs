@@ -1,4 +1,4 @@
-//! The options of a socket that change what a program sees. The kernel has no list of those that were set.
+//! Saves and restores the socket options that affect program behavior. The kernel cannot list which options were set.
 
 use std::fs::File;
 use std::io;
@@ -38,7 +38,7 @@ const KEPT: [(c_int, c_int); 26] = [
 ];
 const VALUE_BYTES_MAX: usize = 16;
 
-/// The level, the name and the value of each option that a socket has.
+/// A socket's saved options, as (level, name, value).
 pub(super) struct Options(Vec<(c_int, c_int, Vec<u8>)>);
 
 impl Options {
@@ -47,14 +47,14 @@ impl Options {
         Self(KEPT.into_iter().filter_map(read).collect())
     }
 
-    /// Sets the options in which a socket differs.
+    /// Sets each saved option whose value differs on `socket`.
     pub(super) fn apply(&self, socket: &File) -> io::Result<()> {
         for (level, name, value) in &self.0 {
             if get(socket, *level, *name, VALUE_BYTES_MAX)? == *value {
                 continue;
             }
             match (*level, *name, value.first_chunk()) {
-                // The kernel doubles these.
+                // The kernel doubles buffer sizes when they are set.
                 (SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF, Some(size)) => {
                     set(socket, *level, *name, &(c_int::from_ne_bytes(*size) / 2).to_ne_bytes())?;
                 }
@@ -67,7 +67,7 @@ impl Options {
 
 pub(super) fn get(socket: &File, level: c_int, name: c_int, bytes_max: usize) -> io::Result<Vec<u8>> {
     let (mut value, mut length) = (vec![0_u8; bytes_max], bytes_max as libc::socklen_t);
-    // SAFETY: the value has this length.
+    // SAFETY: `length` matches the buffer.
     if unsafe {
         libc::getsockopt(socket.as_raw_fd(), level, name, value.as_mut_ptr().cast(), &raw mut length)
     } != 0
@@ -84,9 +84,9 @@ pub(super) fn number(socket: &File, level: c_int, name: c_int) -> io::Result<c_i
 }
 
 pub(super) fn set(socket: &File, level: c_int, name: c_int, value: &[u8]) -> io::Result<()> {
-    // SAFETY: the value has this length, and is only read.
+    // SAFETY: the length matches `value`, which is only read.
     let result = unsafe {
         libc::setsockopt(socket.as_raw_fd(), level, name, value.as_ptr().cast(), value.len() as u32)
     };
-    checked(&format!("the option {name} of a socket, at level {level}"), result).map(drop)
+    checked(&format!("socket option {name} at level {level}"), result).map(drop)
 }

@@ -1,6 +1,7 @@
-//! Connections of TCP. In the kernel's mode of repair, a socket shows and takes its sequence numbers, and connects without a packet.
+//! Saves and restores TCP connections. In `TCP_REPAIR` mode, sequence numbers can be read and set, and `connect` sends
+//! no packets.
 //!
-//! That gives only an open connection. One that a side has ended gets the peer's last packet once more.
+//! Repair mode restores only established connections. For a half-closed connection, the peer's last packet is replayed.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -14,7 +15,7 @@ use crate::linux::snapshot::kernel::{bytes_of, count, shows};
 use crate::linux::snapshot::refuse;
 use crate::linux::tracing::copies::open_socket;
 
-/// The states of a socket, as the kernel numbers them.
+/// The kernel's TCP state numbers.
 const ESTABLISHED: u8 = 1;
 const SYN_SENT: u8 = 2;
 const FIN_WAIT1: u8 = 4;
@@ -27,52 +28,52 @@ const REPAIR_OFF_SILENTLY: c_int = -1;
 const NO_QUEUE: c_int = 0;
 const RECEIVED: c_int = 1;
 const SENT: c_int = 2;
-/// The options of a handshake, and the bit by which `TCP_INFO` shows the second.
+/// The TCP option kinds for MSS and window scaling, and the `TCP_INFO` flag for window scaling.
 const SEGMENT_OPTION: u32 = 2;
 const SCALE_OPTION: u32 = 3;
 const HAS_SCALES: u8 = 4;
-/// The flags of a packet.
+/// TCP header flags.
 const FIN: u8 = 1;
 const RST: u32 = 4;
 const ACK: u8 = 16;
 
 pub(super) struct Connection {
     state: u8,
-    /// The sequence numbers behind the last byte in each direction.
+    /// The next sequence number in each direction.
     sent: u32,
     received: u32,
     unread: Vec<u8>,
     segment_bytes: u32,
-    /// The scales of the peer's window and of the own one.
+    /// The peer's and the local window scale.
     scales: Option<(u8, u8)>,
     /// The fields of `tcp_repair_window`.
     window: [u32; 5],
 }
 
 impl Connection {
-    /// Reads a socket that does not listen. Returns `None` if it is new.
+    /// Saves a non-listening TCP socket. Returns `None` if it has never been connected.
     pub(super) fn read(socket: &File) -> io::Result<Option<Self>> {
         let [state, _, _, _, _, features, scales] = options::get(socket, IPPROTO_TCP, libc::TCP_INFO, 7)?[..]
         else {
             return Err(io::ErrorKind::InvalidData.into());
         };
-        // Whatever was sent has arrived. Within a machine, only its confirmation may wait for a timer.
+        // All sent data has arrived. Within a machine, only a delayed ACK can be outstanding.
         let state = if state == FIN_WAIT1 { FIN_WAIT2 } else { state };
         match state {
             CLOSE if !shows(socket, libc::POLLRDHUP) => return Ok(None),
             SYN_SENT | CLOSE_WAIT => {}
             ESTABLISHED | FIN_WAIT2 if !shows(socket, libc::POLLRDHUP) => {}
-            _ => return refuse("a connection that is about to end"),
+            _ => return refuse("a connection that is closing"),
         }
         if count(socket, libc::SIOCOUTQNSD)? > 0 {
-            return refuse("bytes that wait for room in a connection");
+            return refuse("unsent data queued on a connection");
         }
         let reuses = options::get(socket, SOL_SOCKET, libc::SO_REUSEADDR, size_of::<c_int>())?;
         set(socket, libc::TCP_REPAIR, REPAIR_ON)?;
         let connection = Self::read_in_repair(socket, state);
         set(socket, libc::TCP_REPAIR_QUEUE, NO_QUEUE)?;
         set(socket, libc::TCP_REPAIR, REPAIR_OFF_SILENTLY)?;
-        // The mode of repair clears this option.
+        // Repair mode clears this option.
         options::set(socket, SOL_SOCKET, libc::SO_REUSEADDR, &reuses)?;
         let scales = (features & HAS_SCALES != 0).then_some((scales & 15, scales >> 4));
         Ok(Some(Self { scales, ..connection? }))
@@ -85,7 +86,7 @@ impl Connection {
         let window = options::get(socket, IPPROTO_TCP, libc::TCP_REPAIR_WINDOW, size_of::<[u32; 5]>())?;
         Ok(Self {
             state,
-            // The beginning and the end of a stream each take a number.
+            // SYN and FIN each consume one sequence number.
             sent: end_of(SENT)?.wrapping_sub(matches!(state, SYN_SENT | FIN_WAIT2).into()),
             received: end_of(RECEIVED)?.wrapping_sub((state == CLOSE_WAIT).into()),
             unread: unread(socket)?,
@@ -95,7 +96,7 @@ impl Connection {
         })
     }
 
-    /// Makes a new socket this connection. It stays in the mode of repair until it is [released](Self::release).
+    /// Restores this connection into a new socket, which stays in repair mode until it is [released](Self::release).
     pub(super) fn restore(&self, mut socket: &File, local: &[u8], peer: &[u8]) -> io::Result<()> {
         set(socket, libc::TCP_REPAIR, REPAIR_ON)?;
         for (queue, first) in
@@ -119,7 +120,7 @@ impl Connection {
         let before_end = |at: u32| if at == self.received.wrapping_add(1) { self.received } else { at };
         let window = [before_end(updated_at), of_peer, largest, own, before_end(announced_at)];
         set_numbers(socket, libc::TCP_REPAIR_WINDOW, &window)?;
-        // Only a change of the headers lets the kernel compute the size of segments again.
+        // The kernel recomputes the MSS only when the header options change.
         options::set(socket, libc::IPPROTO_IP, libc::IP_OPTIONS, &[])?;
         if self.state == FIN_WAIT2 {
             set(socket, libc::TCP_REPAIR_QUEUE, SENT)?;
@@ -128,7 +129,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Ends the mode of repair, in the network of the socket.
+    /// Leaves repair mode. Must be called in the socket's network namespace.
     pub(super) fn release(&self, socket: &File, local: &[u8], peer: &[u8]) -> io::Result<()> {
         set(socket, libc::TCP_REPAIR_QUEUE, NO_QUEUE)?;
         set(socket, libc::TCP_REPAIR, REPAIR_OFF_SILENTLY)?;
@@ -141,9 +142,9 @@ impl Connection {
         };
         let [Some(SocketAddr::V4(from)), Some(SocketAddr::V4(to))] = [peer, local].map(addresses::internet)
         else {
-            return refuse("a connection of IPv6 that one side has ended");
+            return refuse("a half-closed IPv6 connection");
         };
-        // A peer on the same machine may be gone, and its kernel would answer the confirmation with a reset.
+        // A peer on the same machine may be gone, and the kernel would then respond to the ACK with a RST.
         ignore_resets(socket)?;
         let raw = open_socket(libc::AF_INET, libc::SOCK_RAW, libc::IPPROTO_RAW)?;
         addresses::send_to(
@@ -153,19 +154,19 @@ impl Connection {
         )?;
         isolation::settle();
         set(socket, libc::TCP_QUICKACK, 1)?;
-        // One wait is for the confirmation, and one for the reset.
+        // Wait once for the ACK and once for the RST.
         isolation::settle();
         isolation::settle();
         options::set(socket, SOL_SOCKET, libc::SO_DETACH_FILTER, &[0; 4])
     }
 
-    /// Returns a packet of the peer without bytes. The kernel completes the header of IP.
+    /// Builds an empty TCP segment from the peer. The kernel fills in the rest of the IP header.
     fn packet(&self, (from, to): (SocketAddrV4, SocketAddrV4), flags: u8, confirmed: u32) -> Vec<u8> {
         let window = (self.window[1] >> self.scales.map_or(0, |(of_peer, _)| of_peer)) as u16;
         let hosts = [from.ip().octets(), to.ip().octets()].concat();
         let ports = [from.port(), to.port()].map(u16::to_be_bytes).concat();
         let numbers = [self.received, confirmed].map(u32::to_be_bytes).concat();
-        // The header has five words, and ends with its checksum and two zeros.
+        // The header is five 32-bit words, ending with the checksum and a zero urgent pointer.
         let header = [&ports[..], &numbers, &[5 << 4, flags], &window.to_be_bytes()].concat();
         let summed = [&hosts[..], &[0, IPPROTO_TCP as u8, 0, 20], &header].concat();
         let sum: u32 = summed.as_chunks().0.iter().map(|pair| u32::from(u16::from_be_bytes(*pair))).sum();

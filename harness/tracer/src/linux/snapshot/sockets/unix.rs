@@ -1,4 +1,4 @@
-//! Sockets of Unix. Each connection becomes a pair of sockets, so it loses the name and the process of its listener.
+//! Saves and restores Unix sockets. Connections are restored as socket pairs, so they lose the listener's name and PID.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -19,7 +19,7 @@ use crate::linux::snapshot::kernel::{apart, checked};
 use crate::linux::snapshot::refuse;
 use crate::linux::tracing::copies::open_socket;
 
-/// The request of sock_diag(7), what it is to show, and the attributes of its answer.
+/// sock_diag(7) constants: the request type, the fields to request, and the response attributes.
 const BY_FAMILY: u32 = 20;
 const SHOW_PEER_AND_QUEUES: u32 = 0x14;
 const PEER: u32 = 2;
@@ -28,23 +28,24 @@ const SHUTDOWN: u32 = 6;
 
 pub(super) struct Socket {
     inode: u32,
-    /// The inode of the other end of a connection; 0 if that is closed.
+    /// The inode of the connected peer, or 0 if the peer is closed.
     peer: Option<u32>,
     unread: Vec<u8>,
-    /// The argument of `shutdown` that ends the same directions.
+    /// The `shutdown` argument that restores the socket's shutdown state.
     shutdown: Option<c_int>,
-    /// The number of connections that may wait at a listener.
+    /// The listen backlog, if this is a listener.
     backlog: Option<u32>,
-    /// The inode of its file, and the directory from which its name leads there.
+    /// The socket file's inode, and the directory that its bound path is relative to.
     file: Option<(u64, PathBuf)>,
 }
 
-/// The pairs of which one end was asked for: the other end and that one, by the old inode of the other end.
+/// Socket pairs with one end still unclaimed, stored as (unclaimed, claimed) and keyed by the unclaimed end's original
+/// inode.
 #[derive(Default)]
 pub(super) struct Pairs(BTreeMap<u32, [File; 2]>);
 
 impl Socket {
-    /// Reads a socket of the current network.
+    /// Saves a Unix socket in the current network namespace.
     pub(super) fn read(found: &Found, local: &[u8], is_listening: bool) -> io::Result<Self> {
         let inode = found.file.metadata()?.ino() as u32;
         let facts = diagnose(inode)?;
@@ -52,7 +53,7 @@ impl Socket {
         if let Some(other @ 1..) = peer
             && diagnose(other)?.get(&PEER) != Some(&inode)
         {
-            return refuse("a socket of Unix that sends datagrams to a name");
+            return refuse("a Unix datagram socket that is connected to a named socket");
         }
         let mut file = None;
         if let (Some(path), None, Some(process)) = (path_in(local), peer, found.process) {
@@ -93,17 +94,17 @@ impl Socket {
 
     pub(super) fn complete(&self, socket: &File) -> io::Result<()> {
         if self.file.is_some() && path_in(&addresses::query(libc::getsockname, socket)).is_none() {
-            return refuse("a socket whose file was not found again");
+            return refuse("a socket whose file could not be restored");
         }
         if let Some(backlog) = self.backlog {
-            // SAFETY: the call has no pointers.
+            // SAFETY: the call takes no pointers.
             checked("listen", unsafe { libc::listen(socket.as_raw_fd(), backlog as c_int) })?;
         }
         self.shutdown.map_or(Ok(()), |how| shut_down(socket, how))
     }
 }
 
-/// A socket that has yet to create its file.
+/// A restored Unix socket that still has to be bound to its path.
 pub(in crate::linux::snapshot) struct Binding<'a> {
     socket: &'a File,
     address: &'a [u8],
@@ -112,15 +113,15 @@ pub(in crate::linux::snapshot) struct Binding<'a> {
 }
 
 impl Binding<'_> {
-    /// Returns true if the file with this inode and this path in its file system is that of the socket.
+    /// Returns true if `inode` and `path` identify this socket's file.
     pub(in crate::linux::snapshot) fn is_at(&self, inode: u64, path: &Path) -> bool {
         inode == self.inode && path_in(self.address).and_then(Path::file_name) == path.file_name()
     }
 
-    /// Creates the file on the machine with this root.
+    /// Binds the socket, which creates its file in the sandbox at `root`.
     pub(in crate::linux::snapshot) fn bind(&self, root: &Path) -> io::Result<()> {
         apart(|| {
-            // SAFETY: the call has no pointers. It gives this thread a root and a working directory of its own.
+            // SAFETY: the call takes no pointers. It gives this thread a private root and working directory.
             checked("unshare", unsafe { libc::unshare(libc::CLONE_FS) })?;
             std::os::unix::fs::chroot(root)?;
             std::env::set_current_dir(self.directory)?;
@@ -145,7 +146,7 @@ fn new_pair(kind: c_int) -> io::Result<[File; 2]> {
     }
 }
 
-/// Asks the kernel about a socket. Returns the last number in each attribute of the answer.
+/// Queries a socket through sock_diag(7). Returns the last integer of each response attribute.
 fn diagnose(inode: u32) -> io::Result<BTreeMap<u32, u32>> {
     const HEADER_WORDS: usize = 8;
     let mut kernel = open_socket(libc::AF_NETLINK, libc::SOCK_RAW, libc::NETLINK_SOCK_DIAG)?;
@@ -156,7 +157,7 @@ fn diagnose(inode: u32) -> io::Result<BTreeMap<u32, u32>> {
     let length = kernel.read(&mut answer)?;
     let words: Vec<u32> = answer[..length].as_chunks().0.iter().copied().map(u32::from_ne_bytes).collect();
     let Some(mut rest) = words.get(HEADER_WORDS..).filter(|_| words[1] & 0xffff == BY_FAMILY) else {
-        return Err(io::Error::other("the kernel does not describe a socket of Unix (module unix_diag)"));
+        return Err(io::Error::other("the kernel does not provide Unix socket diagnostics (module unix_diag)"));
     };
     let mut facts = BTreeMap::new();
     while let Some(head) = rest.first()
