@@ -1,9 +1,9 @@
 # shellcheck shell=bash
-# The settings and functions that the scripts in this folder share.
+# Settings and functions shared by the scripts in this directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 RUST_BACKTRACE=1
-# Under CI, a test fails if something that it needs is missing.
+# With CI set, a missing prerequisite fails a test instead of skipping it.
 export CI=true
 target=${CARGO_TARGET_DIR:-$PWD/target}
 export PATH="$target/tools/bin:$PATH"
@@ -33,7 +33,7 @@ install_programs() {
     )
 }
 
-# Installs missing programs that Debian does not have, from the packages of conda-forge with their names.
+# Installs missing programs that Debian does not ship, from the conda-forge packages of the same names.
 install_conda_programs() {
     export PATH="$PATH:$target/conda/bin"
     local program
@@ -44,7 +44,7 @@ install_conda_programs() {
     done
 }
 
-# Installs Python packages for the python3 that comes first in PATH from now on.
+# Installs Python packages into a virtual environment whose python3 comes first in PATH.
 install_python_packages() {
     if [ ! -x "$target/tools/bin/pip" ]; then
         python3 -c 'import ensurepip' || install_programs ensurepip:python3-venv

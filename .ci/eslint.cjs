@@ -1,2 +1,2 @@
-// ESLint's recommended rules. The type checker finds undefined names, because it knows those of browsers.
+// ESLint's recommended rules. Undefined names are left to the type checker, which knows the browser globals.
 module.exports = [require("@eslint/js").configs.recommended, { rules: { "no-undef": "off" } }];

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the images of the slow tests from Debian's packages, without an engine, into the archive that the argument names.
+# Builds the images for the slow tests from Debian packages, without a container engine. The argument is the output archive.
 set -euo pipefail
 archive=$1
 work=$(mktemp -d)
@@ -13,7 +13,7 @@ add_image() {
 
 umoci init --layout "$layout"
 
-# One system stands in for the official images of both programs.
+# One root filesystem stands in for the official postgres and python images.
 mmdebstrap --quiet --variant=essential --include=python3,postgresql,gosu bookworm "$work/debian"
 add_image postgres "$work/debian"
 umoci tag --image "$layout:postgres" python:3-slim

@@ -1,17 +1,17 @@
-# The image that indexed-job.yaml names. Build it from the root of the project:
+# The image that indexed-job.yaml uses. Build it from the repository root:
 #
 #   docker build -f deploy/Dockerfile -t squall:latest .
 #
-# The built-in cluster and `squall check` need no special rights. Programs and servers need ptrace and namespaces:
+# The built-in cluster and `squall check` need no special privileges. Programs and servers need ptrace and namespaces:
 #
 #   docker run --rm --cap-add SYS_PTRACE --cap-add SYS_ADMIN --security-opt seccomp=unconfined \
 #       --security-opt apparmor=unconfined --security-opt systempaths=unconfined squall:latest doctor
 #
-# The image has no language runtimes. To test a program, begin an image with `FROM squall:latest` and add it there.
+# The image has no language runtimes. To test a program, add it to an image built `FROM squall:latest`.
 FROM rust:1-bookworm AS build
 WORKDIR /source
 COPY . .
-# The feature lets soaks copy their results to an object store.
+# The object-store feature lets soaks upload their results.
 RUN cargo build --release --locked --features object-store
 
 FROM debian:bookworm-slim

@@ -1,6 +1,6 @@
 # A soak in 16 shards, each in its own pod. A pod that is killed is restarted and resumes its shard.
 #
-# Build the image from the Dockerfile beside this file, push it to your registry, and write its name below.
+# Build the image from the Dockerfile in this directory, push it to your registry, and set its name below.
 # Start the job with `kubectl apply -f indexed-job.yaml`. When all pods have finished, merge the results with
 # `squall merge results/*/soak-* --into results/merged`.
 #
@@ -33,10 +33,10 @@ spec:
         - name: squall
           image: squall:latest
           command: [squall]
-          # squall reads the number of the shard from JOB_COMPLETION_INDEX.
+          # squall reads the shard index from JOB_COMPLETION_INDEX.
           args: [soak, --mode, all, --workload, all, --nemesis, all, --shard, "16", --budget, 1h, --jobs, "2"]
           env:
-            # Defined here, because $(…) only expands variables that stand above it.
+            # Defined here, because $(…) only expands variables defined earlier in the list.
             - name: JOB_COMPLETION_INDEX
               valueFrom:
                 fieldRef:

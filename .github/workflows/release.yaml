@@ -1,4 +1,4 @@
-# Builds a wheel and an archive of the command for each platform. A tag such as v0.2.0 also gets a draft release with them.
+# Builds a wheel and a binary archive for each platform. For a tag such as v0.2.0, also attaches them to a draft release.
 name: release
 on:
   push:
@@ -27,7 +27,7 @@ jobs:
           target: ${{ matrix.target }}
           manylinux: "2_28"
           args: --release --out wheels
-      - name: Run the command from the wheel
+      - name: Run the binary from the wheel
         run: |
           python3 -m venv "$RUNNER_TEMP/venv"
           "$RUNNER_TEMP/venv/bin/pip" install --no-index wheels/*.whl
@@ -61,4 +61,4 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           sha256sum -- *.whl *.tar.gz > SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --notes "CHANGELOG.md says how to upgrade." -- *
+          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --notes "See CHANGELOG.md for upgrade instructions." -- *

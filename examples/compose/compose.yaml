@@ -1,4 +1,4 @@
-# Lists behind two gateways, with a planted bug in the sequencer. FIXED=1 in the environment mends it.
+# A list store behind two gateways, with a planted bug in the sequencer. Set FIXED=1 in the environment to fix it.
 name: lists
 
 x-app: &app

@@ -1,6 +1,6 @@
-"""Lists of numbers in three roles. A request and its answer are one line of JSON each.
+"""A store for lists of numbers, split into three roles. Each request and response is one line of JSON.
 
-A gateway gets a ticket from the sequencer for each append. The store applies a ticket once, so the gateway can try again.
+A gateway gets a ticket from the sequencer for each append. The store applies a ticket once, so the gateway can retry.
 """
 
 import json
@@ -22,7 +22,7 @@ def ask(host: str, request: Any) -> Any:
 
 
 class Log:
-    """A file with a record in each line."""
+    """A file with one record per line."""
 
     def __init__(self, name: str, syncs: bool) -> None:
         Path(name).touch()
@@ -64,7 +64,7 @@ def gateway() -> Callable[[Any], Any]:
 
 
 def sequencer() -> Callable[[Any], Any]:
-    # The bug: after a power loss, tickets repeat, and the store takes new appends for old ones.
+    # The bug: after a power loss, tickets are reused, and the store mistakes new appends for duplicates.
     log = Log("tickets", syncs=bool(os.environ.get("FIXED")))
 
     def answer(_request: Any) -> Any:
@@ -95,7 +95,7 @@ def serve(answer: Callable[[Any], Any]) -> None:
             try:
                 self.wfile.write(json.dumps(answer(json.loads(self.rfile.readline()))).encode() + b"\n")
             except (OSError, ValueError) as error:
-                print("no answer:", error, flush=True)
+                print("no response:", error, flush=True)
 
     class Server(socketserver.ThreadingTCPServer):
         allow_reuse_address = True

@@ -1,4 +1,4 @@
-"""The client of a gateway."""
+"""A client for the gateway."""
 
 import json
 import socket

@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// A Store has a list for each key.
+// A Store holds one list per key.
 type Store struct {
 	lists sync.Map
 }
 
-// Get returns the list of a key.
+// Get returns the list stored at key.
 func (store *Store) Get(key string) []int {
 	found, _ := store.lists.Load(key)
 	list, _ := found.([]int)
 	return list
 }
 
-// Append adds an element to the list of a key.
+// Append adds an element to the list stored at key.
 func (store *Store) Append(key string, element int) {
 	longer := append(append([]int(nil), store.Get(key)...), element)
-	time.Sleep(2 * time.Millisecond) // stands for a write to a disk
+	time.Sleep(2 * time.Millisecond) // simulates a disk write
 	store.lists.Store(key, longer)
 }

@@ -1,4 +1,4 @@
-"""Lists in a stream of NATS JetStream. Each operation publishes a list on the condition that the last one is unchanged."""
+"""Stores lists in a NATS JetStream stream. Each operation publishes a list only if the latest version is unchanged."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Registers on PySyncObj, behind HTTP. Every operation goes through the log, reads too."""
+"""An HTTP register store built on PySyncObj. All operations, including reads, go through the log."""
 
 import socket
 import sys

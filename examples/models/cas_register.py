@@ -1,4 +1,4 @@
-"""Registers with read, write and cas, for Jepsen's histories and for runs of servers.
+"""A register model with read, write and cas, for Jepsen histories and server runs.
 
 squall run --programs examples/servers/etcd.toml --model-command 'python3 examples/models/cas_register.py'
 """

@@ -1,4 +1,4 @@
-"""Leases that expire, for a table with the columns op, key, owner, ttl, result, start and end.
+"""A model of expiring leases, for a CSV file with the columns op, key, owner, ttl, result, start and end.
 
 squall check leases.csv --model-command 'python3 examples/models/lease.py'
 """
@@ -10,7 +10,7 @@ from squall_model import Illegal, Operation, serve
 
 
 def step(lease: Any, operation: Operation) -> Iterator[object]:
-    """A claim is granted at some time between its start and its end, and lasts for its ttl. Any claim may be refused."""
+    """A claim is granted at some time between its start and its end, and lasts for its ttl. Any claim may be rejected."""
     owner, start = operation.input["owner"], operation.details["start"]
     if not operation.has_output or operation.output["result"]:
         end = operation.details["end"] if operation.has_output else float("inf")

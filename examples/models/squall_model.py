@@ -1,4 +1,4 @@
-"""Turns a Python function into a model program for Squall. Copy this file beside your model."""
+"""Turns a Python function into a model program for Squall. Copy this file next to your model."""
 
 import json
 import sys
@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 class Operation(NamedTuple):
     """A recorded operation. Without `has_output` it is indeterminate, and any result is possible.
 
-    `details` has the other fields of the question, such as `process`, `start`, `end` and `outcome`.
+    `details` holds the request's other fields, such as `process`, `start`, `end` and `outcome`.
     """
 
     input: Any
@@ -20,7 +20,7 @@ class Operation(NamedTuple):
 
 
 class Illegal(Exception):
-    """Says that an operation is not possible in a state, and why."""
+    """Raised with a reason when an operation is not possible in a state."""
 
 
 def serve(
@@ -32,19 +32,19 @@ def serve(
     ignores: Iterable[str] = (),
     failures: bool = False,
 ) -> None:
-    """Answers the questions of Squall until its input ends.
+    """Responds to Squall's requests until stdin closes.
 
     `step` returns or yields the states that may follow an operation: none if it is illegal. States
-    go through JSON, so a tuple comes back as a list. `key` names the object of an operation; each
+    go through JSON, so a tuple comes back as a list. `key` identifies an operation's object; each
     object starts in the state `initial`. `read_only` is true for an operation that never changes
-    the state. `indeterminate` is true for one that may take effect after its return, or never.
+    the state. `indeterminate` is true for one that may take effect after it returns, or never.
 
-    `ignores` may name "process" and "times", which makes the check faster. With `failures`, the
-    model also judges the outputs of operations that failed or ended with an error.
+    `ignores` may list "process" and "times", which makes the check faster. With `failures`, the
+    model also checks the outputs of operations that failed or ended with an error.
     """
     decode = json.JSONDecoder().raw_decode
     encode = json.JSONEncoder(sort_keys=True, allow_nan=False, check_circular=False).encode
-    # What the model prints must not be taken for an answer.
+    # Keep anything the model prints out of the response stream.
     answers, sys.stdout = sys.stdout.buffer, sys.stderr
     for line in sys.stdin.buffer:
         question = decode(line.decode())[0]

@@ -1,4 +1,4 @@
-"""The versioned register of MIT's 6.5840, for Porcupine's operations as JSON.
+"""The versioned register from MIT 6.5840, for Porcupine operations encoded as JSON.
 
 squall check history.json --model-command 'python3 examples/models/versioned_register.py'
 """

@@ -1,4 +1,4 @@
-// A grow-only set for Maelstrom's exercise `g-set`, without a library for JSON: nodes send each other all elements again and again.
+// A grow-only set for Maelstrom's `g-set` workload, without a JSON library. Nodes periodically send each other all their elements.
 
 import java.io.BufferedReader;
 import java.io.InputStreamReader;

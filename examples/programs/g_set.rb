@@ -1,4 +1,4 @@
-# A grow-only set for Maelstrom's exercise `g-set`: nodes send each other all elements again and again.
+# A grow-only set for Maelstrom's `g-set` workload. Nodes periodically send each other all their elements.
 require 'json'
 require 'set'
 

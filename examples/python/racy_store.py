@@ -1,4 +1,4 @@
-"""A store of lists with a planted bug: an append reads and writes without a lock."""
+"""A list store with a planted bug: an append reads and writes without a lock."""
 
 import time
 
@@ -12,5 +12,5 @@ class Store:
 
     def append(self, key: str, element: int) -> None:
         longer = [*self.get(key), element]
-        time.sleep(0.002)  # stands for a write to a disk
+        time.sleep(0.002)  # simulates a disk write
         self._lists[key] = longer

@@ -1,4 +1,4 @@
-"""The JSON API of etcd on bare sockets, because a client starts often and http.client takes long to import."""
+"""Calls etcd's JSON API over plain sockets, because clients start often and http.client is slow to import."""
 
 import json
 import socket
@@ -12,7 +12,7 @@ def encode(text: object) -> str:
 
 
 def answers(host: str, path: str, timeout: float, body: object) -> Iterator[Any]:
-    """Yields the answers of a server to one request. Every failure is an OSError or a ValueError."""
+    """Yields the server's responses to one request. Any failure raises OSError or ValueError."""
     text = json.dumps(body)
     with socket.socket() as connection:
         connection.settimeout(timeout)

@@ -1,4 +1,4 @@
-"""Lists, versions, watches and leases in etcd."""
+"""An etcd client for lists, versions, watches and leases."""
 
 import sys
 from binascii import a2b_base64 as decode
@@ -15,7 +15,7 @@ class Etcd(Client):
         self.put(f"{key}/{element}", element)
 
     def read_list(self, key: str) -> list[bytes]:
-        """Each element is a key, and its version says how often etcd has applied its write."""
+        """Each element is a key, whose version counts how many times etcd applied the write."""
         found = call(HOST, "kv/range", key=encode(f"{key}/"), range_end=encode(f"{key}0")).get("kvs", [])
         found.sort(key=lambda item: int(item["create_revision"]))
         return [decode(item["value"]) for item in found for _ in range(int(item["version"]))]
@@ -32,7 +32,7 @@ class Etcd(Client):
 
     def watch(self, key: str, after: int) -> Any:
         stream = answers(HOST, "watch", 0.4, {"create_request": {"key": encode(key), "start_revision": after + 1}})
-        next(stream)  # The watch is created.
+        next(stream)  # Skip the watch confirmation.
         try:
             result = next(stream)["result"]
         except TimeoutError:

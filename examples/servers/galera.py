@@ -1,4 +1,4 @@
-"""Lists in MariaDB, as texts. The argument is the host."""
+"""Stores lists in MariaDB as strings. The argument is the host."""
 
 import sys
 from typing import Any

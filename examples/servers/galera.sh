@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prepares the data that all nodes begin with, or starts a node as MariaDB's service does.
+# Prepares the initial data for all nodes, or starts a node the way MariaDB's service does.
 server="mariadbd --defaults-file=my.cnf --wsrep-node-address=$1"
 if [ "$1" = localhost ]; then
     mariadb-install-db --defaults-file=my.cnf --skip-test-db || exit

@@ -1,4 +1,4 @@
-"""Sets in a stream of NATS JetStream: each element is a message with a subject of its own."""
+"""Stores sets in a NATS JetStream stream. Each element is a message with its own subject."""
 
 import asyncio
 import sys
@@ -18,7 +18,7 @@ class Stream(Client):
         wait(self.connection.publish(f"sets.{key}.{element}"))
 
     def read_set(self, key: str) -> list[str]:
-        # A replica that lags may answer, so the answer must have a message that was published just now.
+        # A lagging replica may respond, so require the response to include a freshly published message.
         newest = wait(self.connection.publish("sets.read")).seq
         state = wait(self.connection.stream_info("sets", f"sets.{key}.*")).state
         if state.last_seq < newest:

@@ -1,4 +1,4 @@
-"""Lists in PostgreSQL. The argument is the node that the operation is for."""
+"""Stores lists in PostgreSQL. The argument is the operation's target node."""
 
 import sys
 from functools import cache
@@ -13,7 +13,7 @@ class Postgres(SqlClient):
         self.open = cache(lambda host: psycopg2.connect(host=host, dbname="postgres", sslmode="disable", gssencmode="disable"))
 
     def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
-        # A standby has no serializable transactions, but a single read needs none.
+        # A standby cannot run serializable transactions, but a single read does not need one.
         self.connection = self.open(sys.argv[1] if [step[0] for step in steps] == ["r"] else "n1")
         return super().txn(steps)
 

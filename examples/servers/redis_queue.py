@@ -1,4 +1,4 @@
-"""Queues as streams of Redis. A message that is not acknowledged within a second goes to another client."""
+"""Queues built on Redis streams. A message not acknowledged within a second is redelivered to another client."""
 
 from __future__ import annotations
 

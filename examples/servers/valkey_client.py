@@ -1,4 +1,4 @@
-"""Lists on the primary of Valkey, as its Sentinels name it."""
+"""Stores lists on the Valkey primary, discovered through Sentinel."""
 
 import sys
 from typing import Any
@@ -11,7 +11,7 @@ sentinels = Sentinel([(host, 26379) for host in sys.argv[1:]], socket_timeout=0.
 
 class Valkey(Client):
     def connect(self) -> Any:
-        # Without retries, which would append an element twice.
+        # Disable retries, which would append an element twice.
         return Redis(*sentinels.discover_master("m"), socket_timeout=0.5, retry=None, single_connection_client=True)
 
     def append(self, key: str, element: int) -> None:

@@ -1,4 +1,4 @@
-"""Lists in ZooKeeper: the children of a node, in the order of their sequence numbers."""
+"""Stores each list in ZooKeeper as the children of a znode, ordered by sequence number."""
 
 import sys
 
@@ -19,7 +19,7 @@ class ZooKeeper(Client):
         self.connection.create(f"/{key}/{element}-", sequence=True, makepath=True)
 
     def read_list(self, key: str) -> list[str]:
-        self.connection.set("/", b"")  # Only a write makes the server of the session catch up.
+        self.connection.set("/", b"")  # Only a write forces the session's server to catch up.
         names = self.connection.get_children(key) if self.connection.exists(key) else []
         return [name[:-11] for name in sorted(names, key=lambda name: name[-10:])]
 

@@ -1,4 +1,4 @@
-"""Sets on a majority of servers, with one bug. The arguments are the names of all servers.
+"""Replicates sets to a majority of servers, with one bug. The arguments are the names of all servers.
 
     ADD k1 7    ->  OK
     READ k1     ->  OK 3 7
@@ -28,7 +28,7 @@ def store(key: str, elements: list[str]) -> set[str]:
 
 
 def store_on_majority(key: str, elements: list[str]) -> list[str]:
-    """Adds elements to the copies of a majority, and returns all that these copies hold."""
+    """Stores elements on a majority of servers, and returns the union of their copies."""
     copies = [store(key, elements)]
     for server in SERVERS:
         if server != socket.gethostname() and len(copies) <= len(SERVERS) // 2:
@@ -48,7 +48,7 @@ def execute(command: str, key: str, *elements: str) -> list[str]:
     found = store_on_majority(key, list(elements))
     if command == "ADD":
         return []
-    # What one read has returned, every later read must find.
+    # Write back, so that later reads see everything this read returns.
     store_on_majority(key, found)
     return found
 
@@ -61,7 +61,7 @@ class Connection(socketserver.StreamRequestHandler):
 
 
 def load() -> None:
-    """Reads the log. A record without its full stop was not written whole."""
+    """Reads the log. A record without its trailing period is a torn write."""
     with suppress(FileNotFoundError), open("log") as log:
         for record in map(str.split, log):
             if len(record) > 2 and record[-1].startswith("."):

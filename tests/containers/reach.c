@@ -1,4 +1,4 @@
-// Connects to a host and a port from a thread of its own. It is the only program of the image with musl.
+// Connects to a host and port from a separate thread. This is the only program in the musl image.
 #include <netdb.h>
 #include <pthread.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
-"""Probes of a network in which each node has an address: `addressed.py MODE NAME`. Each node has registers at port 80.
+"""Probes a network in which each node has its own address: `addressed.py MODE NAME`. Each node serves registers on port 80.
 
-n2 runs the probe that MODE names against n1, prints its result, and exits if an assertion fails.
+n2 runs the probe selected by MODE against n1, prints its result, and exits if an assertion fails.
 """
 
 import contextlib

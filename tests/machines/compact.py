@@ -1,4 +1,4 @@
-"""Asks the server of compacting.py on this machine to compact its log."""
+"""Asks the compacting.py server on this machine to compact its log."""
 
 import socket
 import sys

@@ -1,4 +1,4 @@
-"""A store of lists whose log is encoded and can be compacted, with one mistake or none: compacting.py MODE"""
+"""A list store with an encoded log, compaction and an optional planted bug. Usage: compacting.py MODE"""
 
 import contextlib
 import json
@@ -10,7 +10,7 @@ import threading
 import time
 
 mode = sys.argv[1]
-# The number of records in a new log whose sync has failed.
+# The number of records in a new log whose fsync failed.
 unsynced = None
 
 
@@ -63,7 +63,7 @@ def execute(path):
 
 
 def beat():
-    """Writes and syncs a file that has nothing to do with the lists."""
+    """Writes and fsyncs a file that is unrelated to the lists."""
     file = os.open("beat", os.O_WRONLY | os.O_CREAT)
     while True:
         os.pwrite(file, f"{time.time():.3f}".encode(), 0)

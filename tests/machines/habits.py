@@ -1,4 +1,4 @@
-"""A store of registers over HTTP at port 80. `habits.py HABIT` gives it one habit of real servers, right or wrong."""
+"""An HTTP register store on port 80. `habits.py HABIT` selects one correct or buggy behavior seen in real servers."""
 
 import ctypes
 import mmap

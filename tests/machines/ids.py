@@ -1,4 +1,4 @@
-"""A Maelstrom node that gives out ids, with a thread for each request. Without the argument `locked`, the threads race."""
+"""A Maelstrom node that generates IDs, with one thread per request. Without the `locked` argument, the threads race."""
 
 import contextlib
 import json

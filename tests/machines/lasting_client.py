@@ -1,4 +1,4 @@
-"""A client of lists. Unless its mode is `reconnects`, it cannot go on after its server has crashed."""
+"""A list client. Unless its mode is `reconnects`, it does not recover after its server crashes."""
 
 import json
 import socket

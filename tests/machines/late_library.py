@@ -1,4 +1,4 @@
-"""Syncs a file, and then runs a server whose writes go through a library that is loaded only now."""
+"""Fsyncs a file, then runs a server whose writes go through a library loaded after that fsync."""
 
 import importlib
 import os

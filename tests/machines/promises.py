@@ -1,6 +1,6 @@
-"""Promises of Linux between programs. `promises.py PROMISE ROLE HOST PORT` prints what one side observes, natively or simulated.
+"""Linux inter-process guarantees. `promises.py GUARANTEE ROLE HOST PORT` prints what one side observes, native or simulated.
 
-The peer listens at the port, and prints "ready" when it may be killed. The observer connects to it.
+The peer listens on the port, and prints "ready" when it may be killed. The observer connects to it.
 """
 
 import ctypes
@@ -103,7 +103,7 @@ def parts_observer():
 
 
 def machine_peer():
-    """Goes into the background. It has a pid file, shared memory of System V, and a child."""
+    """Daemonizes, and creates a PID file, System V shared memory and a child process."""
     if os.fork():
         os._exit(0)
     os.setsid()
@@ -133,6 +133,6 @@ def machine_observer():
 
 
 globals()[f"{promise}_{role}"]()
-# A simulated server must stay, and a native one must not.
+# A simulated server must keep running; a native one must exit.
 if host != "127.0.0.1":
     time.sleep(600)

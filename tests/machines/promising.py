@@ -1,4 +1,4 @@
-"""A server in memory with versions, watches, leases and queues. Its argument names a planted bug, or is `correct`."""
+"""An in-memory server with versions, watches, leases and queues. The argument is a planted bug's name, or `correct`."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""The client of promising.py: each method is a function of the server."""
+"""A client for promising.py. Each method calls the server function of the same name."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""A correct server beside two processes with a race: one moves a file away and back, and the other expects it."""
+"""A correct server plus two racing processes: one renames a file and restores it, and the other expects it to exist."""
 
 import os
 import sys
@@ -14,7 +14,7 @@ if os.fork() == 0:
         os.stat("away")
         os.rename("away", "marker")
         time.sleep(0.002)
-# The first renames are rare calls, at which a shared boot lets other processes run.
+# The first renames are crash points, at which a shared boot lets other processes run.
 time.sleep(0.2)
 while os.path.exists("marker"):
     time.sleep(0.005)

@@ -1,4 +1,4 @@
-"""Servers that pass writes to each other, with one mistake or none: replicas.py MODE NAME NAMES..."""
+"""Servers that replicate writes to each other, with an optional planted bug: replicas.py MODE NAME NAMES..."""
 
 import contextlib
 import json
@@ -28,7 +28,7 @@ def apply(line):
 
 
 def make_checkpoints():
-    """Makes checkpoints at the worst time: they count a write that they do not have."""
+    """Takes checkpoints at the worst time: each counts a write that it does not contain."""
     while True:
         time.sleep(0.02)
         if state["applied"] == sum(map(len, state["lists"].values())):

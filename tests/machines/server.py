@@ -1,6 +1,6 @@
 """Registers over HTTP: `server.py MODE CLIENT-PORT NUMBER`.
 
-n1 has the registers. The others ask it by the link that MODE names, and answer from their cache if it is silent, which is wrong.
+n1 stores the registers. Other nodes query it over the MODE transport, and wrongly serve cached values if it does not respond.
 """
 
 import contextlib

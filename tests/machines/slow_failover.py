@@ -1,6 +1,6 @@
-"""n2 passes requests on to n1. After 12 s without an answer it takes over, with no data: slow_failover.py NAME [declines]
+"""n2 forwards requests to n1. After 12 s without a response it takes over, with no data: slow_failover.py NAME [declines]
 
-With `declines`, it then answers no request.
+With `declines`, it then serves no requests.
 """
 
 import contextlib

@@ -1,6 +1,6 @@
-"""A server of lists that leaves many kinds of state in the kernel while it boots, and uses them at its tenth request.
+"""A list server that creates many kinds of kernel state while it boots, and uses that state on its tenth request.
 
-It sends what it has found to its sibling, so that this is a part of the run's digest. The argument adds a further kind.
+It sends its observations to its peer, so that they affect the run's digest. The argument adds another kind of state.
 """
 
 import ctypes
@@ -157,7 +157,7 @@ def signals_and_threads():
 def further():
     if sys.argv[1] == "watches":
         libc.inotify_init()
-    # No snapshot has the time to live of a socket's packets.
+    # Snapshots do not capture a socket's IP_TTL option.
     own = socket.socket()
     own.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, 7)
     yield

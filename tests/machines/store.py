@@ -1,4 +1,4 @@
-"""A server of registers with a log on its disk. The first argument says how it makes a write durable."""
+"""A register server with an on-disk log. The first argument selects how it makes writes durable."""
 
 import contextlib
 import os
@@ -28,7 +28,7 @@ def store(key: str) -> None:
         os.fsync(log)
 
 
-# The kernel numbers the pipes of all machines together, so this differs from run to run.
+# All machines share the kernel's pipe inode numbers, so this differs from run to run.
 leak = os.readlink("/proc/self/fd/1") if mode == "leaks" else ""
 listener = socket.create_server(("127.0.0.1", port))
 while True:

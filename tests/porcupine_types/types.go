@@ -1,4 +1,4 @@
-// Package porcupine declares the two types that the adapter in examples/models/go uses, so that it is checked without a download.
+// Package porcupine declares the two types that the adapter in examples/models/go uses, so that it type-checks without a download.
 package porcupine
 
 // Operation is an operation with its result.

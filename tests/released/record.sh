@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Records a release: record.sh SQUALL RELEASE runs the lines of RELEASE/commands.txt with the build SQUALL.
+# Records a release: record.sh SQUALL RELEASE runs each line of RELEASE/commands.txt with the binary SQUALL.
 # register_server must be in PATH.
 set -euo pipefail
 squall=$(realpath "$1")
@@ -23,7 +23,7 @@ for command in $("$squall" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z-]*\) .*
     echo "$command $flags"
 done >"$release/flags.txt"
 
-# Pages and texts for people are written again from the other files.
+# HTML reports and human-readable histories are regenerated from the other files.
 find results \( -name '*.html' -o -name history.txt -o -name latest \) -delete
 rm -rf "$release/results"
 mv results "$release/results"

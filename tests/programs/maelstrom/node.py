@@ -1,4 +1,4 @@
-"""A node for Maelstrom's protocol. Its argument selects a habit of correct programs, or a mistake."""
+"""A Maelstrom node. The argument selects either a behavior seen in correct programs, or a bug."""
 
 import json
 import os
@@ -16,7 +16,7 @@ def send(source: str, target: str, body: dict[str, Any]) -> None:
 
 
 def serve_log(body: dict[str, Any]) -> dict[str, Any]:
-    """Returns the fields of the answer to a request of the workload kafka. A poll gets one record per key."""
+    """Returns the response fields for a kafka workload request. A poll returns one record per key."""
     if body["type"] == "send":
         logs.setdefault(body["key"], []).append(body["msg"])
         return {"offset": len(logs[body["key"]]) - 1}
@@ -25,7 +25,7 @@ def serve_log(body: dict[str, Any]) -> dict[str, Any]:
         records = {key: list(enumerate(logs.get(key, [])))[at : at + count] for key, at in body["offsets"].items()}
         return {"msgs": {key: found or None for key, found in records.items()}}
     if body["type"] == "commit_offsets":
-        assert all(at < len(logs[key]) for key, at in body["offsets"].items()), "a commit names a record"
+        assert all(at < len(logs[key]) for key, at in body["offsets"].items()), "a commit must refer to a record"
         committed.update({key: at + (2 if CASE == "commits-ahead" else 1) for key, at in body["offsets"].items()})
         return {}
     return {"offsets": {key: committed[key] for key in body["keys"] if key in committed}}
@@ -43,7 +43,7 @@ for line in sys.stdin:
     elif body["type"] == "init":
         send(me, sender, answer)
     elif CASE == "forwards":
-        assert isinstance(body.get("from", 0), int), "a cas names a number"
+        assert isinstance(body.get("from", 0), int), "a cas must specify a number"
         send(sender, "lin-kv" if me == "n0" else "n0", body)
     elif body["type"] == "echo":
         if CASE == "asserts":

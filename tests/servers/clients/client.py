@@ -1,4 +1,4 @@
-"""A client of server.py for all workloads. A second argument is code that changes it."""
+"""A server.py client for all workloads. An optional second argument is code that patches the client."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""Checks when the module squall_client reports a failure, when it cannot know, and when it connects again."""
+"""Checks when squall_client reports an operation as failed or as indeterminate, and when it reconnects."""
 
 import io
 import json
@@ -12,7 +12,7 @@ class Aborted(Exception):
 
 
 class Connection:
-    """A connection that notes its calls, and raises an error in one of them."""
+    """A connection that records its calls, and raises an error in one of them."""
 
     description, rowcount = None, 1
 
@@ -30,7 +30,7 @@ class Connection:
 
 
 def run(base, function, failing, error):
-    """Makes an operation twice. Returns the first answer, and the calls up to the second one's."""
+    """Runs an operation twice. Returns the first response, and the calls made up to the second response."""
     connection = Connection(failing, error)
 
     class Own(base):

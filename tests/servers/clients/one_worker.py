@@ -1,4 +1,4 @@
-"""Lists behind HTTP, from one worker that stays with a connection for as long as the client keeps it. A reset ends it."""
+"""An HTTP list server whose single worker serves a connection until the client closes it. A connection reset kills the server."""
 
 import json
 import socket

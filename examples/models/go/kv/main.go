@@ -17,7 +17,7 @@ type output struct {
 	Found bool
 }
 
-// The state of a key is what a load of it returns.
+// A key's state is the result that a load would return.
 var model = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byKey := map[string][]porcupine.Operation{}

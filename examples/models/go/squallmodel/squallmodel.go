@@ -1,6 +1,6 @@
 // Package squallmodel turns a porcupine.Model into a model program for Squall. Copy this file into your project.
 //
-// States stay in Go, so they need not be JSON. Inputs and outputs are decoded by encoding/json.
+// States stay in Go, so they need not be JSON-serializable. Inputs and outputs are decoded by encoding/json.
 package squallmodel
 
 import (
@@ -16,20 +16,20 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Adapter serves a model whose inputs have the type I and whose outputs have the type O.
+// Adapter serves a model with input type I and output type O.
 type Adapter[I, O any] struct {
-	// Model is the model. For a porcupine.NondeterministicModel, use its ToModel.
-	// Its Partition must assign each operation by that operation alone, as a partition by key does.
+	// Model is the model to serve. Convert a porcupine.NondeterministicModel with ToModel.
+	// Its Partition must assign each operation independently of the others, as partitioning by key does.
 	Model porcupine.Model
 	// ReadOnly returns true for an operation that never changes the state. It is optional, and makes checks faster.
 	ReadOnly func(input I, output O) bool
-	// Unknown is the output of an operation that never returned. It is needed only if there is one.
+	// Unknown is the output to use for operations that never returned. It is required only if the history has any.
 	Unknown *O
 
 	states []any
-	// The numbers of the states that have the same description.
+	// State indices, grouped by description.
 	similar map[string][]int
-	// One operation of each partition.
+	// One representative operation per partition.
 	partitions []porcupine.Operation
 }
 
@@ -42,17 +42,17 @@ type question struct {
 	call
 	Init bool
 	Key  *call
-	// The number of a state, and its description.
+	// The state's index and description.
 	State string
 }
 
 type answer = map[string]any
 
-// Serve answers the questions of Squall until its input ends.
+// Serve responds to Squall's requests until stdin closes.
 func (a *Adapter[I, O]) Serve() error {
 	questions, answers := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
 	answers.SetEscapeHTML(false)
-	// What the model prints must not be taken for an answer.
+	// Keep anything the model prints out of the response stream.
 	os.Stdout = os.Stderr
 	a.similar = map[string][]int{}
 	for {
@@ -98,7 +98,7 @@ func (a *Adapter[I, O]) answer(asked question) (answer, error) {
 	return answer{"states": states}, nil
 }
 
-// decode refuses a field that the types lack, because the model would not see it.
+// decode rejects unknown fields, because the model would not see them.
 func (a *Adapter[I, O]) decode(asked call) (input I, output O, err error) {
 	strictly := func(text []byte, target any) error {
 		decoder := json.NewDecoder(bytes.NewReader(text))
@@ -112,12 +112,12 @@ func (a *Adapter[I, O]) decode(asked call) (input I, output O, err error) {
 	case a.Unknown != nil:
 		output = *a.Unknown
 	default:
-		err = errors.New("an operation never returned; set Adapter.Unknown to the output that stands for that")
+		err = errors.New("an operation never returned; set Adapter.Unknown to the output to use for such operations")
 	}
 	return input, output, err
 }
 
-// name returns the same text for equal states with the same description.
+// name returns the same string for equal states with the same description.
 func (a *Adapter[I, O]) name(state any) string {
 	description, equal := fmt.Sprint(state), a.Model.Equal
 	if a.Model.DescribeState != nil {
@@ -136,12 +136,12 @@ func (a *Adapter[I, O]) name(state any) string {
 	return fmt.Sprintf("#%d %.100s", len(a.states)-1, description)
 }
 
-// partition returns the number of the partition of an operation, or nil if the model has none.
+// partition returns the index of an operation's partition, or nil if the model is not partitioned.
 func (a *Adapter[I, O]) partition(operation porcupine.Operation) (any, error) {
 	if a.Model.Partition == nil {
 		return nil, nil
 	}
-	// The client of an operation stands for its partition.
+	// ClientId is reused to hold the partition index.
 	operation.ClientId = len(a.partitions)
 	all := append(a.partitions, operation)
 	parts := a.Model.Partition(append([]porcupine.Operation(nil), all...))
@@ -154,5 +154,5 @@ func (a *Adapter[I, O]) partition(operation porcupine.Operation) (any, error) {
 			return part[0].ClientId + part[1].ClientId - operation.ClientId, nil
 		}
 	}
-	return nil, errors.New("the Partition of the model depends on other operations; set it to nil")
+	return nil, errors.New("the model's Partition depends on other operations; set it to nil")
 }
