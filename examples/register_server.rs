@@ -128,7 +128,9 @@ fn forward(request: &Message, owner: &str, cache: &Mutex<BTreeMap<String, Messag
 fn main() -> io::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [name, address, owner, ..] = &arguments[..] else {
-        panic!("expected arguments: node name, node address, first node's address, and optionally a planted bug");
+        panic!(
+            "expected arguments: node name, node address, first node's address, and optionally a planted bug"
+        );
     };
     let mistake = arguments.get(3).map(|name| {
         let known = MISTAKES.iter().find(|(known, _)| known == name);

@@ -28,6 +28,8 @@ pub(crate) mod in_format {
     use crate::history::History;
     use crate::kv::{KvOp, KvRet};
 
+    pub use crate::format::OutcomeInterpretation as OutcomeReading;
+
     #[deprecated(note = "use `Recording`")]
     #[derive(Clone, Debug)]
     pub struct Parsed {

@@ -57,14 +57,14 @@ fn end(process: u64, (function, _, end): &Call) -> String {
 }
 
 /// Formats sequential operations, each in its own process. Process IDs start at `first`.
-fn in_turn(first: u64, calls: impl IntoIterator<Item = Call>) -> String {
+fn sequential(first: u64, calls: impl IntoIterator<Item = Call>) -> String {
     let both =
         |(process, call): (u64, Call)| event(process, "invoke", call.0, &call.1) + &end(process, &call);
     (first..).zip(calls).map(both).collect()
 }
 
 /// Formats concurrent operations.
-fn at_once(calls: impl IntoIterator<Item = Call>) -> String {
+fn concurrent(calls: impl IntoIterator<Item = Call>) -> String {
     let calls: Vec<Call> = calls.into_iter().collect();
     let begin = (0..).zip(&calls).map(|(process, call)| event(process, "invoke", call.0, &call.1));
     begin.chain((0..).zip(&calls).map(|(process, call)| end(process, call))).collect()
@@ -102,7 +102,7 @@ const SHAPES: [Shape; 32] = [
     ("one transaction appends all, one reads all", "list-append", |n| {
         let appends = joined(n, |element| format!("[\"append\",\"x\",{element}]"));
         let seen = format!("[\"r\",\"x\",{}]", list(0..n));
-        in_turn(
+        sequential(
             0,
             [transaction(appends.clone(), appends), transaction("[\"r\",\"x\",null]".to_owned(), seen)],
         )
@@ -110,7 +110,7 @@ const SHAPES: [Shape; 32] = [
     ("one transaction appends in the wrong order", "list-append", |n| {
         let appends = joined(n, |element| format!("[\"append\",\"x\",{element}]"));
         let seen = format!("[\"r\",\"x\",{}]", list((0..n).rev()));
-        in_turn(
+        sequential(
             0,
             [transaction(appends.clone(), appends), transaction("[\"r\",\"x\",null]".to_owned(), seen)],
         )
@@ -119,10 +119,10 @@ const SHAPES: [Shape; 32] = [
         let appends = joined(n, |key| format!("[\"append\",{key},1],[\"append\",{key},2]"));
         let reads = joined(n, |key| format!("[\"r\",{key},null]"));
         let seen = joined(n, |key| format!("[\"r\",{key},{}]", if key + 1 == n { "[]" } else { "[1,2]" }));
-        at_once([transaction(appends.clone(), appends), transaction(reads, seen)])
+        concurrent([transaction(appends.clone(), appends), transaction(reads, seen)])
     }),
     ("a circle of all transactions", "list-append", |n| {
-        at_once((0..n).map(|id| {
+        concurrent((0..n).map(|id| {
             let (own, other) = (format!("[\"append\",{id},1]"), (id + 1) % n);
             transaction(format!("{own},[\"r\",{other},null]"), format!("{own},[\"r\",{other},[1]]"))
         }))
@@ -130,21 +130,21 @@ const SHAPES: [Shape; 32] = [
     ("a list of aborted appends", "list-append", |n| {
         let aborted = (0..n).map(|id| ("txn", format!("[[\"append\",\"x\",{id}]]"), End::Fail));
         let seen = transaction("[\"r\",\"x\",null]".to_owned(), format!("[\"r\",\"x\",{}]", list(0..n)));
-        at_once(aborted.chain([seen]))
+        concurrent(aborted.chain([seen]))
     }),
     ("short reads of a long list without writers", "list-append", |n| {
         let seen =
             |list: String| transaction("[\"r\",\"x\",null]".to_owned(), format!("[\"r\",\"x\",{list}]"));
-        at_once((0..n).map(|_| seen("[]".to_owned())).chain([seen(list(0..n))]))
+        concurrent((0..n).map(|_| seen("[]".to_owned())).chain([seen(list(0..n))]))
     }),
     ("a list with a repeated element", "list-append", |n| {
         let append =
             |id: u64| transaction(format!("[\"append\",\"x\",{id}]"), format!("[\"append\",\"x\",{id}]"));
         let seen = format!("[\"r\",\"x\",{}]", list((0..n).chain([n - 1])));
-        at_once((0..n).map(append).chain([transaction("[\"r\",\"x\",null]".to_owned(), seen)]))
+        concurrent((0..n).map(append).chain([transaction("[\"r\",\"x\",null]".to_owned(), seen)]))
     }),
     ("blind writes of one register", "rw-register", |n| {
-        at_once((0..n).map(|id| {
+        concurrent((0..n).map(|id| {
             let step = |value: &str| format!("[\"{}\",\"x\",{value}]", if id % 2 == 0 { "w" } else { "r" });
             let value = (id / 2).to_string();
             transaction(step(if id % 2 == 0 { &value } else { "null" }), step(&value))
@@ -157,10 +157,10 @@ const SHAPES: [Shape; 32] = [
                 format!("[\"w\",\"x\",{value}],[\"r\",\"x\",{read}]")
             })
         };
-        in_turn(0, [transaction(steps(false), steps(true))])
+        sequential(0, [transaction(steps(false), steps(true))])
     }),
     ("a circle of register transactions", "rw-register", |n| {
-        at_once((0..n).map(|id| {
+        concurrent((0..n).map(|id| {
             let (own, other) = (format!("[\"w\",{id},1]"), (id + 1) % n);
             transaction(format!("{own},[\"r\",{other},null]"), format!("{own},[\"r\",{other},1]"))
         }))
@@ -173,24 +173,27 @@ const SHAPES: [Shape; 32] = [
     }),
     ("elements that collide", "set", |n| {
         let elements: Vec<i64> = colliding(n, 1).map(u64::cast_signed).collect();
-        in_turn(0, elements.iter().map(|element| done("add", element)).chain([read("read", list(&elements))]))
+        sequential(
+            0,
+            elements.iter().map(|element| done("add", element)).chain([read("read", list(&elements))]),
+        )
     }),
     ("ids that collide", "unique-ids", |n| {
-        in_turn(0, colliding(n, 1).map(|id| read("generate", id.cast_signed())))
+        sequential(0, colliding(n, 1).map(|id| read("generate", id.cast_signed())))
     }),
     ("an element that is added twice to a large set", "set", |n| {
         let adds = (0..n).chain([0]).map(|element| done("add", element));
-        in_turn(0, adds.chain([read("read", list(0..n)), read("read", list(1..n))]))
+        sequential(0, adds.chain([read("read", list(0..n)), read("read", list(1..n))]))
     }),
     ("a queue that is never empty", "queue", overlapping_elements),
     ("a stack in the order of a queue", "stack", |n| {
-        in_turn(
+        sequential(
             0,
             (0..n).map(|element| done("push", element)).chain((0..n).map(|element| read("pop", element))),
         )
     }),
     ("a deep stack", "stack", |n| {
-        in_turn(
+        sequential(
             0,
             (0..n)
                 .map(|element| done("push", element))
@@ -198,31 +201,33 @@ const SHAPES: [Shape; 32] = [
         )
     }),
     ("a queue of equal elements", "queue", |n| {
-        at_once((0..n).map(|id| if id % 2 == 0 { done("enqueue", id % 5) } else { read("dequeue", id % 5) }))
+        concurrent(
+            (0..n).map(|id| if id % 2 == 0 { done("enqueue", id % 5) } else { read("dequeue", id % 5) }),
+        )
     }),
     ("a counter with all amounts", "counter", |n| {
-        at_once((0..n).map(|amount| done("add", amount + 1)).chain([read("read", n * n / 3)]))
+        concurrent((0..n).map(|amount| done("add", amount + 1)).chain([read("read", n * n / 3)]))
     }),
     ("a chain of indeterminate compare-and-sets", "kv", |n| {
         let cas = (0..n).map(|value| ("cas", format!("[{value},{}]", value + 1), End::Never));
-        at_once([done("write", 0), done("write", 0), read("read", n)].into_iter().chain(cas))
+        concurrent([done("write", 0), done("write", 0), read("read", n)].into_iter().chain(cas))
     }),
     ("a circle of compare-and-sets", "kv", |n| {
-        at_once((0..n).map(|value| done("cas", format!("[{value},{}]", (value + 1) % n))))
+        concurrent((0..n).map(|value| done("cas", format!("[{value},{}]", (value + 1) % n))))
     }),
     ("all compare-and-sets between some values", "kv", |n| {
         let values = n.isqrt();
         let pairs = (0..values).flat_map(|from| (0..values).map(move |to| (from, to)));
-        at_once(pairs.filter(|pair| *pair != (0, 1)).map(|(from, to)| done("cas", list([from, to]))))
+        concurrent(pairs.filter(|pair| *pair != (0, 1)).map(|(from, to)| done("cas", list([from, to]))))
     }),
     ("failed compare-and-sets between writes", "kv", |n| {
-        at_once((0..n).map(|id| {
+        concurrent((0..n).map(|id| {
             let value = list([id % 7, id]);
             if id % 2 == 0 { done("write", id) } else { ("cas", value, End::Fail) }
         }))
     }),
     ("an appended element that is read twice", "kv", |n| {
-        in_turn(
+        sequential(
             0,
             (0..n).map(|element| done("append", element)).chain([read("read", list((0..n).chain([n - 1])))]),
         )
@@ -232,7 +237,7 @@ const SHAPES: [Shape; 32] = [
             (1..=n.isqrt()).map(|length| "a".repeat(usize::try_from(length).unwrap()) + "b").collect();
         let all = texts.concat();
         let appends = texts.iter().map(|text| done("append", format!("{text:?}")));
-        in_turn(0, appends.chain((0..texts.len()).map(|_| read("read", format!("{all:?}")))))
+        sequential(0, appends.chain((0..texts.len()).map(|_| read("read", format!("{all:?}")))))
     }),
     ("few values, many clients", "register", |n| {
         let kind = |id: u64| if id.is_multiple_of(3) { "w" } else { "r" };
@@ -245,27 +250,27 @@ const SHAPES: [Shape; 32] = [
         let transfer = done("transfer", "{\"from\":\"a\",\"to\":\"b\",\"amount\":1}");
         let transfers = (0..n).map(|_| (transfer.0, transfer.1.clone(), End::Never));
         let balances = |moved: u64| read("read", format!("{{\"a\":{},\"b\":{moved}}}", n - moved));
-        at_once(transfers) + &in_turn(n, [balances(0), balances(n / 2)])
+        concurrent(transfers) + &sequential(n, [balances(0), balances(n / 2)])
     }),
     ("groups of registers", "long-fork", |n| {
         let write = |id: u64| done("txn", format!("[[\"w\",{id},1]]"));
         let reads = joined(n, |id| format!("[\"r\",{id},null]"));
         let seen =
             |from: u64| joined(n, |id| format!("[\"r\",{id},{}]", if id == from { "null" } else { "1" }));
-        at_once(
+        concurrent(
             (0..n).map(write).chain([transaction(reads.clone(), seen(0)), transaction(reads, seen(n - 1))]),
         )
     }),
     ("a chain of registers", "multi-register", |n| {
-        at_once((0..n).map(|id| done("txn", format!("[[\"w\",{id},1],[\"w\",{},1]]", id + 1))))
+        concurrent((0..n).map(|id| done("txn", format!("[[\"w\",{id},1],[\"w\",{},1]]", id + 1))))
     }),
     ("a lock that all want", "mutex", |n| {
-        at_once((0..n).map(|id| done(if id % 2 == 0 { "acquire" } else { "release" }, "null")))
+        concurrent((0..n).map(|id| done(if id % 2 == 0 { "acquire" } else { "release" }, "null")))
     }),
     ("nested lists", "kv", |n| {
         let depth = usize::try_from(n.min(30)).unwrap();
         let nested = |inner: u64| "[".repeat(depth) + &inner.to_string() + &"]".repeat(depth);
-        in_turn(0, (0..n).map(|id| done("write", nested(id))).chain([read("read", nested(0))]))
+        sequential(0, (0..n).map(|id| done("write", nested(id))).chain([read("read", nested(0))]))
     }),
 ];
 

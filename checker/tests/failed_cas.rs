@@ -48,9 +48,9 @@ fn case(random: &mut Random, count: usize, lies: u64) -> Vec<KvOperation> {
                 states.push(after);
             }
         }
-        let moment = 3 * number as u64;
-        let invoked = moment.saturating_sub(random.below(stretch * 2));
-        let returned = (!ambiguous).then_some(moment + random.below(stretch * 2));
+        let effect_time = 3 * number as u64;
+        let invoked = effect_time.saturating_sub(random.below(stretch * 2));
+        let returned = (!ambiguous).then_some(effect_time + random.below(stretch * 2));
         let completion = if ambiguous { Completion::Info } else { Completion::Ok(ret) };
         operations.push(Operation { process: ProcessId(number as u64), op, invoked, returned, completion });
     }

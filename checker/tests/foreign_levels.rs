@@ -28,15 +28,15 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
         BiswasEneaReadAtomic, BiswasEneaReadCommitted, Causal, ReadCommitted, ReadUncommitted,
     };
     let corpus = std::env::var_os("SQUALL_HISTORIES").expect("SQUALL_HISTORIES names the corpus");
-    let folder = std::path::Path::new(&corpus).join("foreign");
-    let manifest = fs::read_to_string(folder.join("manifest.tsv")).unwrap();
+    let directory = std::path::Path::new(&corpus).join("foreign");
+    let manifest = fs::read_to_string(directory.join("manifest.tsv")).unwrap();
     let (registers, lists): (Model, Model) = ("rw-register".parse().unwrap(), "list-append".parse().unwrap());
     let mut wrong = Vec::new();
     let mut expect = |file: &str, model: Model, level: ConsistencyLevel, holds: bool| {
-        let mut bytes = fs::read(folder.join(file)).unwrap();
+        let mut bytes = fs::read(directory.join(file)).unwrap();
         if file.ends_with(".gz") {
-            let packed = mem::take(&mut bytes);
-            flate2::read::GzDecoder::new(packed.as_slice()).read_to_end(&mut bytes).unwrap();
+            let compressed = mem::take(&mut bytes);
+            flate2::read::GzDecoder::new(compressed.as_slice()).read_to_end(&mut bytes).unwrap();
         }
         let found = verdict(file.trim_end_matches(".gz"), &bytes, model, level);
         // This file contains no reads. Other checkers have no vacuous verdict and report it as valid.
@@ -61,7 +61,7 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
     }
     assert_eq!(rows, 18);
     // Their definitions of serializability and snapshot isolation preserve session order.
-    let rows = fs::read_to_string(folder.join("registers/manifest.tsv")).unwrap();
+    let rows = fs::read_to_string(directory.join("registers/manifest.tsv")).unwrap();
     for row in rows.lines().skip(1).map(|line| line.split('\t').collect::<Vec<_>>()) {
         let file = format!("registers/{}", row[0]);
         expect(

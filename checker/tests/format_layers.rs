@@ -6,7 +6,7 @@ use std::path::Path;
 /// The layers, lowest first. Each directory has its own list of layers.
 const LAYERS: [&[&str]; 11] = [
     &["encoding error functions kept_record keys limits outcomes raw"],
-    &["catalog key_value operation_table session_table source surroundings", "doubt"],
+    &["catalog key_value operation_table session_table source surroundings", "ambiguity"],
     &["compact/rows", "compact/table"],
     &["recording"],
     &["documents/entries", "documents/meaning", "documents/versions"],
@@ -28,7 +28,7 @@ const LAYERS: [&[&str]; 11] = [
         "fields/columns fields/texts fields/words",
         "fields/conventions fields/outcome fields/write_results remedies",
         "fields/outcome_log fields/profile fields/view",
-        "fields/empty_texts fields/line_order fields/open_invocations fields/rivals",
+        "fields/empty_texts fields/line_order fields/open_invocations fields/candidates",
         "fields/results fields/survey fields/unused",
         "fields/completion",
         "fields/drafts",

@@ -1,6 +1,6 @@
 //! Recording conventions that cause a false negative or false positive if a field or outcome is misinterpreted.
 
-use crate::format_readings::{attempt, objects, table, verdicts};
+use crate::format_interpretations::{attempt, objects, table, verdicts};
 
 /// Returns the first field mapping suggested by the error for a rejected history.
 fn first_map(text: &str) -> String {
@@ -127,7 +127,7 @@ fn the_first_remedy_lets_no_refused_delete_excuse_a_lost_write() {
 }
 
 #[test]
-fn a_remark_in_parentheses_is_no_list() {
+fn a_note_in_parentheses_is_no_list() {
     let (absent, put) = ("get,,(not found)", "put,ash,");
     assert_eq!(verdicts(&table("op,value,result", &[absent, put, "get,,ash"])), "valid");
     assert_eq!(verdicts(&table("op,value,result", &[put, absent])), "invalid");

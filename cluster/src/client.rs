@@ -63,7 +63,10 @@ pub struct ClientConfig {
 impl ClientConfig {
     /// Creates a client configuration with default timeouts, for a cluster in which any server can be contacted.
     pub fn new(id: NodeId, client: ClientId, servers: Vec<NodeId>, home: NodeId) -> Self {
-        assert!(id.is_client() && servers.contains(&home), "a client needs a client address and a home server from its server list");
+        assert!(
+            id.is_client() && servers.contains(&home),
+            "a client needs a client address and a home server from its server list"
+        );
         let resend = Micros::from_millis(60)..=Micros::from_millis(120);
         let give_up = Micros::from_millis(1_000);
         let routing = Routing::AnyServer;
@@ -76,8 +79,8 @@ const BACK_OFF: RangeInclusive<Micros> = Micros::from_millis(5)..=Micros::from_m
 
 /// Returns a unique id for session number `connection` (zero-based) of a client.
 pub fn client_identity(bugs: Bugs, client_slot: u32, connection: u32) -> ClientId {
-    let life = if bugs.has(Bug::SequenceReused) { 0 } else { connection };
-    ClientId((u64::from(client_slot) << 32) | u64::from(life))
+    let incarnation = if bugs.has(Bug::SequenceReused) { 0 } else { connection };
+    ClientId((u64::from(client_slot) << 32) | u64::from(incarnation))
 }
 
 /// The result of an operation, as the client reports it to its caller.

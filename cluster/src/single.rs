@@ -74,9 +74,9 @@ impl Node for Single {
         let known = disk
             .iter()
             .any(|stored| stored.intact && stored.record == Some(SingleRecord::Identity { node: config.id }));
-        let damaged = disk.iter().any(Stored::is_damaged);
+        let corrupt = disk.iter().any(Stored::is_corrupt);
         let trusted = (known || config.bugs.has(Bug::WipedReplicaVotes))
-            && (!damaged || config.bugs.has(Bug::ChecksumUnchecked));
+            && (!corrupt || config.bugs.has(Bug::ChecksumUnchecked));
         let mut single = Self { shard: Shard::default(), serves: trusted, deferred: Vec::new() };
         let context = &mut Context { config, now: Micros(0), effects };
         context.effects.event(Event::Booted {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn wiped_or_damaged_server_refuses() {
+    fn wiped_or_corrupt_server_rejects_requests() {
         let mut script = Script::new(Bugs::NONE);
         script.ask(&append(1, 1));
         script.disk[1].intact = false;

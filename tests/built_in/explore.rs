@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use squall::experiment::{ClusterPlan, Experiment, ExperimentConfig, PlanText};
 use squall::explore::{
-    Exploration, ExploreSettings, Origin, RecordedRun, RunMoment, SmallCluster, confirm, explore, hunt,
+    Exploration, ExploreSettings, Origin, RecordedRun, SmallCluster, StartPoint, confirm, explore, hunt,
 };
 use squall_cluster::bugs::{Bug, Mode};
-use squall_explore::{End, Goal, Limits, Story};
+use squall_explore::{End, Explanation, Goal, Limits};
 
 fn with_faults(faults: u8) -> ExploreSettings {
     ExploreSettings { limits: Limits { faults, ..Limits::default() }, ..ExploreSettings::default() }
@@ -30,9 +30,9 @@ fn run(origin: &Origin, settings: &ExploreSettings) -> Exploration {
 
 /// Asserts that both simulators reproduce a counterexample from its stored plan, and that the plan passes without the
 /// bug.
-fn assert_repeats(origin: &Origin, story: &Story) {
-    let confirmed =
-        confirm(origin, story).unwrap_or_else(|| panic!("{:?}: {story:#?}", origin.config().bugs));
+fn assert_repeats(origin: &Origin, explanation: &Explanation) {
+    let confirmed = confirm(origin, explanation)
+        .unwrap_or_else(|| panic!("{:?}: {explanation:#?}", origin.config().bugs));
     let mut plan: ClusterPlan =
         serde_json::from_str(&serde_json::to_string(&confirmed.plan).expect("plain data")).expect("a plan");
     assert_eq!(plan, confirmed.plan);
@@ -154,8 +154,8 @@ fn random_orders_reach_deposed_primaries_holes_late_proposers_and_snapshots() {
         (Bug::SequenceReused, Mode::Single),
     ] {
         let found = hunt(Some(bug), mode, Duration::MAX, 2_000_000).expect("the mode has the bug").found;
-        let (origin, story) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
-        assert_repeats(&origin, &story);
+        let (origin, explanation) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
+        assert_repeats(&origin, &explanation);
     }
 }
 
@@ -163,7 +163,7 @@ fn random_orders_reach_deposed_primaries_holes_late_proposers_and_snapshots() {
 fn clusters_without_bugs_survive_random_schedules() {
     for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup, Mode::Sharded] {
         let found = hunt(None, mode, Duration::MAX, 100_000).expect("possible").found;
-        assert_eq!(found.map(|(_, story)| story), None, "{mode:?}");
+        assert_eq!(found.map(|(_, explanation)| explanation), None, "{mode:?}");
     }
 }
 
@@ -180,7 +180,7 @@ fn plan(mode: Mode, workload: &str, faults: Option<&str>) -> ClusterPlan {
     requested.experiment().expect("possible").plan(1)
 }
 
-fn at(plan: &ClusterPlan, bug: Option<Bug>, moment: &RunMoment, operations: Option<&str>) -> Origin {
+fn at(plan: &ClusterPlan, bug: Option<Bug>, moment: &StartPoint, operations: Option<&str>) -> Origin {
     let mut plan = plan.clone();
     plan.config.bugs.extend(bug.map(|bug| bug.name().to_owned()));
     RecordedRun::new(plan, operations).and_then(|run| run.at(moment)).expect("a moment of the run")
@@ -191,7 +191,7 @@ fn a_search_begins_in_the_middle_of_all_faults() {
     for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup] {
         let plan = plan(mode, "append", None);
         for ms in [900, 1_700, 2_500] {
-            let origin = at(&plan, None, &RunMoment::Time(Duration::from_millis(ms)), None);
+            let origin = at(&plan, None, &StartPoint::Time(Duration::from_millis(ms)), None);
             let result = run(&origin, &with_walks(50));
             assert!(
                 result.found.is_none() && result.has_answered,
@@ -205,7 +205,7 @@ fn a_search_begins_in_the_middle_of_all_faults() {
 #[test]
 #[ignore = "slow: .ci/long explore"]
 fn moving_shards_and_transactions_are_correct_in_random_orders() {
-    let event = |event: &str| RunMoment::Event(Goal { event: event.into(), node: None });
+    let event = |event: &str| StartPoint::Event(Goal { event: event.into(), node: None });
     for (unreplicated, bug_of_transactions) in
         [(false, Bug::PreparedForgotten), (true, Bug::UnlockedOnTimeout)]
     {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use squall::replay::{read_files, read_recording};
 
-use crate::common::command::{done, folder, stderr, stdout};
+use crate::common::command::{directory, done, stderr, stdout};
 
 const FAILING: &str = "--nodes 3 --bug no-deduplication --clients 3 --duration 600ms --shrink 0s";
 
@@ -17,12 +17,12 @@ fn datagrams(run: &Path) -> u64 {
 
 #[test]
 fn the_main_job_runs_inside_turmoil() {
-    let folder = folder();
-    let output = done(folder.path(), "");
+    let directory = directory();
+    let output = done(directory.path(), "");
     let text = stderr(&output);
     assert!(output.status.success() && text.contains("simulator: turmoil, which carried"), "{text}");
-    assert!(datagrams(&folder.path().join("results/latest")) > 1_000);
-    let mut results = fs::read_dir(folder.path().join("results")).expect("results").flatten();
+    assert!(datagrams(&directory.path().join("results/latest")) > 1_000);
+    let mut results = fs::read_dir(directory.path().join("results")).expect("results").flatten();
     let soak = results.find(|entry| entry.path().join("soak.json").exists()).expect("a soak").path();
     assert!(
         fs::read_to_string(soak.join("soak.json"))
@@ -33,9 +33,9 @@ fn the_main_job_runs_inside_turmoil() {
 
 #[test]
 fn a_run_uses_turmoil_and_has_the_digest_of_the_event_loop() {
-    let folder = folder();
+    let directory = directory();
     let run = |flags: &str| {
-        let output = done(folder.path(), &format!("run --nodes 3 --duration 1s --seed 3 --json {flags}"));
+        let output = done(directory.path(), &format!("run --nodes 3 --duration 1s --seed 3 --json {flags}"));
         let line: serde_json::Value = serde_json::from_str(&stdout(&output)).expect("JSON");
         (stderr(&output).contains("simulator: turmoil"), line["digest"].clone())
     };
@@ -46,11 +46,11 @@ fn a_run_uses_turmoil_and_has_the_digest_of_the_event_loop() {
 #[test]
 fn each_failure_of_a_soak_in_the_event_loop_is_confirmed_in_turmoil() {
     for search in ["", "--guided"] {
-        let folder = folder();
+        let directory = directory();
         let output =
-            done(folder.path(), &format!("soak {FAILING} --seeds 0..16 --simulator event-loop {search}"));
+            done(directory.path(), &format!("soak {FAILING} --seeds 0..16 --simulator event-loop {search}"));
         assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-        let failures = fs::read_dir(folder.path().join("results/latest/failures")).expect("failures");
+        let failures = fs::read_dir(directory.path().join("results/latest/failures")).expect("failures");
         let counts: Vec<u64> = failures.map(|entry| datagrams(&entry.expect("an entry").path())).collect();
         assert!(!counts.is_empty() && !counts.contains(&0), "{search}: {counts:?}");
     }

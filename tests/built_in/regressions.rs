@@ -14,9 +14,9 @@ fn verdict(plan: &ClusterPlan) -> Verdict {
 
 #[test]
 fn saved_plans_fail_only_with_their_bug() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/regressions");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/regressions");
     let mut plans = 0;
-    for entry in fs::read_dir(&folder).expect("the directory of saved plans") {
+    for entry in fs::read_dir(&directory).expect("the directory of saved plans") {
         let path = entry.expect("an entry").path();
         let text = fs::read_to_string(&path).expect("valid UTF-8");
         let mut plan: ClusterPlan =

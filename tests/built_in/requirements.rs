@@ -32,8 +32,8 @@ fn longest_wait_ms(outcome: &Outcome, until_ms: u64) -> u64 {
 }
 
 /// Builds a plan from `count` generated lines.
-fn turns(count: usize, line: impl Fn(usize) -> String) -> String {
-    (0..count).map(|turn| line(turn) + "\n").collect()
+fn rounds(count: usize, line: impl Fn(usize) -> String) -> String {
+    (0..count).map(|round| line(round) + "\n").collect()
 }
 
 #[test]
@@ -82,9 +82,9 @@ fn the_majority_side_of_a_partition_makes_progress() {
 fn waits_stay_short_while_the_majority_keeps_changing() {
     let sides = ["n1, n2 | rest", "n4, n5 | rest", "n2, n3 | rest", "n1, n5 | rest", "n3, n4 | rest"];
     let split =
-        |turn: usize| format!("at {}ms: split {} for 700ms", 300 + turn * 800, sides[turn % sides.len()]);
+        |round: usize| format!("at {}ms: split {} for 700ms", 300 + round * 800, sides[round % sides.len()]);
     for loss in ["", "at 0ms: loss 5% on all links for 5s"] {
-        let outcome = run("paxos", "append", &(turns(6, split) + loss), |_| ());
+        let outcome = run("paxos", "append", &(rounds(6, split) + loss), |_| ());
         assert!(longest_wait_ms(&outcome, 5_500) < 1_000, "{} ms", longest_wait_ms(&outcome, 5_500));
     }
 }
@@ -93,17 +93,17 @@ fn waits_stay_short_while_the_majority_keeps_changing() {
 /// effect.
 #[test]
 fn an_isolated_leader_of_the_controller_cannot_change_the_configuration() {
-    let isolate = |turn: usize| format!("at {}ms: isolate controller for 500ms", 400 + turn * 900);
-    let outcome = run("sharded", "config", &turns(5, isolate), |_| ());
+    let isolate = |round: usize| format!("at {}ms: isolate controller for 500ms", 400 + round * 900);
+    let outcome = run("sharded", "config", &rounds(5, isolate), |_| ());
     assert!(outcome.faults.iter().all(|fault| fault.effective > 0), "{:?}", outcome.faults);
     assert!(outcome.operations.ok > 100, "{:?}", outcome.operations);
 }
 
 #[test]
 fn waits_stay_short_while_minorities_of_every_group_are_cut_off() {
-    let isolate = |turn: usize| format!("at {}ms: isolate n{} for 500ms", 200 + turn * 600, 1 + turn % 7);
+    let isolate = |round: usize| format!("at {}ms: isolate n{} for 500ms", 200 + round * 600, 1 + round % 7);
     for workload in ["append", "multi"] {
-        let outcome = run("sharded", workload, &turns(8, isolate), |_| ());
+        let outcome = run("sharded", workload, &rounds(8, isolate), |_| ());
         assert!(longest_wait_ms(&outcome, 5_500) < 1_000, "{} ms", longest_wait_ms(&outcome, 5_500));
     }
 }
@@ -148,14 +148,14 @@ fn a_group_that_has_left_is_not_needed() {
 fn every_participant_of_a_transaction_may_crash_at_every_step() {
     for event in ["begun", "prepared", "decided", "finished", "forgotten"] {
         for moment in ["", " before sync", " before send"] {
-            let crash = |turn: usize| {
+            let crash = |round: usize| {
                 format!(
                     "on transaction-{event}{moment} nth {} from {}ms: crash it losing unsynced for 200ms",
-                    1 + turn % 3,
-                    300 + turn * 900
+                    1 + round % 3,
+                    300 + round * 900
                 )
             };
-            let outcome = run("sharded", "multi", &turns(5, crash), |_| ());
+            let outcome = run("sharded", "multi", &rounds(5, crash), |_| ());
             let fired = outcome.faults.iter().filter(|fault| fault.withheld.is_none()).count();
             assert!(fired >= 3, "{event}{moment}: {:?}", outcome.faults);
         }
@@ -166,9 +166,9 @@ fn every_participant_of_a_transaction_may_crash_at_every_step() {
 fn both_groups_of_a_shard_transfer_may_crash_at_every_step() {
     for event in ["configured", "shard-frozen", "transfer-sent", "shard-installed", "shard-dropped"] {
         for moment in ["", " before sync", " before send"] {
-            let faults = turns(4, |turn| {
-                let at_ms = 400 + turn * 1_100;
-                let change = if turn % 2 == 0 { "leave" } else { "join" };
+            let faults = rounds(4, |round| {
+                let at_ms = 400 + round * 1_100;
+                let change = if round % 2 == 0 { "leave" } else { "join" };
                 format!(
                     "at {at_ms}ms: reconfigure {change} g2 for 50ms\n\
                      on {event}{moment} from {at_ms}ms: crash it losing unsynced for 200ms"

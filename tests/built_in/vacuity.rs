@@ -9,7 +9,7 @@ fn faults_that_change_nothing_make_a_run_vacuous() {
     // Servers without leases never read their clocks.
     let outcome = trial(squall::paxos(3), append(2)).nemesis("clock-jump").seed(1).duration_ms(1_500).run();
     assert_eq!(outcome.verdict, Verdict::Vacuous);
-    assert!(outcome.remarks.iter().any(|remark| remark.contains("faults that changed something: 0")));
+    assert!(outcome.remarks.iter().any(|note| note.contains("faults that changed something: 0")));
 }
 
 #[test]
@@ -18,7 +18,7 @@ fn operations_that_never_overlap_make_a_run_vacuous() {
     let outcome =
         trial(squall::paxos(3), append(500)).nemesis("none").clients(2).seed(1).duration_ms(1_500).run();
     assert_eq!(outcome.verdict, Verdict::Vacuous, "{:?}\n{}", outcome.operations, outcome.history_text());
-    assert!(outcome.remarks.iter().any(|remark| remark.contains("overlapped")), "{:?}", outcome.remarks);
+    assert!(outcome.remarks.iter().any(|note| note.contains("overlapped")), "{:?}", outcome.remarks);
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn operations_on_several_registers_that_never_overlap_make_a_run_vacuous() {
     let outcome =
         trial(squall::paxos(3), multi(500)).nemesis("none").clients(2).seed(1).duration_ms(1_500).run();
     assert_eq!(outcome.verdict, Verdict::Vacuous, "{:?}\n{}", outcome.operations, outcome.history_text());
-    assert!(outcome.remarks.iter().any(|remark| remark.contains("overlapped")), "{:?}", outcome.remarks);
+    assert!(outcome.remarks.iter().any(|note| note.contains("overlapped")), "{:?}", outcome.remarks);
 }
 
 #[test]

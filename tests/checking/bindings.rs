@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use serde_json::{Value as Json, json};
 
-use crate::common::command::{folder, squall};
+use crate::common::command::{directory, squall};
 
 /// Sends a request, responds to each model query with `reply`, and returns the final message.
 pub(crate) fn exchange(
@@ -15,7 +15,7 @@ pub(crate) fn exchange(
     operations: &[Json],
     reply: &mut dyn FnMut(&Json) -> Option<Json>,
 ) -> Json {
-    let directory = folder();
+    let directory = directory();
     let mut command = squall(directory.path(), "binding");
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
     let (mut input, output) = (child.stdin.take().expect("a pipe"), child.stdout.take().expect("a pipe"));

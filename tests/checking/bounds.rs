@@ -21,7 +21,7 @@ fn gzip(text: &str) -> Vec<u8> {
 }
 
 /// Returns a gzip file that decompresses to `first`, many copies of `middle`, and `last`.
-fn packed(first: &str, middle: &str, mebibytes: usize, last: &str) -> Vec<u8> {
+fn compressed(first: &str, middle: &str, mebibytes: usize, last: &str) -> Vec<u8> {
     let middle = gzip(&middle.repeat((1 << 20) / middle.len()));
     [gzip(first), middle.repeat(mebibytes), gzip(last)].concat()
 }
@@ -40,31 +40,31 @@ fn colliding(number: u64) -> u64 {
 }
 
 /// Returns small files that decompress to gigabytes, or to a very deep or wide value.
-fn packed_bombs() -> Vec<(&'static str, Vec<u8>)> {
+fn compression_bombs() -> Vec<(&'static str, Vec<u8>)> {
     let json = r#"{"process":0,"type":"invoke","f":"write","key":"x","value":"#;
     let edn = "{:process 0, :type :invoke, :f :read, :value ";
     let json_event = format!("{json}1}}\n{}1}}\n", json.replace("invoke", "ok"));
     let edn_event = format!("{edn}1}}\n{}1}}\n", edn.replace("invoke", "ok"));
     vec![
-        ("zeros.jsonl.gz", packed("", "\0", 4_000, "")),
-        ("spaces.edn.gz", packed("", " ", 1_000, "")),
-        ("empty-lines.tsv.gz", packed("", "\n", 1_000, "")),
-        ("comments.edn.gz", packed("", ";\n", 150, "")),
-        ("comments.tsv.gz", packed("", "# nothing\n", 150, "")),
-        ("events.jsonl.gz", packed("", &json_event, 400, "")),
-        ("events.edn.gz", packed("", &edn_event, 100, "")),
-        ("events.json.gz", packed("[", &json_event.replace("}\n", "},"), 100, "{}]")),
-        ("rows.tsv.gz", packed("", "0\t0\t10\tw\tx\t1\n", 150, "")),
-        ("log.txt.gz", packed("", "INFO jepsen.util - 0\t:invoke\t:read\tnil\n", 150, "")),
-        ("brackets.json.gz", packed("", "[", 150, "")),
-        ("brackets.edn.gz", packed("", "(", 150, "")),
-        ("discards.edn.gz", packed(edn, "#_", 60, "1}")),
-        ("tags.edn.gz", packed(edn, "#a ", 60, "1}")),
-        ("vector.edn.gz", packed(&format!("{edn}["), "1 ", 60, "]}")),
-        ("vector.jsonl.gz", packed(&format!("{json}["), "1,", 60, "1]}")),
-        ("map.jsonl.gz", packed(&format!("{json}{{"), "\"a\":1,", 60, "\"a\":1}}")),
-        ("string.jsonl.gz", packed(&format!("{json}\""), "\\n", 60, "\"}")),
-        ("key.tsv.gz", packed("0\t0\t10\tw\t", "k", 150, "\t1\n")),
+        ("zeros.jsonl.gz", compressed("", "\0", 4_000, "")),
+        ("spaces.edn.gz", compressed("", " ", 1_000, "")),
+        ("empty-lines.tsv.gz", compressed("", "\n", 1_000, "")),
+        ("comments.edn.gz", compressed("", ";\n", 150, "")),
+        ("comments.tsv.gz", compressed("", "# nothing\n", 150, "")),
+        ("events.jsonl.gz", compressed("", &json_event, 400, "")),
+        ("events.edn.gz", compressed("", &edn_event, 100, "")),
+        ("events.json.gz", compressed("[", &json_event.replace("}\n", "},"), 100, "{}]")),
+        ("rows.tsv.gz", compressed("", "0\t0\t10\tw\tx\t1\n", 150, "")),
+        ("log.txt.gz", compressed("", "INFO jepsen.util - 0\t:invoke\t:read\tnil\n", 150, "")),
+        ("brackets.json.gz", compressed("", "[", 150, "")),
+        ("brackets.edn.gz", compressed("", "(", 150, "")),
+        ("discards.edn.gz", compressed(edn, "#_", 60, "1}")),
+        ("tags.edn.gz", compressed(edn, "#a ", 60, "1}")),
+        ("vector.edn.gz", compressed(&format!("{edn}["), "1 ", 60, "]}")),
+        ("vector.jsonl.gz", compressed(&format!("{json}["), "1,", 60, "1]}")),
+        ("map.jsonl.gz", compressed(&format!("{json}{{"), "\"a\":1,", 60, "\"a\":1}}")),
+        ("string.jsonl.gz", compressed(&format!("{json}\""), "\\n", 60, "\"}")),
+        ("key.tsv.gz", compressed("0\t0\t10\tw\t", "k", 150, "\t1\n")),
     ]
 }
 
@@ -127,14 +127,14 @@ struct Ended {
 }
 
 /// Runs `squall check` under hard memory and CPU time limits. Its stdin stays open and empty.
-fn check(folder: &Path, name: &str, arguments: &str) -> Ended {
-    let output = folder.join(format!("{}.output", name.replace(['/', ' '], "-")));
+fn check(directory: &Path, name: &str, arguments: &str) -> Ended {
+    let output = directory.join(format!("{}.output", name.replace(['/', ' '], "-")));
     let file = || File::options().create(true).append(true).open(&output).expect("a file");
     let limited = format!("ulimit -t {CPU_S_MAX}; ulimit -d {}; exec \"$0\" \"$@\"", MEMORY_GRANTED_MB << 10);
     let mut child = Command::new("sh")
         .args(["-c", &limited, env!("CARGO_BIN_EXE_squall"), "check"])
         .args(arguments.split(' '))
-        .current_dir(folder)
+        .current_dir(directory)
         .stdin(Stdio::piped())
         .stdout(file())
         .stderr(file())
@@ -160,10 +160,10 @@ fn check(folder: &Path, name: &str, arguments: &str) -> Ended {
 #[test]
 #[cfg(target_os = "linux")]
 fn no_history_exceeds_the_limits() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let path = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path();
     let mut arguments = vec!["-".to_owned(), "/dev/zero".to_owned(), "/dev/urandom".to_owned()];
-    for (name, bytes) in packed_bombs().into_iter().chain(hard_bombs()) {
+    for (name, bytes) in compression_bombs().into_iter().chain(hard_bombs()) {
         fs::write(path.join(name), bytes).expect("written");
         arguments.push(name.to_owned());
     }
@@ -208,8 +208,8 @@ fn no_history_exceeds_the_limits() {
 #[test]
 #[cfg(unix)]
 fn the_histories_after_a_limit_are_checked() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let path = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path();
     fs::write(path.join("a.tsv"), "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t1\n").expect("written");
     fs::write(path.join("c.tsv"), "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t2\n").expect("written");
     assert!(Command::new("mkfifo").arg(path.join("b.tsv")).status().expect("it runs").success());

@@ -2,49 +2,49 @@
 
 use std::path::Path;
 
-use crate::common::command::{done, folder, stderr};
+use crate::common::command::{directory, done, stderr};
 
 const VALID: &str = "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t1\n";
 const INVALID: &str = "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t2\n";
 /// Two concurrent writes to one register, followed by sequential reads that return both values.
 const TWO_READS: &str = "0\t0\t10\tp\tx\ta\n1\t0\t10\tp\tx\tb\n2\t40\t50\tg\tx\tb\n2\t60\t70\tg\tx\ta\n";
 
-fn put(folder: &Path, name: &str, text: &str) {
-    std::fs::write(folder.join(name), text).expect("written");
+fn put(directory: &Path, name: &str, text: &str) {
+    std::fs::write(directory.join(name), text).expect("written");
 }
 
 /// Returns the exit code and stderr of a command.
-fn result(folder: &Path, arguments: &str) -> String {
-    let output = done(folder, arguments);
+fn result(directory: &Path, arguments: &str) -> String {
+    let output = done(directory, arguments);
     format!("{}exit {}", stderr(&output), output.status.code().expect("a code"))
 }
 
 #[test]
 fn a_violation_without_a_cycle_of_transactions_has_a_proof() {
-    let folder = folder();
-    put(folder.path(), "h.tsv", TWO_READS);
-    let text = result(folder.path(), "check h.tsv --model rw-register --verify");
+    let directory = directory();
+    put(directory.path(), "h.tsv", TWO_READS);
+    let text = result(directory.path(), "check h.tsv --model rw-register --verify");
     assert!(text.contains("  verified:  1 proof about 4 operations\nexit 1"), "{text}");
 }
 
 #[test]
 fn a_certificate_is_verified_or_refused() {
-    let folder = folder();
-    let folder = folder.path();
+    let directory = directory();
+    let directory = directory.path();
     for (history, flags, verdict) in
         [(VALID, "", "valid"), (INVALID, "", "invalid"), (TWO_READS, "--model rw-register", "invalid")]
     {
-        put(folder, "h.tsv", history);
-        done(folder, &format!("check h.tsv --certificate c.json {flags}"));
-        let text = result(folder, "verify h.tsv c.json");
+        put(directory, "h.tsv", history);
+        done(directory, &format!("check h.tsv --certificate c.json {flags}"));
+        let text = result(directory, "verify h.tsv c.json");
         assert!(
             text.starts_with(&format!("proven: h.tsv is {verdict} ")) && text.ends_with("exit 0"),
             "{text}"
         );
     }
-    put(folder, "h.tsv", VALID);
-    done(folder, "check h.tsv --certificate c.json");
-    let honest = std::fs::read_to_string(folder.join("c.json")).expect("written");
+    put(directory, "h.tsv", VALID);
+    done(directory, "check h.tsv --certificate c.json");
+    let honest = std::fs::read_to_string(directory.join("c.json")).expect("written");
     let changes = [
         ("[0,1]", "[1,0]", "#1 is not allowed in the state nil", 1),
         ("[0,1]", "[0]", "linearization lacks #1, although it completed", 1),
@@ -64,44 +64,44 @@ fn a_certificate_is_verified_or_refused() {
         (&*honest, "{}", "c.json is not a certificate; give the file", 2),
     ];
     for (from, to, reason, code) in changes {
-        put(folder, "c.json", &honest.replace(from, to));
-        let text = result(folder, "verify h.tsv c.json");
+        put(directory, "c.json", &honest.replace(from, to));
+        let text = result(directory, "verify h.tsv c.json");
         assert!(text.contains(reason) && text.ends_with(&format!("exit {code}")), "{text}");
     }
 }
 
 /// Writes a history and the proof of its violation without reductions, so that the proof consists of all operations.
-fn put_with_unreduced_proof(folder: &Path, history: &str) {
-    put(folder, "h.tsv", history);
-    done(folder, "check h.tsv --certificate c.json");
-    let honest = std::fs::read_to_string(folder.join("c.json")).expect("written");
+fn put_with_unreduced_proof(directory: &Path, history: &str) {
+    put(directory, "h.tsv", history);
+    done(directory, "check h.tsv --certificate c.json");
+    let honest = std::fs::read_to_string(directory.join("c.json")).expect("written");
     let (before, _) = honest.split_once(r#"{"reductions":["#).expect("a proof");
-    put(folder, "c.json", &format!("{before}{{\"reductions\":[]}}}}]}}"));
+    put(directory, "c.json", &format!("{before}{{\"reductions\":[]}}}}]}}"));
 }
 
 #[test]
 fn a_proof_that_is_too_large_names_the_bound() {
-    let folder = folder();
+    let directory = directory();
     let writes = (0..30).map(|process| format!("{process}\t0\t10\tw\tx\t{process}\n"));
-    put_with_unreduced_proof(folder.path(), &(writes.collect::<String>() + "30\t20\t30\tr\tx\t31\n"));
-    let text = result(folder.path(), "verify h.tsv c.json");
+    put_with_unreduced_proof(directory.path(), &(writes.collect::<String>() + "30\t20\t30\tr\tx\t31\n"));
+    let text = result(directory.path(), "verify h.tsv c.json");
     assert!(
         text.contains("31 operations takes more than 1000000 steps") && text.ends_with("exit 3"),
         "{text}"
     );
-    let text = result(folder.path(), "verify h.tsv c.json --timeout 0s");
+    let text = result(directory.path(), "verify h.tsv c.json --timeout 0s");
     assert!(text.contains("a limit of time or memory was reached") && text.ends_with("exit 3"), "{text}");
 }
 
 #[test]
-fn a_proof_with_long_texts_names_the_bound_of_memory() {
-    let folder = folder();
+fn a_proof_with_long_strings_reports_the_memory_limit() {
+    let directory = directory();
     let append = |process: u32| format!("{process}\t0\t10\ta\tx\t{}\n", format!("{process},").repeat(10_000));
     put_with_unreduced_proof(
-        folder.path(),
+        directory.path(),
         &((0..12).map(append).collect::<String>() + "30\t20\t30\tg\tx\t31\n"),
     );
-    let text = result(folder.path(), "verify h.tsv c.json");
+    let text = result(directory.path(), "verify h.tsv c.json");
     assert!(
         text.contains("13 operations take more than 268435456 bytes") && text.ends_with("exit 3"),
         "{text}"
@@ -110,20 +110,20 @@ fn a_proof_with_long_texts_names_the_bound_of_memory() {
 
 #[test]
 fn transactions_that_only_read_registers_are_judged() {
-    let folder = folder();
+    let directory = directory();
     let event = |kind: &str, value: &str| {
         format!(
             "{{\"process\":0,\"type\":\"{kind}\",\"f\":\"txn\",\"value\":[[\"r\",\"x\",{value}],[\"r\",\"y\",{value}]]}}\n"
         )
     };
-    put(folder.path(), "h.jsonl", &(event("invoke", "null") + &event("ok", "1")));
-    let text = result(folder.path(), "check h.jsonl");
+    put(directory.path(), "h.jsonl", &(event("invoke", "null") + &event("ok", "1")));
+    let text = result(directory.path(), "check h.jsonl");
     assert!(text.contains("model rw-register, guessed") && text.ends_with("exit 1"), "{text}");
 }
 
 #[test]
 fn write_skew_is_proven_at_snapshot_isolation_and_unknown_at_a_bracketed_level() {
-    let folder = folder();
+    let directory = directory();
     let event = |process: u8, kind: &str| {
         let (read, written) = if process == 0 { ("x", "y") } else { ("y", "x") };
         format!(
@@ -131,14 +131,14 @@ fn write_skew_is_proven_at_snapshot_isolation_and_unknown_at_a_bracketed_level()
         )
     };
     let history = [event(0, "invoke"), event(1, "invoke"), event(0, "ok"), event(1, "ok")].concat();
-    put(folder.path(), "h.jsonl", &history);
-    let text = result(folder.path(), "check h.jsonl --level update-serializable");
+    put(directory.path(), "h.jsonl", &history);
+    let text = result(directory.path(), "check h.jsonl --level update-serializable");
     assert!(text.ends_with("check read-committed or serializable\nexit 3"), "{text}");
     for level in ["snapshot-isolation", "strong-session-snapshot-isolation"] {
         let text =
-            result(folder.path(), &format!("check h.jsonl --level {level} --certificate {level}.json"));
+            result(directory.path(), &format!("check h.jsonl --level {level} --certificate {level}.json"));
         assert!(text.ends_with("exit 0"), "{text}");
-        let text = result(folder.path(), &format!("verify h.jsonl {level}.json"));
+        let text = result(directory.path(), &format!("verify h.jsonl {level}.json"));
         assert!(text.ends_with("exit 0"), "{text}");
     }
 }

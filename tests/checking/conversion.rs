@@ -6,10 +6,10 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use squall::checker::format::{Limits, read};
 
-use crate::common::command::{done, folder, stderr};
+use crate::common::command::{directory, done, stderr};
 
 /// Strings that a file format, terminal or naive parser might misinterpret.
-const TEXTS: [&str; 22] = [
+const TRICKY_STRINGS: [&str; 22] = [
     "",
     "\u{7f}",
     "\u{1b}[31m",
@@ -36,7 +36,7 @@ const TEXTS: [&str; 22] = [
 
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![
-        4 => prop::sample::select(&TEXTS[..]).prop_map(str::to_owned),
+        4 => prop::sample::select(&TRICKY_STRINGS[..]).prop_map(str::to_owned),
         1 => any::<String>(),
     ]
 }
@@ -66,32 +66,32 @@ fn history(steps: &[(bool, String, Value, bool)]) -> String {
 }
 
 /// Returns the exit code of `squall check`, and the operations without timestamps.
-fn judged(folder: &Path, name: &str) -> (Option<i32>, Vec<String>) {
-    let bytes = std::fs::read(folder.join(name)).expect("a history");
+fn judged(directory: &Path, name: &str) -> (Option<i32>, Vec<String>) {
+    let bytes = std::fs::read(directory.join(name)).expect("a history");
     let recorded = read(name, &bytes, None, Limits::default()).unwrap_or_else(|error| panic!("{error}"));
     let history = recorded.key_value().unwrap_or_else(|error| panic!("{error}"));
     let words =
         history.operations().iter().map(|it| format!("{} {:?} {:?}", it.process, it.op, it.completion));
-    (done(folder, &format!("check {name} --model kv")).status.code(), words.collect())
+    (done(directory, &format!("check {name} --model kv")).status.code(), words.collect())
 }
 
 /// Converts a history to every format, to stdout and to a file. Returns the names of the files.
-fn assert_kept(folder: &Path, name: &str) -> Vec<String> {
-    let expected = judged(folder, name);
+fn assert_kept(directory: &Path, name: &str) -> Vec<String> {
+    let expected = judged(directory, name);
     let mut written = Vec::new();
     for format in ["jsonl", "edn", "tsv"] {
-        let to_stdout = done(folder, &format!("check {name} --convert {format}"));
-        let to_file = done(folder, &format!("check {name} --convert {format} -o file"));
+        let to_stdout = done(directory, &format!("check {name} --convert {format}"));
+        let to_file = done(directory, &format!("check {name} --convert {format} -o file"));
         assert_eq!(to_stdout.status.code(), to_file.status.code());
         if to_stdout.status.code() == Some(2) {
             assert!(stderr(&to_stdout).contains("tsv cannot hold this operation"), "{}", stderr(&to_stdout));
             continue;
         }
-        let file = std::fs::read(folder.join("file")).expect("written");
+        let file = std::fs::read(directory.join("file")).expect("written");
         assert_eq!(String::from_utf8_lossy(&to_stdout.stdout), String::from_utf8_lossy(&file));
         let converted = format!("{name}.{format}");
-        std::fs::write(folder.join(&converted), to_stdout.stdout).expect("written");
-        assert_eq!(judged(folder, &converted), expected, "{name} as {format}");
+        std::fs::write(directory.join(&converted), to_stdout.stdout).expect("written");
+        assert_eq!(judged(directory, &converted), expected, "{name} as {format}");
         written.push(converted);
     }
     written
@@ -104,31 +104,31 @@ proptest! {
     fn a_converted_history_has_the_same_verdict_and_operations(
         steps in prop::collection::vec((any::<bool>(), text(), value(), prop::bool::weighted(0.1)), 1..12),
     ) {
-        let folder = folder();
-        std::fs::write(folder.path().join("h"), history(&steps)).expect("written");
-        for converted in assert_kept(folder.path(), "h") {
-            assert_kept(folder.path(), &converted);
+        let directory = directory();
+        std::fs::write(directory.path().join("h"), history(&steps)).expect("written");
+        for converted in assert_kept(directory.path(), "h") {
+            assert_kept(directory.path(), &converted);
         }
     }
 }
 
 #[test]
 fn keys_that_differ_only_in_a_control_character_stay_apart() {
-    let folder = folder();
+    let directory = directory();
     let steps = [(true, "", 1), (true, "\u{7f}", 2), (false, "", 0), (false, "\u{7f}", 0)];
     let steps = steps.map(|(writes, key, value)| (writes, key.to_owned(), Value::from(value), false));
-    std::fs::write(folder.path().join("h"), history(&steps)).expect("written");
-    assert_eq!(judged(folder.path(), "h").0, Some(0));
-    assert_kept(folder.path(), "h");
+    std::fs::write(directory.path().join("h"), history(&steps)).expect("written");
+    assert_eq!(judged(directory.path(), "h").0, Some(0));
+    assert_kept(directory.path(), "h");
 }
 
 #[test]
 fn a_text_that_is_not_unicode_is_an_error() {
-    let folder = folder();
+    let directory = directory();
     let event = r#"{"process":0,"type":"invoke","f":"write","key":"\ud800","value":1}"#;
-    std::fs::write(folder.path().join("h.jsonl"), event).expect("written");
+    std::fs::write(directory.path().join("h.jsonl"), event).expect("written");
     for arguments in ["check h.jsonl", "check h.jsonl --convert edn"] {
-        let output = done(folder.path(), arguments);
+        let output = done(directory.path(), arguments);
         assert_eq!(output.status.code(), Some(2));
         assert!(stderr(&output).contains("h.jsonl:1:"), "{}", stderr(&output));
     }
@@ -136,9 +136,9 @@ fn a_text_that_is_not_unicode_is_an_error() {
 
 #[test]
 fn names_of_files_reach_the_terminal_escaped() {
-    let folder = folder();
+    let directory = directory();
     let name = "\u{1b}]0;title\u{7}";
-    let mut command = crate::common::command::squall(folder.path(), "check");
+    let mut command = crate::common::command::squall(directory.path(), "check");
     let output =
         command.arg(name).env("CLICOLOR_FORCE", "1").env_remove("NO_COLOR").output().expect("it runs");
     let text = stderr(&output);

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::common::command::{folder, squall, stderr};
+use crate::common::command::{directory, squall, stderr};
 use crate::common::needs::{can_simulate_programs, has_program};
 
 const MODELS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/models");
@@ -26,7 +26,7 @@ fn judged(directory: &Path, arguments: &str, model: &str) -> (i32, String) {
 
 /// Checks a history with a model program.
 fn check(history: &str, flags: &str, model: &str) -> (i32, String) {
-    let directory = folder();
+    let directory = directory();
     fs::write(directory.path().join("history"), history).expect("a file");
     judged(directory.path(), &format!("check history {flags}"), model)
 }
@@ -94,7 +94,7 @@ fn a_program_that_hangs_gets_an_error() {
 #[test]
 #[ignore = "slow: .ci/long models"]
 fn a_model_of_porcupine_judges_through_the_adapter() {
-    let directory = folder();
+    let directory = directory();
     let program = directory.path().join("kv-model");
     // Nothing is downloaded: the adapter needs only Porcupine's types. `SQUALL_PORCUPINE` names a checkout to use instead.
     let porcupine =
@@ -121,7 +121,7 @@ fn a_model_program_judges_runs_of_servers() {
     if !has_program("python3") || !can_simulate_programs() {
         return;
     }
-    let (directory, program) = (folder(), std::env::current_exe().expect("a test program"));
+    let (directory, program) = (directory(), std::env::current_exe().expect("a test program"));
     let examples = program.ancestors().nth(2).expect("a directory of the build").join("examples");
     let cluster = fs::read_to_string(format!("{MODELS}/../servers/register.toml")).expect("the example");
     let cluster = cluster.replace("../../target/debug/examples", &examples.to_string_lossy());
@@ -149,7 +149,7 @@ fn a_model_program_judges_runs_of_servers() {
 
 #[test]
 fn the_files_of_a_report_of_etcd_are_one_history() {
-    let directory = folder();
+    let directory = directory();
     let put = r#"{"Input":{"Type":"txn","LeaseGrant":null,"Txn":{"OperationsOnSuccess":[{"Type":"put-operation",
         "Put":{"Key":"k","Value":{"Value":"a"}}}]}},"Call":1,"Output":{"Txn":{"Results":[{}]},"Revision":2},"Return":2}"#;
     let get = r#"{"Input":{"Type":"range","LeaseGrant":null,"Txn":null,"Range":{"Start":"k"}},"Call":3,

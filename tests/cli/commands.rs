@@ -12,16 +12,16 @@ const FAILING: [&str; 8] =
 /// Flags for a small run that is not vacuous.
 const TINY: [&str; 6] = ["--nodes", "3", "--duration", "500ms", "--clients", "4"];
 
-fn squall(folder: &TempDir, arguments: &[&str]) -> Output {
+fn squall(directory: &TempDir, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
     for name in ["SQUALL_SEED", "SQUALL_SEEDS", "SQUALL_JOBS", "SQUALL_RESULTS"] {
         command.env_remove(name);
     }
-    command.env("COLUMNS", "100").env("RUST_BACKTRACE", "0").current_dir(folder.path()).args(arguments);
+    command.env("COLUMNS", "100").env("RUST_BACKTRACE", "0").current_dir(directory.path()).args(arguments);
     command.output().expect("it runs")
 }
 
-fn folder() -> TempDir {
+fn directory() -> TempDir {
     tempfile::tempdir().expect("a directory")
 }
 
@@ -45,10 +45,10 @@ fn json(output: &Output) -> Value {
 }
 
 /// Runs squall with these arguments, and returns the output and the directory of the run.
-fn stored(folder: &TempDir, more: &[&str]) -> (Output, PathBuf) {
-    let output = squall(folder, &[&["run", "--json"], &TINY[..], more].concat());
+fn stored(directory: &TempDir, more: &[&str]) -> (Output, PathBuf) {
+    let output = squall(directory, &[&["run", "--json"], &TINY[..], more].concat());
     let results = json(&output)["results"].as_str().expect("stored").to_owned();
-    (output, folder.path().join(results))
+    (output, directory.path().join(results))
 }
 
 /// Edits a stored record.
@@ -60,8 +60,8 @@ fn change(record: &Path, change: impl FnOnce(&mut Value)) {
 
 #[test]
 fn a_run_without_faults_is_valid_and_stored() {
-    let folder = folder();
-    let (output, results) = stored(&folder, &["--nemesis", "none", "--seed", "0x9"]);
+    let directory = directory();
+    let (output, results) = stored(&directory, &["--nemesis", "none", "--seed", "0x9"]);
     assert_eq!(code(&output), 0, "{}", stderr(&output));
     let line = json(&output);
     let keys: Vec<&str> = line.as_object().expect("an object").keys().map(String::as_str).collect();
@@ -87,14 +87,14 @@ fn a_run_without_faults_is_valid_and_stored() {
     for file in ["run.json", "plan.json", "history.jsonl", "history.txt", "report.html"] {
         assert!(results.join(file).is_file(), "{file}");
     }
-    assert!(folder.path().join("results/latest/run.json").is_file());
+    assert!(directory.path().join("results/latest/run.json").is_file());
     assert_eq!(line["replay"], format!("squall replay {}", line["results"].as_str().expect("stored")));
 }
 
 #[test]
 fn an_invalid_run_prints_its_files_and_the_next_commands() {
-    let folder = folder();
-    let output = squall(&folder, &[&["run", "--seed", "4"], &FAILING[..]].concat());
+    let directory = directory();
+    let output = squall(&directory, &[&["run", "--seed", "4"], &FAILING[..]].concat());
     assert_eq!(code(&output), 1, "{}", stderr(&output));
     let text = stderr(&output);
     let lines: Vec<&str> = text.lines().collect();
@@ -107,7 +107,7 @@ fn an_invalid_run_prints_its_files_and_the_next_commands() {
     assert!(tail[2].ends_with(" --save tests/regressions"), "{text}");
     assert!(tail[0].ends_with("/shrunk/report.html") && tail[1].ends_with("/shrunk"), "{text}");
     assert!(
-        folder.path().join("results/latest/trace.jsonl.zst").is_file(),
+        directory.path().join("results/latest/trace.jsonl.zst").is_file(),
         "the full recording of a failure is stored"
     );
     assert_eq!(stdout(&output), "", "stdout is only for JSON");
@@ -115,13 +115,13 @@ fn an_invalid_run_prints_its_files_and_the_next_commands() {
 
 #[test]
 fn a_failure_is_shrunk_and_a_fixed_bug_is_reported() {
-    let folder = folder();
+    let directory = directory();
     let bug = ["--bug", "no-deduplication", "--nemesis", "duplication", "--seed", "5"];
-    let (output, results) = stored(&folder, &[&bug[..], &["--shrink", "0s"]].concat());
+    let (output, results) = stored(&directory, &[&bug[..], &["--shrink", "0s"]].concat());
     assert_eq!(code(&output), 1, "{}", stderr(&output));
     assert!(!results.join("shrunk").exists() && !stderr(&output).contains("shrunk"), "{}", stderr(&output));
 
-    let output = squall(&folder, &["shrink", results.to_str().expect("text"), "--json", "--jobs", "2"]);
+    let output = squall(&directory, &["shrink", results.to_str().expect("text"), "--json", "--jobs", "2"]);
     assert_eq!(code(&output), 1, "{}", stderr(&output));
     let (line, shrunk) = (json(&output), results.join("shrunk"));
     assert_eq!(line["verdict"], "invalid");
@@ -140,7 +140,7 @@ fn a_failure_is_shrunk_and_a_fixed_bug_is_reported() {
 
     let shrunk = shrunk.to_str().expect("text");
     for simulator in ["turmoil", "event-loop"] {
-        let output = squall(&folder, &["replay", shrunk, "--simulator", simulator]);
+        let output = squall(&directory, &["replay", shrunk, "--simulator", simulator]);
         assert_eq!(code(&output), 1, "{}", stderr(&output));
         assert!(stderr(&output).contains("same run as stored"), "{}", stderr(&output));
     }
@@ -151,12 +151,12 @@ fn a_failure_is_shrunk_and_a_fixed_bug_is_reported() {
     squall::replay::assert_valid(&without);
     change(&Path::new(shrunk).join("run.json"), |record| record["build"] = "another".into());
     for command in ["replay", "shrink"] {
-        let output = squall(&folder, &[command, shrunk]);
+        let output = squall(&directory, &[command, shrunk]);
         assert_eq!(code(&output), 6, "{}", stderr(&output));
         assert!(stderr(&output).contains("no longer fails"), "{}", stderr(&output));
     }
     std::fs::remove_file(Path::new(shrunk).join("run.json")).expect("removed");
-    let output = squall(&folder, &["shrink", shrunk]);
+    let output = squall(&directory, &["shrink", shrunk]);
     assert_eq!(code(&output), 2, "{}", stderr(&output));
     assert!(
         stderr(&output).contains("because it does not fail: the verdict is valid"),
@@ -167,24 +167,24 @@ fn a_failure_is_shrunk_and_a_fixed_bug_is_reported() {
 
 #[test]
 fn a_run_without_effective_faults_is_vacuous() {
-    let folder = folder();
-    let output = squall(&folder, &[&["run", "--nemesis", "clock-jump"], &TINY[..]].concat());
+    let directory = directory();
+    let output = squall(&directory, &[&["run", "--nemesis", "clock-jump"], &TINY[..]].concat());
     assert_eq!(code(&output), 4, "{}", stderr(&output));
     assert!(stderr(&output).contains("  vacuous: "), "{}", stderr(&output));
 }
 
 #[test]
 fn a_replay_is_compared_with_the_stored_run() {
-    let folder = folder();
-    let (_, results) = stored(&folder, &["--nemesis", "none"]);
+    let directory = directory();
+    let (_, results) = stored(&directory, &["--nemesis", "none"]);
     let path = results.to_str().expect("text");
-    let output = squall(&folder, &["replay", path]);
+    let output = squall(&directory, &["replay", path]);
     assert_eq!(code(&output), 0, "{}", stderr(&output));
     assert!(stderr(&output).contains("same run as stored"));
 
     let record = results.join("run.json");
     change(&record, |value| value["run"]["digest"] = "0".into());
-    let output = squall(&folder, &["replay", path]);
+    let output = squall(&directory, &["replay", path]);
     assert_eq!(code(&output), 6, "two runs agree here, so something else has changed");
     assert!(!stderr(&output).contains("not deterministic"), "{}", stderr(&output));
 
@@ -192,7 +192,7 @@ fn a_replay_is_compared_with_the_stored_run() {
         value["build"] = "0.0.0-other".into();
         value["run"]["verdict"] = "invalid".into();
     });
-    let output = squall(&folder, &["replay", path]);
+    let output = squall(&directory, &["replay", path]);
     assert_eq!(code(&output), 6);
     assert!(
         stderr(&output).contains("no longer fails: the verdict is valid, not invalid"),
@@ -201,14 +201,14 @@ fn a_replay_is_compared_with_the_stored_run() {
     );
     let report = std::fs::read(results.join("report.html")).expect("a report");
     // A failure that this build cannot reproduce is loaded from its files, which contain no reason for that verdict.
-    let output = squall(&folder, &["report", path]);
+    let output = squall(&directory, &["report", path]);
     assert!(
         code(&output) == 0 && stderr(&output).contains("this build gives another run"),
         "{}",
         stderr(&output)
     );
     change(&record, |value| value["run"]["verdict"] = "valid".into());
-    assert_eq!(code(&squall(&folder, &["report", path])), 6);
+    assert_eq!(code(&squall(&directory, &["report", path])), 6);
     assert_eq!(
         std::fs::read(results.join("report.html")).expect("a report"),
         report,
@@ -218,38 +218,39 @@ fn a_replay_is_compared_with_the_stored_run() {
 
 #[test]
 fn a_saved_plan_fails_again() {
-    let folder = folder();
+    let directory = directory();
     let output =
-        squall(&folder, &[&["run", "--seed", "4", "--shrink", "0s", "--json"], &FAILING[..]].concat());
+        squall(&directory, &[&["run", "--seed", "4", "--shrink", "0s", "--json"], &FAILING[..]].concat());
     let first = json(&output);
     let results = first["results"].as_str().expect("stored");
-    let output = squall(&folder, &["replay", results, "--save", "kept"]);
+    let output = squall(&directory, &["replay", results, "--save", "kept"]);
     assert_eq!(code(&output), 1, "{}", stderr(&output));
-    let kept: Vec<_> = std::fs::read_dir(folder.path().join("kept")).expect("a directory").collect();
+    let kept: Vec<_> = std::fs::read_dir(directory.path().join("kept")).expect("a directory").collect();
     assert_eq!(kept.len(), 1);
     let plan = kept[0].as_ref().expect("an entry").path();
-    let again = squall(&folder, &["replay", plan.to_str().expect("text"), "--json"]);
+    let again = squall(&directory, &["replay", plan.to_str().expect("text"), "--json"]);
     assert_eq!((code(&again), &json(&again)["digest"]), (1, &first["digest"]));
     let as_run =
-        squall(&folder, &["run", "--plan", plan.to_str().expect("text"), "--shrink", "0s", "--json"]);
+        squall(&directory, &["run", "--plan", plan.to_str().expect("text"), "--shrink", "0s", "--json"]);
     assert_eq!((code(&as_run), &json(&as_run)["digest"]), (1, &first["digest"]));
-    let report = squall(&folder, &["report", results]);
+    let report = squall(&directory, &["report", results]);
     assert_eq!(code(&report), 0, "{}", stderr(&report));
 }
 
 #[test]
 fn two_processes_give_the_same_digest() {
-    let folder = folder();
-    let digest =
-        || json(&squall(&folder, &["run", "--seed", "3", "--json", "--check-determinism"]))["digest"].clone();
+    let directory = directory();
+    let digest = || {
+        json(&squall(&directory, &["run", "--seed", "3", "--json", "--check-determinism"]))["digest"].clone()
+    };
     assert_eq!(digest(), digest());
 }
 
 #[test]
 fn a_soak_writes_a_line_per_seed_and_a_summary() {
-    let folder = folder();
+    let directory = directory();
     let arguments = [&["soak", "--seeds", "4..10", "--json", "--jobs", "2"], &TINY[..]].concat();
-    let output = squall(&folder, &arguments);
+    let output = squall(&directory, &arguments);
     let text = stdout(&output);
     let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     // With two threads, the lines appear in completion order.
@@ -261,11 +262,11 @@ fn a_soak_writes_a_line_per_seed_and_a_summary() {
     for key in ["simulated_seconds_per_cpu_second", "operations_per_cpu_minute", "seeds_per_cpu_minute"] {
         assert!(summary[key].as_f64().is_some_and(|rate| rate > 0.0), "{key}");
     }
-    let results = folder.path().join(summary["results"].as_str().expect("stored"));
+    let results = directory.path().join(summary["results"].as_str().expect("stored"));
     let kept = std::fs::read_to_string(results.join("seeds.jsonl")).expect("lines");
     assert!(text.starts_with(&kept));
     assert!(results.join("summary.json").is_file());
-    let again = squall(&folder, &arguments);
+    let again = squall(&directory, &arguments);
     let digests = |text: &str| -> std::collections::BTreeMap<String, Value> {
         let line = |line: &str| {
             let line: Value = serde_json::from_str(line).expect("JSON");
@@ -278,27 +279,27 @@ fn a_soak_writes_a_line_per_seed_and_a_summary() {
 
 #[test]
 fn a_soak_with_failures_is_invalid_and_stores_them() {
-    let folder = folder();
+    let directory = directory();
     let failing = [&["soak", "--seeds", "3..5", "--shrink", "0s", "--json"], &FAILING[..]].concat();
-    let output = squall(&folder, &failing);
+    let output = squall(&directory, &failing);
     assert_eq!(code(&output), 1, "{}", stderr(&output));
     let text = stdout(&output);
     let summary: Value = serde_json::from_str(text.lines().last().expect("a summary")).expect("JSON");
     assert_eq!(summary["verdict"], "invalid");
     let failure = summary["failures"][0]["results"].as_str().expect("stored whole");
-    let again = squall(&folder, &["replay", failure]);
+    let again = squall(&directory, &["replay", failure]);
     assert_eq!(code(&again), 1, "{}", stderr(&again));
 }
 
 #[cfg(not(feature = "object-store"))]
 #[test]
 fn without_object_stores_the_error_says_how_to_build_them() {
-    let folder = folder();
+    let directory = directory();
     for arguments in [
         &["soak", "--seeds", "0..1", "--upload", "s3://bucket/prefix"][..],
         &["merge", "s3://bucket/prefix", "--into", "united"],
     ] {
-        let output = squall(&folder, arguments);
+        let output = squall(&directory, arguments);
         assert_eq!(code(&output), 2, "{}", stderr(&output));
         assert!(stderr(&output).contains("build it with --features object-store"), "{}", stderr(&output));
     }
@@ -306,18 +307,18 @@ fn without_object_stores_the_error_says_how_to_build_them() {
 
 #[test]
 fn too_many_vacuous_seeds_make_a_soak_vacuous() {
-    let folder = folder();
+    let directory = directory();
     let arguments = [&["soak", "--seeds", "0..2", "--nemesis", "clock-jump"], &TINY[..]].concat();
-    assert_eq!(code(&squall(&folder, &arguments)), 4);
+    assert_eq!(code(&squall(&directory, &arguments)), 4);
     let tolerant = [&arguments[..], &["--vacuous-max", "100"]].concat();
-    assert_eq!(code(&squall(&folder, &tolerant)), 0);
+    assert_eq!(code(&squall(&directory, &tolerant)), 0);
 }
 
 #[test]
 fn planted_bugs_are_found_and_the_control_is_valid() {
-    let folder = folder();
+    let directory = directory();
     let output = squall(
-        &folder,
+        &directory,
         &["mutants", "--bug", "hash-order-apply", "--bug", "quorum-of-half", "--seeds", "0..8", "--json"],
     );
     assert_eq!(code(&output), 0, "{}", stderr(&output));
@@ -329,7 +330,7 @@ fn planted_bugs_are_found_and_the_control_is_valid() {
 
 #[test]
 fn mutants_are_shrunk_and_compared_with_a_baseline() {
-    let folder = folder();
+    let directory = directory();
     let hunt = [
         "mutants",
         "--bug",
@@ -344,7 +345,7 @@ fn mutants_are_shrunk_and_compared_with_a_baseline() {
         "all",
     ];
     let files = ["--shrink", "--save-baseline", "base.json", "--report", "page.html", "--json"];
-    let output = squall(&folder, &[&hunt[..], &files].concat());
+    let output = squall(&directory, &[&hunt[..], &files].concat());
     assert_eq!(code(&output), 0, "{}", stderr(&output));
     let line = json(&output);
     let hunts = line["bugs"][0]["hunts"].as_array().expect("hunts");
@@ -359,29 +360,29 @@ fn mutants_are_shrunk_and_compared_with_a_baseline() {
     );
     assert!(shrunk["operations"].as_u64() < Some(16), "{shrunk}");
     assert!(stderr(&output).contains("shrunk failures: median "), "{}", stderr(&output));
-    let page = std::fs::read_to_string(folder.path().join("page.html")).expect("a page");
+    let page = std::fs::read_to_string(directory.path().join("page.html")).expect("a page");
     assert!(page.contains("1 of 1 planted bugs found") && page.contains("hash-order-apply"), "{page}");
 
     let compared = [&hunt[..], &["--baseline", "base.json"]].concat();
-    assert_eq!(code(&squall(&folder, &compared)), 0);
+    assert_eq!(code(&squall(&directory, &compared)), 0);
     // The baseline claims that one seed found a bug, which a single seed without faults cannot do.
     let text = r#"{"schema":1,"hunts":[{"bug":"hole-not-filled","mode":"paxos","seeds_median":1}]}"#;
-    std::fs::write(folder.path().join("base.json"), text).expect("written");
+    std::fs::write(directory.path().join("base.json"), text).expect("written");
     let calm = ["--mode", "paxos", "--seeds", "0..1", "--nemesis", "none", "--duration", "500ms"];
     let missed = [&["mutants", "--bug", "hole-not-filled", "--baseline", "base.json"], &calm[..]].concat();
-    let output = squall(&folder, &missed);
+    let output = squall(&directory, &missed);
     assert_eq!(code(&output), 1);
     assert!(stderr(&output).contains("hole-not-filled in paxos is no longer found"), "{}", stderr(&output));
-    std::fs::write(folder.path().join("base.json"), "{}").expect("written");
-    let output = squall(&folder, &compared);
+    std::fs::write(directory.path().join("base.json"), "{}").expect("written");
+    let output = squall(&directory, &compared);
     assert_eq!(code(&output), 2);
     assert!(stderr(&output).contains("base.json: line 1, column 2: missing field"), "{}", stderr(&output));
 }
 
 #[test]
 fn bench_compares_both_simulators() {
-    let folder = folder();
-    let output = squall(&folder, &[&["bench", "--seeds", "0..2", "--json"], &TINY[..]].concat());
+    let directory = directory();
+    let output = squall(&directory, &[&["bench", "--seeds", "0..2", "--json"], &TINY[..]].concat());
     assert_eq!(code(&output), 0, "{}", stderr(&output));
     let line = json(&output);
     assert_eq!(line["speeds"].as_array().map(Vec::len), Some(2));
@@ -391,9 +392,9 @@ fn bench_compares_both_simulators() {
 
 #[test]
 fn errors_say_what_would_be_right() {
-    let folder = folder();
+    let directory = directory();
     let refused = |arguments: &[&str], expected: &[&str]| {
-        let output = squall(&folder, arguments);
+        let output = squall(&directory, arguments);
         let text = stderr(&output);
         assert_eq!(code(&output), 2, "{arguments:?}: {text}");
         assert_eq!(stdout(&output), "", "{arguments:?}");
@@ -441,12 +442,12 @@ fn errors_say_what_would_be_right() {
 
 #[test]
 fn errors_in_a_plan_name_the_position() {
-    let folder = folder();
-    let (_, results) = stored(&folder, &["--nemesis", "none"]);
+    let directory = directory();
+    let (_, results) = stored(&directory, &["--nemesis", "none"]);
     let plan = std::fs::read_to_string(results.join("plan.json")).expect("a plan");
     let refused = |text: &str, expected: &[&str]| {
-        std::fs::write(folder.path().join("bad.json"), text).expect("written");
-        let output = squall(&folder, &["run", "--plan", "bad.json"]);
+        std::fs::write(directory.path().join("bad.json"), text).expect("written");
+        let output = squall(&directory, &["run", "--plan", "bad.json"]);
         assert_eq!(code(&output), 2, "{}", stderr(&output));
         for part in expected {
             assert!(stderr(&output).contains(part), "no {part:?} in {}", stderr(&output));
@@ -474,19 +475,19 @@ const APPENDED_ONCE: &str = r#"{"process":0,"type":"invoke","f":"append","key":"
 "#;
 
 /// Writes a history file.
-fn history(folder: &TempDir, name: &str, text: &str) {
-    std::fs::write(folder.path().join(name), text).expect("written");
+fn history(directory: &TempDir, name: &str, text: &str) {
+    std::fs::write(directory.path().join(name), text).expect("written");
 }
 
 #[test]
 fn check_prints_the_detected_format_and_model() {
-    let folder = folder();
-    history(&folder, "good.jsonl", APPENDED_ONCE);
-    history(&folder, "twice.jsonl", &APPENDED_ONCE.replace("[1]", "[1,1]"));
-    history(&folder, "empty.jsonl", "");
-    history(&folder, "torn.jsonl", "{\"process\":0,\"type\":\"invoke\",\"f\":\"app");
+    let directory = directory();
+    history(&directory, "good.jsonl", APPENDED_ONCE);
+    history(&directory, "twice.jsonl", &APPENDED_ONCE.replace("[1]", "[1,1]"));
+    history(&directory, "empty.jsonl", "");
+    history(&directory, "torn.jsonl", "{\"process\":0,\"type\":\"invoke\",\"f\":\"app");
 
-    let output = squall(&folder, &["check", "good.jsonl"]);
+    let output = squall(&directory, &["check", "good.jsonl"]);
     assert_eq!(code(&output), 0);
     assert!(
         stderr(&output).contains("(2 operations, 1 key, format jsonl, model append, guessed)"),
@@ -494,30 +495,31 @@ fn check_prints_the_detected_format_and_model() {
         stderr(&output)
     );
 
-    let output = squall(&folder, &["check", "twice.jsonl", "--json", "--explain", "--report", "report.html"]);
+    let output =
+        squall(&directory, &["check", "twice.jsonl", "--json", "--explain", "--report", "report.html"]);
     assert_eq!(code(&output), 1, "{}", stderr(&output));
     let text = stdout(&output);
     let start = r#"{"schema":1,"verdict":"invalid","model":"append","format":"jsonl","operations":2,"partitions":[{"key":"k","operations":2,"verdict":"invalid"}],"violations":[{"check":"#;
     assert!(text.starts_with(start), "{text}");
     assert!(json(&output)["elapsed_us"].is_u64());
-    assert!(folder.path().join("report.html").is_file());
+    assert!(directory.path().join("report.html").is_file());
 
-    assert_eq!(code(&squall(&folder, &["check", "empty.jsonl", "--format", "jsonl"])), 4);
-    let output = squall(&folder, &["check", "torn.jsonl"]);
+    assert_eq!(code(&squall(&directory, &["check", "empty.jsonl", "--format", "jsonl"])), 4);
+    let output = squall(&directory, &["check", "torn.jsonl"]);
     assert_eq!(code(&output), 2);
     assert!(stderr(&output).contains("torn.jsonl:1:"), "{}", stderr(&output));
-    let output = squall(&folder, &["check", "good.jsonl", "torn.jsonl", "twice.jsonl"]);
+    let output = squall(&directory, &["check", "good.jsonl", "torn.jsonl", "twice.jsonl"]);
     assert_eq!(code(&output), 1, "the worst exit code counts");
-    let output = squall(&folder, &["check", "good.jsonl", "--model", "regster"]);
+    let output = squall(&directory, &["check", "good.jsonl", "--model", "regster"]);
     assert!(code(&output) == 2 && stderr(&output).contains("did you mean register?"), "{}", stderr(&output));
-    let output = squall(&folder, &["check", "good.jsonl", "--report", "/dev/full"]);
+    let output = squall(&directory, &["check", "good.jsonl", "--report", "/dev/full"]);
     assert!(code(&output) == 2 && stderr(&output).contains("free some space"), "{}", stderr(&output));
 }
 
 /// Concurrent compare-and-sets between seven values. Only a search can decide this history, and it gets no memory.
 #[test]
 fn a_check_that_reaches_its_memory_limit_is_unknown() {
-    let folder = folder();
+    let directory = directory();
     let mut text = String::new();
     let mut line = |process: u32, kind: &str, f: &str, value: &str| {
         text += &format!(
@@ -532,17 +534,17 @@ fn a_check_that_reaches_its_memory_limit_is_unknown() {
             line(cas, kind, "cas", &format!("[{},{}]", cas / 7, cas % 7));
         }
     }
-    history(&folder, "hard.jsonl", &text);
-    let output = squall(&folder, &["check", "hard.jsonl", "--memory", "1"]);
+    history(&directory, "hard.jsonl", &text);
+    let output = squall(&directory, &["check", "hard.jsonl", "--memory", "1"]);
     assert_eq!(code(&output), 3, "{}", stderr(&output));
     assert!(stderr(&output).contains("memory"), "{}", stderr(&output));
 }
 
 #[test]
-fn an_unusable_results_folder_is_an_error() {
-    let folder = folder();
-    std::fs::write(folder.path().join("results"), "").expect("written");
-    let output = squall(&folder, &[&["run"], &TINY[..]].concat());
+fn an_unusable_results_directory_is_an_error() {
+    let directory = directory();
+    std::fs::write(directory.path().join("results"), "").expect("written");
+    let output = squall(&directory, &[&["run"], &TINY[..]].concat());
     assert_eq!(code(&output), 2);
     let text = stderr(&output);
     assert!(text.contains("because it is a file; give another directory with --results"), "{text}");
@@ -552,7 +554,7 @@ fn an_unusable_results_folder_is_an_error() {
 fn a_closed_stdout_does_not_end_a_soak() {
     use std::process::Stdio;
     let program = env!("CARGO_BIN_EXE_squall");
-    let folder = folder();
+    let directory = directory();
     let mut child = Command::new(program)
         .args([
             "soak",
@@ -567,7 +569,7 @@ fn a_closed_stdout_does_not_end_a_soak() {
             "--vacuous-max",
             "100",
         ])
-        .current_dir(folder.path())
+        .current_dir(directory.path())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -579,13 +581,13 @@ fn a_closed_stdout_does_not_end_a_soak() {
 
 #[test]
 fn environment_variables_replace_flags() {
-    let folder = folder();
+    let directory = directory();
     let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
     let arguments = [&["run", "--json", "--nemesis", "none"], &TINY[..]].concat();
     let output = command
         .env("SQUALL_SEED", "0x2a")
         .env("SQUALL_RESULTS", "elsewhere")
-        .current_dir(folder.path())
+        .current_dir(directory.path())
         .args(arguments)
         .output()
         .expect("it runs");
@@ -596,13 +598,13 @@ fn environment_variables_replace_flags() {
 
 #[test]
 fn flags_of_programs_are_errors_for_the_built_in_cluster() {
-    let folder = folder();
+    let directory = directory();
     for (line, expected) in [
         ("run --nemesis crash,stop", "--nemesis stop is only for your own servers"),
         ("soak --seeds 0..1 --require-assertions", "--require-assertions is for programs"),
         ("run --real-time", "--real-time is for programs"),
     ] {
-        let output = squall(&folder, &line.split(' ').collect::<Vec<_>>());
+        let output = squall(&directory, &line.split(' ').collect::<Vec<_>>());
         assert!(code(&output) == 2 && stderr(&output).contains(expected), "{line}: {}", stderr(&output));
     }
 }

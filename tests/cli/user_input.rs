@@ -5,31 +5,31 @@ use std::fs;
 use serde_json::Value;
 use squall::soak::KnownCauses;
 
-use crate::common::command::{done, folder, stderr, stdout};
+use crate::common::command::{directory, done, stderr, stdout};
 
 const RUN: &str = "run --mode single --clients 2 --duration 500ms --simulator event-loop --json";
 
 #[test]
 fn an_alias_and_a_typed_plan_give_the_run_of_the_printed_form() {
-    let folder = folder();
+    let directory = directory();
     let digest = |flags: &str| {
-        let output = done(folder.path(), &format!("{RUN} {flags}"));
+        let output = done(directory.path(), &format!("{RUN} {flags}"));
         let run: Value =
             serde_json::from_str(&stdout(&output)).unwrap_or_else(|_| panic!("{}", stderr(&output)));
         run["digest"].as_str().expect("a digest").to_owned()
     };
     assert_eq!(digest("--nemesis Kill"), digest("--nemesis crash"));
     assert_ne!(digest("--nemesis kill"), digest("--nemesis pause"));
-    fs::write(folder.path().join("typed"), "\u{feff}# A restart.\rAt 0.1 s: Kill N1 for 30 ms\r")
+    fs::write(directory.path().join("typed"), "\u{feff}# A restart.\rAt 0.1 s: Kill N1 for 30 ms\r")
         .expect("a file");
-    fs::write(folder.path().join("printed"), "at 100ms: crash n1 for 30ms\n").expect("a file");
+    fs::write(directory.path().join("printed"), "at 100ms: crash n1 for 30ms\n").expect("a file");
     assert_eq!(digest("--plan typed"), digest("--plan printed"));
 }
 
 #[test]
 fn faults_are_listed_under_both_names_with_their_aliases() {
-    let folder = folder();
-    let listed = |arguments: &str| stdout(&done(folder.path(), arguments));
+    let directory = directory();
+    let listed = |arguments: &str| stdout(&done(directory.path(), arguments));
     assert_eq!(listed("list faults"), listed("list nemeses"));
     assert!(listed("list faults").contains("(also: kill, restart)"));
     let json: Value = serde_json::from_str(&listed("list faults --json")).expect("JSON");
@@ -54,11 +54,11 @@ fn known_causes_are_read_in_any_spelling() {
 
 #[test]
 fn a_pasted_cause_is_known_and_an_unused_line_gets_a_warning() {
-    let folder = folder();
+    let directory = directory();
     let soak = "soak --mode single --bug no-deduplication --nemesis duplication --duration 1s --seeds 0..4 --shrink 0s";
     let with_known = |command: &str, text: &str| {
-        fs::write(folder.path().join("known"), text).expect("a file");
-        let output = done(folder.path(), &format!("{command} --known known"));
+        fs::write(directory.path().join("known"), text).expect("a file");
+        let output = done(directory.path(), &format!("{command} --known known"));
         let warnings: Vec<String> =
             stderr(&output).lines().filter(|line| line.starts_with("warning:")).map(str::to_owned).collect();
         (output.status.code(), warnings, stderr(&output))

@@ -105,10 +105,10 @@ fn listing(objects: &BTreeMap<String, Vec<u8>>, query: &str) -> String {
     assert_eq!(parameter("delimiter").as_deref(), Some("/"), "{query}");
     let prefix = parameter("prefix").unwrap_or_default();
     let mut text = "<ListBucketResult>".to_owned();
-    let mut folders = BTreeSet::new();
+    let mut directories = BTreeSet::new();
     for (key, bytes) in objects.iter().filter(|(key, _)| key.starts_with(&prefix)) {
-        if let Some((folder, _)) = key[prefix.len()..].split_once('/') {
-            folders.insert(folder);
+        if let Some((directory, _)) = key[prefix.len()..].split_once('/') {
+            directories.insert(directory);
             continue;
         }
         let size = bytes.len();
@@ -118,8 +118,8 @@ fn listing(objects: &BTreeMap<String, Vec<u8>>, query: &str) -> String {
             "<Contents><Key>{key}</Key><LastModified>{time}</LastModified><ETag>1</ETag><Size>{size}</Size></Contents>"
         );
     }
-    for folder in folders {
-        let _ = write!(text, "<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>");
+    for directory in directories {
+        let _ = write!(text, "<CommonPrefixes><Prefix>{prefix}{directory}/</Prefix></CommonPrefixes>");
     }
     text + "</ListBucketResult>"
 }

@@ -6,18 +6,18 @@ use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
 
 /// Builds a `squall` command from space-separated arguments.
-pub(crate) fn squall(folder: &Path, arguments: &str) -> Command {
-    build_of_squall(Path::new(env!("CARGO_BIN_EXE_squall")), folder, arguments)
+pub(crate) fn squall(directory: &Path, arguments: &str) -> Command {
+    build_of_squall(Path::new(env!("CARGO_BIN_EXE_squall")), directory, arguments)
 }
 
 /// Like [`squall`], but uses the binary at `program`.
-pub(crate) fn build_of_squall(program: &Path, folder: &Path, arguments: &str) -> Command {
+pub(crate) fn build_of_squall(program: &Path, directory: &Path, arguments: &str) -> Command {
     let mut command = Command::new(program);
     for name in ["SQUALL_SEED", "SQUALL_SEEDS", "SQUALL_JOBS", "SQUALL_RESULTS", "GITHUB_ACTIONS"] {
         command.env_remove(name);
     }
     command.env("SQUALL_CACHE", concat!(env!("CARGO_TARGET_TMPDIR"), "/cache"));
-    command.current_dir(folder).args(arguments.split_whitespace()).stdin(Stdio::null());
+    command.current_dir(directory).args(arguments.split_whitespace()).stdin(Stdio::null());
     command
 }
 
@@ -36,8 +36,8 @@ pub(crate) fn wrapped(wrapper: &[&str], command: &Command) -> Command {
 }
 
 /// Runs `squall` to completion.
-pub(crate) fn done(folder: &Path, arguments: &str) -> Output {
-    squall(folder, arguments).output().expect("it runs")
+pub(crate) fn done(directory: &Path, arguments: &str) -> Output {
+    squall(directory, arguments).output().expect("it runs")
 }
 
 pub(crate) fn stdout(output: &Output) -> String {
@@ -51,7 +51,7 @@ pub(crate) fn stderr(output: &Output) -> String {
     text.split_inclusive('\n').filter(|line| !is_progress(line)).collect()
 }
 
-pub(crate) fn folder() -> TempDir {
+pub(crate) fn directory() -> TempDir {
     tempfile::tempdir().expect("a directory")
 }
 

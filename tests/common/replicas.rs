@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::command::{done, folder, stderr, stdout};
+use super::command::{directory, done, stderr, stdout};
 use super::needs::{can_simulate_servers, has_program};
 
 pub(crate) const SERVER: &str =
@@ -37,9 +37,9 @@ impl Replicas {
     /// Writes a cluster file for an arbitrary server. `client` is the body of the `[client]` table.
     pub(crate) fn with_client(nodes: u32, command: &str, keys: &str, client: &str) -> Option<Self> {
         let text = format!("nodes = {nodes}\nport = 80\ncommand = '{command}'\n{keys}\n[client]\n{client}");
-        let folder = folder();
-        fs::write(folder.path().join("cluster.toml"), text).expect("a file");
-        (can_simulate_servers() && has_program("python3")).then_some(Self(folder))
+        let directory = directory();
+        fs::write(directory.path().join("cluster.toml"), text).expect("a file");
+        (can_simulate_servers() && has_program("python3")).then_some(Self(directory))
     }
 
     /// Runs a `squall` subcommand against the cluster. Returns its exit code and output.

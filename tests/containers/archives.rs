@@ -46,11 +46,11 @@ fn zstandard_may_have_many_frames() {
         let skipped = b"\x50\x2a\x4d\x18\x02\0\0\0ab".to_vec();
         [compress_to_vec(part, CompressionLevel::Uncompressed), skipped].concat()
     };
-    let packed: Vec<u8> =
+    let compressed: Vec<u8> =
         fs::read(project.path("images.tar")).unwrap().chunks(300_000).flat_map(frames).collect();
-    project.write("images.tar", &packed[..packed.len() - 100]);
+    project.write("images.tar", &compressed[..compressed.len() - 100]);
     project.run(2, "");
-    project.write("images.tar", packed);
+    project.write("images.tar", compressed);
     project.run(0, "");
     assert_eq!(project.output("a"), ["text"]);
 }
@@ -105,14 +105,14 @@ fn a_bad_archive_gets_an_error_and_leaves_nothing_in_the_cache() {
 }
 
 #[test]
-fn an_image_comes_from_a_packed_archive_or_once_from_an_engine() {
+fn an_image_comes_from_a_compressed_archive_or_once_from_an_engine() {
     let Some(project) = project("true", Vec::new()) else { return };
     fs::rename(project.path("images.tar"), project.path("saved")).unwrap();
     assert!(project.run(2, "").contains("there is no image app; get it by `docker compose pull a`"));
 
-    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
-    packed.write_all(&fs::read(project.path("saved")).unwrap()).unwrap();
-    project.write("images/any.tar.gz", packed.finish().unwrap());
+    let mut compressed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
+    compressed.write_all(&fs::read(project.path("saved")).unwrap()).unwrap();
+    project.write("images/any.tar.gz", compressed.finish().unwrap());
     project.run(0, "");
 
     fs::remove_dir_all(project.path("images")).unwrap();

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType, Header};
 use tempfile::TempDir;
 
-use crate::common::command::{folder, squall, stderr, stdout};
+use crate::common::command::{directory, squall, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
 
 const PROGRAMS: [&str; 13] =
@@ -98,7 +98,7 @@ pub(super) struct Project(pub(super) TempDir);
 impl Project {
     /// Creates a project whose image has these layers on top of a shell.
     pub(super) fn new(services: Value, layers: Vec<Layer>) -> Option<Self> {
-        let project = (can_simulate_servers() && has_program("setpriv")).then(|| Self(folder()))?;
+        let project = (can_simulate_servers() && has_program("setpriv")).then(|| Self(directory()))?;
         project.set_image(layers, &json!({}));
         project.set_services(services);
         Some(project)

@@ -5,11 +5,11 @@ use std::fs;
 use std::process::Command;
 
 use super::project::{Project, printed};
-use crate::common::command::{folder, wrapped};
+use crate::common::command::{directory, wrapped};
 
 /// Returns a project containing the example's files and the image archive.
 fn example() -> Project {
-    let project = Project(folder());
+    let project = Project(directory());
     for name in ["compose.yaml", "cluster.toml", "lists.py", "lists_client.py"] {
         fs::copy(
             std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/compose").join(name),

@@ -12,8 +12,8 @@ use crate::common::command::{self, done, stderr};
 use crate::common::page::embedded;
 
 /// Runs the command, checks its exit code, and returns its standard output.
-fn stdout(folder: &TempDir, arguments: &str, code: i32) -> String {
-    let output = done(folder.path(), arguments);
+fn stdout(directory: &TempDir, arguments: &str, code: i32) -> String {
+    let output = done(directory.path(), arguments);
     assert_eq!(output.status.code(), Some(code), "{arguments}: {}", stderr(&output));
     String::from_utf8(output.stdout).expect("text")
 }
@@ -24,27 +24,27 @@ fn report(path: &Path) -> Value {
 
 /// Returns a directory whose latest result is a stale read, with its shrunk run.
 pub(crate) fn stale_read() -> TempDir {
-    let folder = command::folder();
+    let directory = command::directory();
     let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == ["local-reads"]);
-    fs::write(folder.path().join("stale.json"), plan_text(&plan.expect("a plan"))).expect("a file");
-    stdout(&folder, "shrink stale.json", 1);
-    folder
+    fs::write(directory.path().join("stale.json"), plan_text(&plan.expect("a plan"))).expect("a file");
+    stdout(&directory, "shrink stale.json", 1);
+    directory
 }
 
 #[test]
 fn a_failure_is_explained_and_compared_with_a_passing_run() {
-    let folder = stale_read();
-    insta::assert_snapshot!("explain", stdout(&folder, "explain results/latest", 0));
+    let directory = stale_read();
+    insta::assert_snapshot!("explain", stdout(&directory, "explain results/latest", 0));
     let diff = "diff results/latest/shrunk results/latest/shrunk";
-    insta::assert_snapshot!("diff", stdout(&folder, &format!("{diff}/without-1.json --events 6"), 1));
-    assert!(stdout(&folder, diff, 0).starts_with("Both runs have the same"));
+    insta::assert_snapshot!("diff", stdout(&directory, &format!("{diff}/without-1.json --events 6"), 1));
+    assert!(stdout(&directory, diff, 0).starts_with("Both runs have the same"));
 }
 
 #[test]
 fn reports_link_to_each_other_and_name_the_server_that_answered() {
-    let folder = stale_read();
-    let original = report(&folder.path().join("results/latest/report.html"));
-    let shrunk = report(&folder.path().join("results/latest/shrunk/report.html"));
+    let directory = stale_read();
+    let original = report(&directory.path().join("results/latest/report.html"));
+    let shrunk = report(&directory.path().join("results/latest/shrunk/report.html"));
     assert_eq!(original["meta"]["has_shrunk_run"], true);
     assert!(shrunk["meta"]["shrunk_from"].is_object());
     let index = |value: &Value| usize::try_from(value.as_u64().expect("a number")).expect("an index");
@@ -56,9 +56,9 @@ fn reports_link_to_each_other_and_name_the_server_that_answered() {
 
 #[test]
 fn every_exported_arrival_has_its_sending() {
-    let folder = command::folder();
-    done(folder.path(), "run --nodes 3 --clients 3 --duration 1s --nemesis duplication,delay,loss,crash");
-    let lines = stdout(&folder, "export results/latest --to jsonl", 0);
+    let directory = command::directory();
+    done(directory.path(), "run --nodes 3 --clients 3 --duration 1s --nemesis duplication,delay,loss,crash");
+    let lines = stdout(&directory, "export results/latest --to jsonl", 0);
     let events: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     let arrivals: Vec<&Value> = events.iter().filter(|event| event["type"] == "receive").collect();
     for arrival in &arrivals {
@@ -67,7 +67,7 @@ fn every_exported_arrival_has_its_sending() {
         assert!(sending["arrivals"].as_array().expect("times").contains(&arrival["at_us"]), "{arrival}");
     }
     let trace: Value =
-        serde_json::from_str(&stdout(&folder, "export results/latest --to perfetto", 0)).expect("JSON");
+        serde_json::from_str(&stdout(&directory, "export results/latest --to perfetto", 0)).expect("JSON");
     let count = |phase: &str| {
         trace["traceEvents"].as_array().into_iter().flatten().filter(|one| one["ph"] == phase).count()
     };
@@ -78,9 +78,9 @@ fn every_exported_arrival_has_its_sending() {
 #[cfg(unix)]
 #[test]
 fn the_report_of_the_shrunk_run_opens() {
-    let folder = stale_read();
+    let directory = stale_read();
     let opened = |arguments| {
-        command::squall(folder.path(), arguments).env("BROWSER", "echo").output().expect("it runs")
+        command::squall(directory.path(), arguments).env("BROWSER", "echo").output().expect("it runs")
     };
     assert!(opened("open").stdout.ends_with(b"/shrunk/report.html\n"));
     assert!(opened("soak --seeds 0..1 --duration 100ms --open").stdout.ends_with(b"/index.html\n"));
@@ -89,39 +89,39 @@ fn the_report_of_the_shrunk_run_opens() {
 
 #[test]
 fn one_bug_is_one_cause_which_can_be_known() {
-    let folder = command::folder();
+    let directory = command::directory();
     let soak = "soak --mode single --bug no-deduplication --nemesis duplication --duration 1s --seeds 0..12 --shrink 0s";
     let with_known = |text: &str, code| {
-        fs::write(folder.path().join("known"), text).expect("a file");
-        stdout(&folder, &format!("{soak} --known known"), code);
-        assert_eq!(fs::read_to_string(folder.path().join("known")).expect("the file"), text);
-        fs::read_to_string(folder.path().join("results/latest/junit.xml")).expect("JUnit")
+        fs::write(directory.path().join("known"), text).expect("a file");
+        stdout(&directory, &format!("{soak} --known known"), code);
+        assert_eq!(fs::read_to_string(directory.path().join("known")).expect("the file"), text);
+        fs::read_to_string(directory.path().join("results/latest/junit.xml")).expect("JUnit")
     };
     let failed = with_known("paxos executed-twice\nsingle missed-write\n", 1);
     assert_eq!(failed.matches("<failure").count(), 1, "{failed}");
     assert!(failed.contains("a second time") && failed.contains(" ms  n1 executes append"), "{failed}");
     assert!(!with_known("# Retries.\r\nsingle  executed-twice # soon\r\n", 0).contains("<failure"));
-    stdout(&folder, "merge results/latest --into merged --known known", 0);
+    stdout(&directory, "merge results/latest --into merged --known known", 0);
     with_known("executed-twice\n", 2);
 }
 
 #[test]
-fn the_command_of_a_lesson_finds_its_bug() {
-    let folder = command::folder();
-    let lesson = stdout(&folder, "list bugs accept-below-promise", 0);
+fn a_tutorial_command_finds_its_bug() {
+    let directory = command::directory();
+    let lesson = stdout(&directory, "list bugs accept-below-promise", 0);
     insta::assert_snapshot!("lesson", lesson);
     let command = lesson.lines().find_map(|line| line.strip_prefix("  squall ")).expect("a command");
-    stdout(&folder, &format!("{command} --shrink 0s"), 1);
-    stdout(&folder, "list bugs --report bugs.html", 0);
-    let page = fs::read_to_string(folder.path().join("bugs.html")).expect("a page");
-    assert_eq!(page.matches("<article").count(), stdout(&folder, "list bugs", 0).lines().count());
+    stdout(&directory, &format!("{command} --shrink 0s"), 1);
+    stdout(&directory, "list bugs --report bugs.html", 0);
+    let page = fs::read_to_string(directory.path().join("bugs.html")).expect("a page");
+    assert_eq!(page.matches("<article").count(), stdout(&directory, "list bugs", 0).lines().count());
 }
 
 #[test]
 fn a_stored_schedule_of_the_explorer_replays() {
-    let folder = command::folder();
-    stdout(&folder, "explore --mode paxos --bug no-deduplication", 1);
-    let again = stderr(&done(folder.path(), "replay results/latest"));
+    let directory = command::directory();
+    stdout(&directory, "explore --mode paxos --bug no-deduplication", 1);
+    let again = stderr(&done(directory.path(), "replay results/latest"));
     assert!(again.contains("same run as stored"), "{again}");
 }
 
@@ -152,11 +152,11 @@ fn a_recorded_history_keeps_its_faults_and_nodes() {
         );
         log += &format!("INFO  jepsen.util - {process} :{kind} :{f} {value}\n");
     }
-    let folder = command::folder();
+    let directory = command::directory();
     let [lines, edn, log] = [("h.jsonl", lines), ("h.edn", edn), ("h.log", log)].map(|(name, text)| {
-        fs::write(folder.path().join(name), text).expect("a file");
-        stdout(&folder, &format!("check {name} --report report.html"), 1);
-        report(&folder.path().join("report.html"))
+        fs::write(directory.path().join(name), text).expect("a file");
+        stdout(&directory, &format!("check {name} --report report.html"), 1);
+        report(&directory.path().join("report.html"))
     });
     assert_eq!(lines, edn);
     let span = |index: usize| {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use squall::experiment::{ClusterPlan, Experiment};
+use squall::explanation::tell;
 use squall::mutants::planted_failures;
 use squall::shrink::{Cause, PlanSize, Shrunk};
 use squall::store::plan_text;
-use squall::story::tell;
-use squall::trial::{Simulator, Story, Variations};
+use squall::trial::{Explanation, Simulator, Variations};
 
 /// A representative set of bugs whose explanations are compared verbatim.
-const TOLD: [(&str, &str); 12] = [
+const PINNED_BUGS: [(&str, &str); 12] = [
     ("local-reads", "paxos"),
     ("noop-below-commit", "paxos"),
     ("accept-below-promise", "paxos"),
@@ -26,19 +26,19 @@ const TOLD: [(&str, &str); 12] = [
 ];
 
 /// Runs a plan and returns the explanation of its failure.
-fn story(plan: &ClusterPlan) -> Story {
+fn explanation(plan: &ClusterPlan) -> Explanation {
     let experiment = Experiment::from_plan(plan).expect("a plan that can run");
     let outcome = experiment.with_simulator(Simulator::EventLoop).run_traced(plan);
     tell(&plan.config, &outcome).unwrap_or_else(|| panic!("{:?} does not fail", plan.config.bugs))
 }
 
 #[test]
-fn stories_read_well() {
+fn explanations_read_well() {
     let plans = planted_failures();
-    let text = TOLD.map(|(bug, mode)| {
+    let text = PINNED_BUGS.map(|(bug, mode)| {
         let is_wanted = |plan: &&ClusterPlan| plan.config.bugs == [bug] && plan.config.mode == mode;
         let plan = plans.iter().find(is_wanted).expect("a plan for each bug");
-        format!("# {bug}\n{}\n", story(plan))
+        format!("# {bug}\n{}\n", explanation(plan))
     });
     insta::assert_snapshot!(text.join("\n"));
 }
@@ -60,7 +60,7 @@ const ALIKE: &str =
     "several nodes make the same mistake, so the plan fails without the bug on any one of them";
 const NAMES_ANOTHER: &str = "the explanation names a server that acted on what another one had done wrongly";
 
-/// Only one in this many plans has its claims replayed, unless `SQUALL_STORIES=all` is set.
+/// Only one in this many plans has its claims replayed, unless `SQUALL_EXPLANATIONS=all` is set.
 const SAMPLE_STEP: usize = 9;
 
 /// Returns true if a plan passes when its bug is disabled on just one node.
@@ -72,7 +72,7 @@ fn passes_without(plan: &ClusterPlan, party: &str) -> bool {
     experiment.with_simulator(Simulator::EventLoop).run(&plan).violations.is_empty()
 }
 
-/// Returns the plans to try: a sample, or all with `SQUALL_STORIES=all`.
+/// Returns the plans to try: a sample, or all with `SQUALL_EXPLANATIONS=all`.
 fn sample() -> Vec<ClusterPlan> {
     let is_whole = std::env::var("SQUALL_STORIES").is_ok_and(|value| value == "all");
     planted_failures().into_iter().step_by(if is_whole { 1 } else { SAMPLE_STEP }).collect()
@@ -80,11 +80,11 @@ fn sample() -> Vec<ClusterPlan> {
 
 /// The plan must pass when the bug is disabled on the server or client that the explanation blames.
 #[test]
-fn the_party_of_a_story_is_at_fault() {
+fn the_party_of_an_explanation_is_at_fault() {
     let (plans, mut holds, mut wrong) = (planted_failures(), 0, Vec::new());
     for plan in &plans {
         let (bug, mode) = (plan.config.bugs[0].as_str(), plan.config.mode.as_str());
-        let is_right = story(plan).party.is_some_and(|party| passes_without(plan, &party));
+        let is_right = explanation(plan).party.is_some_and(|party| passes_without(plan, &party));
         holds += usize::from(is_right);
         let servers = (1..=plan.config.nodes).map(|number| format!("n{number}"));
         let mut nodes = servers.chain((0..plan.config.clients).map(|number| format!("c{number}")));
@@ -119,9 +119,9 @@ fn what_a_failure_needs_can_be_replayed() {
         let cause = Cause::from_outcome(&outcome).expect("it fails");
         let simulator = Simulator::EventLoop;
         let shrunk = Shrunk { plan, outcome, cause, runs: 0, is_minimal: true, simulator, is_own: false };
-        let (story, changed) = shrunk.explain(&experiment, &|| false).expect("an explanation");
-        let Variations { messages, windows, nearest, .. } = story.variations.unwrap_or_default();
-        let needs = story.needs.into_iter().chain(messages).map(|need| need.plan);
+        let (explanation, changed) = shrunk.explain(&experiment, &|| false).expect("an explanation");
+        let Variations { messages, windows, nearest, .. } = explanation.variations.unwrap_or_default();
+        let needs = explanation.needs.into_iter().chain(messages).map(|need| need.plan);
         let passing: BTreeSet<String> = needs.chain(nearest.map(|run| run.plan)).collect();
         let edges = windows.into_iter().flat_map(|window| [window.earlier, window.later]).flatten();
         let claimed: BTreeSet<String> = edges.chain(passing.clone()).collect();

@@ -99,7 +99,7 @@ fn script(runtime: &str, arguments: &[&str]) -> Option<Command> {
         return None;
     }
     let path = std::env::var_os("PATH").expect("a search path");
-    let program = Command::new(runtime).folder(PROGRAMS).env("PATH", path).env("HOME", "/tmp");
+    let program = Command::new(runtime).directory(PROGRAMS).env("PATH", path).env("HOME", "/tmp");
     Some(arguments.iter().copied().fold(program, Command::arg))
 }
 
@@ -149,17 +149,17 @@ const LANGUAGES: [(&str, &[&str]); 6] = [
 ];
 
 /// Compiles a program if its language requires it, and returns the command that runs it.
-fn built(compiler: &str, source: &str, program: Command, folder: &Path) -> Command {
+fn built(compiler: &str, source: &str, program: Command, directory: &Path) -> Command {
     let (options, program) = match compiler {
-        "go" => ("build -o", Command::new(folder.join("program"))),
+        "go" => ("build -o", Command::new(directory.join("program"))),
         // The compiler would take most of the time of each run.
-        "javac" => ("-d", Command::new("java").arg("-cp").arg(folder).arg("GSet")),
+        "javac" => ("-d", Command::new("java").arg("-cp").arg(directory).arg("GSet")),
         _ => return program,
     };
-    let target = if compiler == "go" { folder.join("program") } else { folder.to_owned() };
+    let target = if compiler == "go" { directory.join("program") } else { directory.to_owned() };
     let mut build = Process::new(compiler);
     build.args(options.split(' ')).arg(target).arg(source).current_dir(PROGRAMS);
-    let output = build.env("GOCACHE", folder.join("cache")).env("GO111MODULE", "off").output();
+    let output = build.env("GOCACHE", directory.join("cache")).env("GO111MODULE", "off").output();
     let output = output.expect("the compiler runs");
     assert!(output.status.success(), "{}", stderr(&output));
     program.env("PATH", std::env::var_os("PATH").expect("a search path"))
@@ -171,10 +171,10 @@ fn programs_of_every_language_give_the_same_run_twice() {
     if !can_simulate_programs() {
         return;
     }
-    let folder = command::folder();
+    let directory = command::directory();
     for (runtime, arguments) in LANGUAGES {
         let Some(program) = script(runtime, arguments) else { continue };
-        let program = built(runtime, arguments[0], program, folder.path());
+        let program = built(runtime, arguments[0], program, directory.path());
         let workload = if runtime == "sh" { MaelstromWorkload::Echo } else { MaelstromWorkload::GSet };
         assert_repeats(runtime, |seed| trial(program.clone(), workload).seed(seed).run());
     }
@@ -213,8 +213,8 @@ pub(crate) fn assert_repeats(name: &str, run: impl Fn(u64) -> Outcome + Sync) {
 }
 
 /// Runs `squall` with these options and a program.
-fn squall(folder: &Path, options: &str, program: &[&str]) -> Output {
-    let mut squall = command::squall(folder, options);
+fn squall(directory: &Path, options: &str, program: &[&str]) -> Output {
+    let mut squall = command::squall(directory, options);
     if !program.is_empty() {
         squall.arg("--").args(program);
     }
@@ -226,9 +226,9 @@ fn failures_of_programs_are_explained() {
     if !can_simulate_programs() {
         return;
     }
-    let folder = command::folder();
+    let directory = command::directory();
     let explain = |program: &[&str]| {
-        let output = squall(folder.path(), "maelstrom --workload echo --shrink 0s", program);
+        let output = squall(directory.path(), "maelstrom --workload echo --shrink 0s", program);
         stderr(&output).lines().take(2).map(|line| format!("{line}\n")).collect::<String>()
     };
     let script = |script| explain(&["sh", "-c", script]);
@@ -246,7 +246,7 @@ fn a_failure_with_more_nodes_than_usual_is_shrunk() {
     if can_simulate_programs() {
         let example = example().display().to_string();
         let options = "maelstrom --workload echo --nodes 3 --duration 1s";
-        let output = squall(command::folder().path(), options, &[&example, "echo", "cut-text"]);
+        let output = squall(command::directory().path(), options, &[&example, "echo", "cut-text"]);
         assert!(stderr(&output).contains("; shrunk to "), "{}", stderr(&output));
     }
 }
@@ -256,8 +256,8 @@ fn a_stored_run_needs_its_program_again() {
     if !can_simulate_programs() {
         return;
     }
-    let folder = command::folder();
-    let squall = |options: &str, program: &[&str]| squall(folder.path(), options, program);
+    let directory = command::directory();
+    let squall = |options: &str, program: &[&str]| squall(directory.path(), options, program);
     let example = example().display().to_string();
     let program = [&*example, "unique-ids", "ids-without-node"];
     let run = "maelstrom --workload unique-ids --nodes 2 --nemesis none --duration 1s --json";
@@ -268,7 +268,7 @@ fn a_stored_run_needs_its_program_again() {
     let again = squall(&replay, &program);
     assert!(stderr(&again).contains("same run as stored"), "{}", stderr(&again));
     // A file among the arguments counts as a part of the program, as a script does.
-    std::fs::write(folder.path().join("script"), "new").expect("a file");
+    std::fs::write(directory.path().join("script"), "new").expect("a file");
     let changed = squall(&replay, &[&program[..], &["script"]].concat());
     assert_eq!([&again, &changed].map(|output| stderr(output).contains("have changed")), [false, true]);
     let without = squall(&replay, &[]);
@@ -277,7 +277,7 @@ fn a_stored_run_needs_its_program_again() {
     let builds = ["ids-without-node", ""].map(|mistake| format!("{example} unique-ids {mistake}"));
     let replay = replay.split(' ').chain(builds.iter().flat_map(|build| ["--program", build]));
     let mut command = Process::new(env!("CARGO_BIN_EXE_squall"));
-    let compared = command.current_dir(folder.path()).args(replay).output().expect("it runs");
+    let compared = command.current_dir(directory.path()).args(replay).output().expect("it runs");
     let expected = format!("{}: fails in the same way\n{}: valid\n", builds[0], builds[1]);
     assert_eq!(String::from_utf8_lossy(&compared.stdout), expected, "{}", stderr(&compared));
 }
@@ -288,21 +288,22 @@ fn soaks_of_a_program_name_it_and_can_be_merged() {
     if !can_simulate_programs() {
         return;
     }
-    let folder = command::folder();
+    let directory = command::directory();
     let example = example().display().to_string();
     let program = [&*example, "echo", "cut-text"];
     let soak = "soak --workload echo --nemesis none --duration 1s --seeds 0..1 --shrink 0s --results soaks";
-    assert_eq!(squall(folder.path(), soak, &program).status.code(), Some(1));
+    assert_eq!(squall(directory.path(), soak, &program).status.code(), Some(1));
     for file in ["seeds.jsonl", "index.html", "junit.xml"] {
-        let text = std::fs::read_to_string(folder.path().join("soaks/latest").join(file)).expect("a result");
+        let text =
+            std::fs::read_to_string(directory.path().join("soaks/latest").join(file)).expect("a result");
         assert!(
             text.contains("maelstrom-0x0 -- ") && text.contains(" echo cut-text"),
             "{file} does not name the program"
         );
     }
-    let merged = squall(folder.path(), "merge soaks/latest", &[]);
+    let merged = squall(directory.path(), "merge soaks/latest", &[]);
     assert_eq!(merged.status.code(), Some(1), "{}", stderr(&merged));
-    let other_mode = squall(folder.path(), "run --workload echo --mode paxos", &program);
+    let other_mode = squall(directory.path(), "run --workload echo --mode paxos", &program);
     assert!(stderr(&other_mode).contains("mode of your system"), "{}", stderr(&other_mode));
 }
 
@@ -311,12 +312,12 @@ fn soaks_of_a_program_name_it_and_can_be_merged() {
 #[test]
 fn a_stop_costs_at_most_nine_system_calls() {
     const STOPS: usize = 3_000;
-    let folder = command::folder();
-    let counts = folder.path().join("counts");
-    let conduct = example().with_file_name("trace");
+    let directory = command::directory();
+    let counts = directory.path().join("counts");
+    let tracer = example().with_file_name("trace");
     let script = format!("select(undef, undef, undef, 0.001) for 1..{STOPS}");
     let mut strace = Process::new("strace");
-    let output = strace.arg("-c").arg("-o").arg(&counts).arg(conduct).args(["perl", "-e", &script]).output();
+    let output = strace.arg("-c").arg("-o").arg(&counts).arg(tracer).args(["perl", "-e", &script]).output();
     let output = output.expect("strace runs");
     assert!(output.status.success(), "{}", stderr(&output));
     let text = std::fs::read_to_string(counts).expect("the counts");

@@ -22,8 +22,8 @@ fn example() -> String {
 }
 
 /// Runs `squall` with these options, and the example node with these arguments.
-fn with_example(folder: &Path, options: &str, arguments: &str) -> Output {
-    command::squall(folder, options)
+fn with_example(directory: &Path, options: &str, arguments: &str) -> Output {
+    command::squall(directory, options)
         .arg("--")
         .arg(example())
         .args(arguments.split(' '))
@@ -34,9 +34,9 @@ fn with_example(folder: &Path, options: &str, arguments: &str) -> Output {
 /// Runs `squall maelstrom` with a case from `maelstrom/node.py`. Returns the exit code and output.
 fn with_case(options: &str, case: &str) -> (i32, String) {
     let node = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/maelstrom/node.py");
-    let folder = command::folder();
+    let directory = command::directory();
     let mut squall =
-        command::squall(folder.path(), &format!("maelstrom {options} --shrink 0s -- python3 -S"));
+        command::squall(directory.path(), &format!("maelstrom {options} --shrink 0s -- python3 -S"));
     let output = squall.args([node, case]).output().expect("it runs");
     (output.status.code().expect("an exit code"), stderr(&output))
 }
@@ -50,10 +50,12 @@ fn a_run_with_maelstroms_flags_is_shrunk_and_replayed_without_them() {
     if !can_simulate_programs() {
         return;
     }
-    let folder = command::folder();
+    let directory = command::directory();
     let program = "unique-ids ids-without-node";
-    let mut test =
-        command::squall(folder.path(), "maelstrom test -w unique-ids --node-count 2 --time-limit 1 --rate 6");
+    let mut test = command::squall(
+        directory.path(),
+        "maelstrom test -w unique-ids --node-count 2 --time-limit 1 --rate 6",
+    );
     let failed = test
         .args(["--latency", "10", "--bin", &example()])
         .args(program.split(' '))
@@ -63,7 +65,7 @@ fn a_run_with_maelstroms_flags_is_shrunk_and_replayed_without_them() {
     assert!(text.starts_with("invalid: unique-ids ") && text.contains("; shrunk to 2 nodes"), "{text}");
     assert!(text.contains(" n0 ") && text.contains(" n1 ") && !text.contains("n2"), "{text}");
     for run in ["results/latest", "results/latest/shrunk"] {
-        let again = stderr(&with_example(folder.path(), &format!("replay {run}"), program));
+        let again = stderr(&with_example(directory.path(), &format!("replay {run}"), program));
         assert!(again.contains("same run as stored"), "{again}");
     }
 }
@@ -73,20 +75,20 @@ fn a_plan_without_settings_waits_as_it_did_when_it_was_stored() {
     if !can_simulate_programs() {
         return;
     }
-    let folder = command::folder();
-    let run = |options| json_of(&with_example(folder.path(), options, "g-set"))["simulated_ms"].as_u64();
+    let directory = command::directory();
+    let run = |options| json_of(&with_example(directory.path(), options, "g-set"))["simulated_ms"].as_u64();
     let new = run("maelstrom --workload g-set --nodes 1 --nemesis none --duration 100ms --json");
-    let plan = fs::read_to_string(folder.path().join("results/latest/plan.json")).expect("a plan");
+    let plan = fs::read_to_string(directory.path().join("results/latest/plan.json")).expect("a plan");
     let mut plan: serde_json::Value = serde_json::from_str(&plan).expect("JSON");
     plan["config"].as_object_mut().expect("an object").remove("workload_settings").expect("settings");
     plan["schema"] = 1.into();
-    fs::write(folder.path().join("old.json"), plan.to_string()).expect("a file");
+    fs::write(directory.path().join("old.json"), plan.to_string()).expect("a file");
     assert!(new > Some(10_000) && (Some(5_000)..Some(7_000)).contains(&run("replay old.json --json")));
 }
 
 #[test]
 fn wrong_flags_are_explained() {
-    let folder = command::folder();
+    let directory = command::directory();
     for (flags, expected) in [
         ("--topology ring", "--topology ring: expected grid, line"),
         ("--concurrency many", "--concurrency many: expected a number of clients"),
@@ -94,7 +96,8 @@ fn wrong_flags_are_explained() {
         ("--rate 10000", "ask for 600000 operations"),
         ("--nodes n0,n1", "--node-count names nodes from n0"),
     ] {
-        let output = command::done(folder.path(), &format!("maelstrom test -w broadcast --bin true {flags}"));
+        let output =
+            command::done(directory.path(), &format!("maelstrom test -w broadcast --bin true {flags}"));
         assert!(output.status.code() == Some(2) && stderr(&output).contains(expected), "{}", stderr(&output));
     }
 }
@@ -174,10 +177,10 @@ fn the_graded_figures_follow_from_the_exported_events() {
     if !can_simulate_programs() {
         return;
     }
-    let folder = command::folder();
+    let directory = command::directory();
     let test = "maelstrom test -w broadcast --node-count 3 --time-limit 2 --rate 12 --latency 150 --json";
-    let figures = json_of(&with_example(folder.path(), test, "broadcast"))["figures"].clone();
-    let events = stdout(&with_example(folder.path(), "export results/latest --to jsonl", "broadcast"));
+    let figures = json_of(&with_example(directory.path(), test, "broadcast"))["figures"].clone();
+    let events = stdout(&with_example(directory.path(), "export results/latest --to jsonl", "broadcast"));
     let events: Vec<Value> = events.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     let is_node = |name: &Value| ["n0", "n1", "n2"].iter().any(|node| name == node);
     let sent = events
@@ -208,7 +211,7 @@ fn the_graded_figures_follow_from_the_exported_events() {
     assert!((figures["messages_per_operation"].as_f64().expect("a number") - per_operation).abs() < 1e-9);
     assert!(operations.iter().all(|operation| !["failed", "no answer"].contains(&operation.result.as_str())));
     assert_eq!(figures["availability"], json!(1.0));
-    let report = fs::read_to_string(folder.path().join("results/latest/report.html")).expect("a report");
+    let report = fs::read_to_string(directory.path().join("results/latest/report.html")).expect("a report");
     assert!(report.contains(&format!("median {median} ms, largest {max} ms</h3>")));
 }
 
@@ -218,8 +221,8 @@ fn every_listed_exercise_is_solved_by_the_example_node() {
     if !can_simulate_programs() {
         return;
     }
-    let folder = command::folder();
-    let list = stdout(&command::done(folder.path(), "maelstrom"));
+    let directory = command::directory();
+    let list = stdout(&command::done(directory.path(), "maelstrom"));
     let commands: Vec<_> = list.lines().filter_map(|line| line.strip_prefix("  squall ")).collect();
     assert_eq!(commands.len(), 10);
     let many =
@@ -227,7 +230,7 @@ fn every_listed_exercise_is_solved_by_the_example_node() {
     for line in commands.into_iter().chain([many]) {
         let workload = line.split(' ').nth(3).expect("a workload");
         let options = line.replace("--bin ./node", "").replace("--rate 1000", "--rate 20");
-        let output = with_example(folder.path(), &options, workload);
+        let output = with_example(directory.path(), &options, workload);
         assert_eq!(output.status.code(), Some(0), "{line}\n{}", stderr(&output));
     }
 }

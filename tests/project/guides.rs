@@ -92,11 +92,11 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
 /// Follows the Rust guide in an empty directory. Each documented output line must match a whole line of actual output.
 fn follow(guide: &str, home: &Path) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (mut folder, mut output, mut missing) = (home.to_owned(), String::new(), Vec::new());
+    let (mut directory, mut output, mut missing) = (home.to_owned(), String::new(), Vec::new());
     for pair in guide.split("```").collect::<Vec<_>>().chunks_exact(2) {
         let (language, block) = pair[1].split_once('\n').expect("a block has lines");
         // The last code span before a block is its file name.
-        let file = folder.join(pair[0].rsplit('`').nth(1).unwrap_or_default());
+        let file = directory.join(pair[0].rsplit('`').nth(1).unwrap_or_default());
         let old = fs::read_to_string(&file).unwrap_or_default();
         let side = |other| {
             block
@@ -110,19 +110,19 @@ fn follow(guide: &str, home: &Path) {
             "diff" => fs::write(file, old.replace(&side('+'), &side('-'))).expect("a file"),
             "toml" => {
                 fs::write(file, old + block).expect("a file");
-                assert!(in_shell(&folder, "cargo tree --depth 0").contains("lists v"));
+                assert!(in_shell(&directory, "cargo tree --depth 0").contains("lists v"));
             }
             _ => {
                 for line in block.lines() {
                     if let Some(name) = line.strip_prefix("$ cd ") {
-                        folder.push(name);
+                        directory.push(name);
                         // A new release of a library must not change the result.
-                        for project in [home, &folder] {
+                        for project in [home, &directory] {
                             fs::copy(root.join("examples/systems/Cargo.lock"), project.join("Cargo.lock"))
                                 .expect("a file");
                         }
                     } else if let Some(command) = line.strip_prefix("$ ") {
-                        output = in_shell(&folder, command);
+                        output = in_shell(&directory, command);
                         println!("{line}\n{output}");
                     } else if !output.lines().any(|shown| shown == line) {
                         missing.push(line);
@@ -135,11 +135,11 @@ fn follow(guide: &str, home: &Path) {
 }
 
 /// Runs a command from the guide and returns all of its output.
-fn in_shell(folder: &Path, command: &str) -> String {
+fn in_shell(directory: &Path, command: &str) -> String {
     let mut shell = Command::new("sh");
     shell
         .args(["-c", command])
-        .current_dir(folder)
+        .current_dir(directory)
         .env("SQUALL", env!("CARGO_MANIFEST_DIR"))
         .env_remove("SQUALL_RESULTS");
     shell.env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("guide"));

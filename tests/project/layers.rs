@@ -55,7 +55,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "choice client decide lost_writes planted_transactions",
             "network_shape simulated_history workload",
             "script simulated_transactions",
-            "bank config counter custom key_value log maelstrom mutex none promises queue registers set test_commands transactions",
+            "bank config counter custom guarantees key_value log maelstrom mutex none queue registers set test_commands transactions",
         ],
     ),
     (
@@ -89,13 +89,13 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/programs",
         &[
-            "activity assertion_file assertions disk_faults disk_keys gaps http_headers last_words machine_keys manner_of_end messages packets payloads ports real_program search_path services sights standing stream_log tape test_folder",
-            "calls http_conditions pieces taped",
-            "line_client redis_client sealed_machines served_workloads shelf taped_program",
-            "http_client served_promises session",
+            "activity assertion_file assertions coverage_features disk_faults disk_keys exit_reason gaps http_headers machine_keys messages output_tail packets payloads ports progress real_program replay_log search_path services stream_log test_directory",
+            "calls http_conditions logged peer_message",
+            "cache line_client logged_program redis_client sandboxes served_workloads",
+            "http_client served_guarantees session",
             "client_protocol placeholders site wire",
             "connection leader maintenance operator rust_nodes",
-            "life_cycle",
+            "lifecycle",
             "container",
             "role",
             "members role_tables",
@@ -109,19 +109,19 @@ const LAYERS: &[(&str, &[&str])] = &[
             "own_network shared_network sites",
             "machine node",
             "client_connections",
-            "clients errand maelstrom_tests peers",
-            "packed processes rust_clients",
+            "clients helper_command maelstrom_tests peers",
+            "erased processes rust_clients",
             "survivors",
             "command_clients server_node",
             "command_run rust_system",
         ],
     ),
-    ("harness/engine", &["nemesis", "facts", "sim", "system", "trial", "built_in driven"]),
+    ("harness/engine", &["nemesis", "facts", "sim", "system", "trial", "built_in sans_io"]),
     (
         "harness/pipeline",
         &[
-            "clocks determinism figures invocation seed_text thin_seeds workers",
-            "store story",
+            "clocks determinism figures invocation seed_text vacuous_seeds workers",
+            "explanation store",
             "experiment",
             "model_program",
             "explore programs",
@@ -202,10 +202,10 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
         heights.extend(layer.split(' ').map(|module| (module, height)));
     }
     let (exports, others) = (exports(crate_name), other_crates(crate_name));
-    let folder = format!("{crate_name}/src/");
+    let directory = format!("{crate_name}/src/");
     let mut found = Vec::new();
     for (name, text) in sources {
-        let Some(path) = name.strip_prefix(&folder) else { continue };
+        let Some(path) = name.strip_prefix(&directory) else { continue };
         let module = path.split('/').next().expect("a path").trim_end_matches(".rs");
         if ["lib", "main", "compat", "released"].contains(&module) || path.contains("tests") {
             continue;
@@ -232,14 +232,14 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
 }
 
 /// Rewrites a source file's path and imports as if `harness/programs` had a flat module structure.
-fn without_folders_of_programs((name, mut text): (String, String)) -> (String, String) {
-    let Some((folder, file)) =
+fn without_directories_of_programs((name, mut text): (String, String)) -> (String, String) {
+    let Some((directory, file)) =
         name.strip_prefix("harness/programs/src/").and_then(|path| path.split_once('/'))
     else {
         return (name, text);
     };
     // These two directories have code in `mod.rs`. The others only declare submodules.
-    let own = if ["clients", "network"].contains(&folder) { folder } else { "lib" };
+    let own = if ["clients", "network"].contains(&directory) { directory } else { "lib" };
     let path = if file == "mod.rs" { own } else { file };
     for subject in ["clients", "cluster", "maelstrom", "network", "running", "servers", "snapshots"] {
         for letter in 'a'..='z' {
@@ -251,7 +251,7 @@ fn without_folders_of_programs((name, mut text): (String, String)) -> (String, S
 
 #[test]
 fn modules_import_only_from_layers_below() {
-    let sources: Vec<_> = sources().into_iter().map(without_folders_of_programs).collect();
+    let sources: Vec<_> = sources().into_iter().map(without_directories_of_programs).collect();
     let mut wrong = Vec::new();
     for (crate_name, layers) in LAYERS {
         let upward = upward(crate_name, layers, &sources);

@@ -9,7 +9,7 @@ use squall::nemesis::catalogue::KINDS;
 use squall::nemesis::{self, Selection, SystemKind, Topology};
 use squall::trial::RunConfig;
 
-use crate::common::command::{done, folder, squall, stderr, stdout};
+use crate::common::command::{directory, done, squall, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
 
 fn root() -> &'static Path {
@@ -225,7 +225,7 @@ fn the_examples_of_plans_are_read_and_show_every_fault() {
 
 #[test]
 fn the_tables_of_results_name_every_field() {
-    let (text, directory) = (page("docs/results.md"), folder());
+    let (text, directory) = (page("docs/results.md"), directory());
     let json =
         |text: &str| serde_json::from_str::<Value>(text.lines().last().expect("a line")).expect("JSON");
     let output = |arguments: &str| json(&stdout(&done(directory.path(), arguments)));
@@ -323,7 +323,7 @@ fn run_commands(name: &str, directory: &Path) {
 #[test]
 fn the_commands_of_the_guides_give_the_output_shown() {
     for name in ["built-in-cluster", "ci", "debugging", "exploring", "histories", "plans"] {
-        run_commands(&format!("docs/{name}.md"), folder().path());
+        run_commands(&format!("docs/{name}.md"), directory().path());
     }
 }
 
@@ -346,7 +346,7 @@ fn apply_diff(diff: &str, directory: &Path) {
 #[ignore = "slow: .ci/long guides"]
 fn the_tutorial_leads_to_a_bug_and_its_fix() {
     if can_simulate_servers() && has_program("python3") {
-        let directory = folder();
+        let directory = directory();
         fs::copy(root().join("examples/tutorial/sets.py"), directory.path().join("sets.py")).expect("a file");
         run_commands("docs/tutorial.md", directory.path());
     }
@@ -354,7 +354,7 @@ fn the_tutorial_leads_to_a_bug_and_its_fix() {
 
 #[test]
 fn init_writes_nothing_if_one_of_its_files_exists() {
-    let directory = folder();
+    let directory = directory();
     fs::write(directory.path().join("client.py"), "mine").expect("a file");
     let output = done(directory.path(), "init");
     assert!(output.status.code() == Some(2) && stderr(&output).contains("client.py exists"));

@@ -12,15 +12,15 @@ pub(crate) fn root() -> &'static Path {
 /// Returns the relative path and contents of every source file in the workspace, except copies from releases.
 pub(crate) fn sources() -> Vec<(String, String)> {
     let mut found = Vec::new();
-    let mut folders: Vec<PathBuf> = ["harness", "checker", "cluster", "workloads", "tests", "examples"]
+    let mut directories: Vec<PathBuf> = ["harness", "checker", "cluster", "workloads", "tests", "examples"]
         .iter()
         .map(|name| root().join(name))
         .collect();
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).expect("a directory of the workspace") {
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(&directory).expect("a directory of the workspace") {
             let path = entry.expect("an entry").path();
             if path.is_dir() && !path.ends_with("target") && !path.ends_with("tests/released/programs") {
-                folders.push(path);
+                directories.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 let name =
                     path.strip_prefix(root()).expect("below the root").to_string_lossy().replace('\\', "/");
@@ -57,7 +57,7 @@ fn no_debug_assertion_is_switched_off() {
     };
     let package = |name: &str| match name.split('/').collect::<Vec<_>>()[..] {
         ["harness", "squall", ..] | ["tests" | "examples", ..] => "squall".to_owned(),
-        ["harness", folder, ..] | [folder, ..] => format!("squall-{folder}"),
+        ["harness", directory, ..] | [directory, ..] => format!("squall-{directory}"),
         [] => unreachable!("a path has a name"),
     };
     let has_one =
@@ -148,7 +148,7 @@ fn no_fact_is_read_from_a_sentence_or_a_name() {
             "harness/squall/src",
         ]
         .iter()
-        .any(|folder| name.starts_with(folder));
+        .any(|directory| name.starts_with(directory));
         if is_core && !name.contains("/compat") && !name.contains("tests") {
             let calls = parsed_sentences(&text).into_iter().filter(|call| !others.contains(&(&name, call)));
             found.extend(calls.map(|call| format!("{name}: {call}")));
@@ -222,7 +222,7 @@ fn only_the_store_writes_files() {
 
 /// Words banned from comments because they personify operations and nodes, or replace a precise verb such as
 /// "returned".
-const RIDDLES: [&str; 6] = ["nobody", "somebody", "anybody", "everybody", "whoever", "told"];
+const BANNED_WORDS: [&str; 6] = ["nobody", "somebody", "anybody", "everybody", "whoever", "told"];
 
 #[test]
 fn comments_use_plain_words() {
@@ -237,7 +237,7 @@ fn comments_use_plain_words() {
                 .map(str::to_lowercase)
                 .collect();
             let comment = format!(" {} ", words.join(" "));
-            let riddle = RIDDLES.iter().find(|riddle| comment.contains(&format!(" {riddle} ")));
+            let riddle = BANNED_WORDS.iter().find(|riddle| comment.contains(&format!(" {riddle} ")));
             found.extend(riddle.map(|riddle| format!("{name}:{number}: {riddle}")));
         }
     }

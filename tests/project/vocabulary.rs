@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::common::command::{done, folder, stderr};
+use crate::common::command::{directory, done, stderr};
 use crate::common::page::embedded;
 use crate::project::tidy::{complain, root};
 
@@ -43,7 +43,7 @@ fn the_manual_and_the_help_use_the_words_of_the_field() {
 
 #[test]
 fn run_check_and_the_report_say_and_count_the_same() {
-    let directory = folder();
+    let directory = directory();
     let printed = |arguments: &str| stderr(&done(directory.path(), arguments));
     let run = printed("run --mode single --bug no-deduplication --nemesis duplicate --duration 300ms");
     let check = printed("check results/latest/shrunk/history.jsonl");

@@ -31,8 +31,8 @@ fn json(text: &str) -> Value {
 }
 
 /// Returns all files below a directory, sorted.
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(folder).expect("a directory").map(|entry| entry.expect("an entry").path());
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path());
     let mut files: Vec<_> =
         paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
     files.sort();
@@ -41,20 +41,20 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 
 /// Returns a new directory with the inputs, and with the results of a release if one is named.
 fn workspace(release: Option<&str>) -> TempDir {
-    let folder = command::folder();
+    let directory = command::directory();
     let sources = [released("inputs")].into_iter().chain(release.map(|name| released(name).join("results")));
     assert!(
-        Command::new("cp").arg("-r").args(sources).arg(folder.path()).status().expect("it runs").success()
+        Command::new("cp").arg("-r").args(sources).arg(directory.path()).status().expect("it runs").success()
     );
-    fs::create_dir_all(folder.path().join("results")).expect("a directory");
-    folder
+    fs::create_dir_all(directory.path().join("results")).expect("a directory");
+    directory
 }
 
 /// Runs `squall` with the example binaries on `PATH`.
-fn squall(folder: &TempDir, arguments: &str) -> Output {
+fn squall(directory: &TempDir, arguments: &str) -> Output {
     let path = std::env::var_os("PATH").expect("a search path");
     let path = std::env::join_paths(std::env::split_paths(&path).chain([command::examples()]));
-    command::squall(folder.path(), arguments)
+    command::squall(directory.path(), arguments)
         .env("PATH", path.expect("plain paths"))
         .output()
         .expect("it runs")
@@ -89,14 +89,14 @@ fn lost_fields(then: &Value, now: &Value, place: &str) -> Vec<String> {
 #[test]
 fn command_lines_give_their_exit_codes_and_json_fields() {
     for release in RELEASES {
-        let folder = workspace(None);
+        let directory = workspace(None);
         let [commands, outputs] =
             ["commands.txt", "outputs.jsonl"].map(|name| text(&released(release).join(name)));
         assert!(commands.lines().count() >= 20 && commands.lines().count() == outputs.lines().count());
         for (command, then) in
             commands.lines().zip(outputs.lines().map(json)).filter(|(line, _)| can_run(line))
         {
-            let output = squall(&folder, command);
+            let output = squall(&directory, command);
             assert_eq!(
                 Value::from(output.status.code()),
                 then[0],
@@ -113,7 +113,7 @@ fn command_lines_give_their_exit_codes_and_json_fields() {
 
 #[test]
 fn every_flag_is_known() {
-    let folder = command::folder();
+    let directory = command::directory();
     let lines = RELEASES.map(|release| text(&released(release).join("flags.txt"))).concat();
     let pairs = lines.lines().flat_map(|line| {
         let (command, flags) = line.split_once(' ').expect("a command with flags");
@@ -123,7 +123,7 @@ fn every_flag_is_known() {
     assert!(pairs.len() > 250, "{}", pairs.len());
     for pair in pairs {
         // A known flag either takes no value, so the help is shown, or reports a missing value.
-        let output = squall(&folder, &format!("{pair} --help"));
+        let output = squall(&directory, &format!("{pair} --help"));
         let text = stderr(&output);
         assert!(output.status.success() || text.contains("value"), "{pair}: {text}");
         assert!(!text.contains("unexpected argument") && !text.contains("unrecognized"), "{pair}: {text}");
@@ -133,8 +133,8 @@ fn every_flag_is_known() {
 #[test]
 fn stored_runs_replay_to_their_verdicts() {
     for (release, count) in RELEASES.into_iter().zip([7, 11, 13]) {
-        let folder = workspace(Some(release));
-        let mut records = files(&folder.path().join("results"));
+        let directory = workspace(Some(release));
+        let mut records = files(&directory.path().join("results"));
         records.retain(|path| path.ends_with("run.json"));
         assert_eq!(records.len(), count, "{release}");
         for path in records {
@@ -145,7 +145,7 @@ fn stored_runs_replay_to_their_verdicts() {
             if !can_run(&programs) {
                 continue;
             }
-            let output = squall(&folder, &format!("replay {run} --json{programs}"));
+            let output = squall(&directory, &format!("replay {run} --json{programs}"));
             let now = json(&stdout(&output));
             assert_eq!(now["verdict"], stored["run"]["verdict"], "{run}\n{}", stderr(&output));
             // Improvements to the Linux simulation change the digests of programs, but not of the built-in cluster.
@@ -153,7 +153,7 @@ fn stored_runs_replay_to_their_verdicts() {
                 assert_eq!(now["digest"], stored["run"]["digest"], "{run}");
                 let explain = (now["verdict"] == "invalid").then_some("explain");
                 for command in ["report"].into_iter().chain(explain) {
-                    let output = squall(&folder, &format!("{command} {run}"));
+                    let output = squall(&directory, &format!("{command} {run}"));
                     assert!(output.status.success(), "{command} {run}\n{}", stderr(&output));
                 }
             }
@@ -165,9 +165,9 @@ fn stored_runs_replay_to_their_verdicts() {
 fn stored_failures_of_programs_open_without_the_programs() {
     let mut opened = 0;
     for release in RELEASES {
-        let folder = workspace(Some(release));
+        let directory = workspace(Some(release));
         for path in
-            files(&folder.path().join("results")).into_iter().filter(|path| path.ends_with("run.json"))
+            files(&directory.path().join("results")).into_iter().filter(|path| path.ends_with("run.json"))
         {
             let (stored, run) = (json(&text(&path)), path.parent().expect("a directory").display());
             if stored["run"]["verdict"] != "invalid"
@@ -182,7 +182,7 @@ fn stored_failures_of_programs_open_without_the_programs() {
                 ("report", ""),
                 (&format!("diff {run}"), "the same"),
             ] {
-                let output = squall(&folder, &format!("{command} {run}/plan.json"));
+                let output = squall(&directory, &format!("{command} {run}/plan.json"));
                 assert!(
                     output.status.success() && stdout(&output).contains(expected),
                     "{command} {run}\n{}",
@@ -197,10 +197,10 @@ fn stored_failures_of_programs_open_without_the_programs() {
 }
 
 #[test]
-fn a_plan_of_schema_1_keeps_its_action_and_its_aimed_crash() {
+fn a_schema_1_plan_keeps_its_action_and_its_targeted_crash() {
     let mut plans = files(&released("c2abf95/results/operated"));
     plans.retain(|path| {
-        path.ends_with("plan.json") && !path.parent().is_some_and(|folder| folder.ends_with("shrunk"))
+        path.ends_with("plan.json") && !path.parent().is_some_and(|directory| directory.ends_with("shrunk"))
     });
     let stored = text(&plans[0]);
     assert!(stored.contains("operator-stop") && stored.contains(r#""schema": 1"#));
@@ -217,14 +217,14 @@ fn a_plan_of_schema_1_keeps_its_action_and_its_aimed_crash() {
 #[test]
 fn stored_soaks_merge_to_their_sum() {
     for release in RELEASES {
-        let folder = workspace(Some(release));
+        let directory = workspace(Some(release));
         let soak = |name: &str| {
-            let mut soaks = fs::read_dir(folder.path().join("results").join(name)).expect("a directory");
+            let mut soaks = fs::read_dir(directory.path().join("results").join(name)).expect("a directory");
             soaks.next().expect("a soak").expect("an entry").path()
         };
         let shards = ["first", "second"].map(soak);
         let output =
-            squall(&folder, &format!("merge {} {} --json", shards[0].display(), shards[1].display()));
+            squall(&directory, &format!("merge {} {} --json", shards[0].display(), shards[1].display()));
         assert!(output.status.success(), "{release}: {}", stderr(&output));
         let (merged, parts) =
             (json(&stdout(&output)), shards.map(|soak| json(&text(&soak.join("summary.json")))));
@@ -232,7 +232,7 @@ fn stored_soaks_merge_to_their_sum() {
             let number = |summary: &Value| summary.pointer(field).and_then(Value::as_u64).expect("a number");
             assert_eq!(number(&merged), parts.iter().map(number).sum::<u64>(), "{release}: {field}");
         }
-        let output = squall(&folder, &format!("merge {} --json", soak("guided").display()));
+        let output = squall(&directory, &format!("merge {} --json", soak("guided").display()));
         let (merged, stored) = (json(&stdout(&output)), json(&text(&soak("guided").join("summary.json"))));
         for field in ["verdict", "runs", "states"] {
             assert_eq!(merged[field], stored[field], "{release}: {field}");
@@ -249,43 +249,44 @@ fn stored_soaks_merge_to_their_sum() {
 #[test]
 fn certificates_verify_and_prove_nothing_else() {
     for release in RELEASES {
-        let folder = workspace(Some(release));
-        let mut proofs = files(&folder.path().join("results"));
+        let directory = workspace(Some(release));
+        let mut proofs = files(&directory.path().join("results"));
         proofs.retain(|path| path.extension().is_some_and(|extension| extension == "proof"));
         assert!(proofs.len() >= 3, "{release}");
         for proof in proofs {
             let history = proof.file_stem().expect("a name").display();
-            let output = squall(&folder, &format!("verify inputs/{history} {}", proof.display()));
+            let output = squall(&directory, &format!("verify inputs/{history} {}", proof.display()));
             assert!(output.status.success(), "{release}: {history}: {}", stderr(&output));
         }
-        let output = squall(&folder, "verify inputs/stale.tsv results/valid.tsv.proof");
+        let output = squall(&directory, "verify inputs/stale.tsv results/valid.tsv.proof");
         assert_eq!(output.status.code(), Some(1), "{release}: {}", stderr(&output));
     }
 }
 
 #[test]
 fn flags_give_the_settings_that_a_first_certificate_lacks() {
-    let folder = workspace(Some("3ce1c2e"));
-    let mut certificate = json(&text(&folder.path().join("results/late_read.edn.proof")));
+    let directory = workspace(Some("3ce1c2e"));
+    let mut certificate = json(&text(&directory.path().join("results/late_read.edn.proof")));
     for field in ["format", "level", "failed_cas"] {
         certificate.as_object_mut().expect("an object").remove(field).expect("a setting");
     }
-    fs::write(folder.path().join("first"), certificate.to_string()).expect("a file");
-    let code = |flags| squall(&folder, &format!("verify inputs/late_read.edn first {flags}")).status.code();
+    fs::write(directory.path().join("first"), certificate.to_string()).expect("a file");
+    let code =
+        |flags| squall(&directory, &format!("verify inputs/late_read.edn first {flags}")).status.code();
     assert_eq!(["", "--level serializable"].map(code), [Some(1), Some(0)]);
 }
 
 #[test]
 fn cluster_files_are_read() {
     // Cluster files refer to clients and tests in the same directory.
-    let folder = command::folder();
+    let directory = command::directory();
     let copied =
-        Command::new("cp").arg("-r").arg(root().join("examples/servers")).arg(folder.path()).status();
+        Command::new("cp").arg("-r").arg(root().join("examples/servers")).arg(directory.path()).status();
     assert!(copied.expect("it runs").success());
     let paths = files(&released("3ce1c2e/cluster_files"));
     assert_eq!(paths.len(), 7);
     for path in paths {
-        let copy = folder.path().join("servers/released.toml");
+        let copy = directory.path().join("servers/released.toml");
         fs::copy(&path, &copy).expect("a file");
         ClusterFile::read(&copy).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     }
@@ -293,9 +294,9 @@ fn cluster_files_are_read() {
 
 /// Runs a released example, and asserts that its output contains `expected`.
 fn assert_prints(program: &str, arguments: &str, expected: &str) {
-    let folder = workspace(None);
+    let directory = workspace(None);
     let mut command = Command::new(command::examples().join("released"));
-    command.arg0(program).args(arguments.split_whitespace()).current_dir(folder.path());
+    command.arg0(program).args(arguments.split_whitespace()).current_dir(directory.path());
     let output =
         command.env_remove("SQUALL_RESULTS").output().expect("cargo builds the examples with the tests");
     assert!(output.status.success() && stdout(&output).contains(expected), "{program}: {output:?}");

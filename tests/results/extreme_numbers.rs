@@ -17,10 +17,10 @@ use squall::store::{SoakSource, plan_text};
 use squall::trial::Simulator;
 use squall::trial::record::{RunLine, RunRecord, SCHEMA};
 
-use crate::common::command::{done, folder, stderr};
+use crate::common::command::{directory, done, stderr};
 
 /// The extreme values to substitute for each number in a file.
-const ABSURD: [&str; 7] =
+const EXTREMES: [&str; 7] =
     ["0", "1", "4294967295", "18446744073709551615", "-1", "-9223372036854775808", "1e308"];
 
 /// Returns JSON pointers to all numbers in a value.
@@ -42,7 +42,7 @@ fn numbers(value: &Value, place: &str) -> Vec<String> {
 fn replace_each(value: &Value, read: impl Fn(Value)) {
     let mut panics = Vec::new();
     for place in numbers(value, "") {
-        for absurd in ABSURD {
+        for absurd in EXTREMES {
             let mut changed = value.clone();
             let number = changed.pointer_mut(&place).expect("the place of a number");
             *number = serde_json::from_str(absurd).expect("a number");
@@ -87,7 +87,7 @@ fn plans_with_absurd_numbers_are_refused_or_run() {
     for (mode, workload) in [("paxos", "bank"), ("sharded", "config")] {
         let experiment = experiment_config(mode, workload, &[]).experiment().expect("possible");
         let plan = serde_json::to_value(plan_with_every_fault(&experiment)).expect("plain data");
-        let (tried, run) = (numbers(&plan, "").len() * ABSURD.len(), Cell::new(0));
+        let (tried, run) = (numbers(&plan, "").len() * EXTREMES.len(), Cell::new(0));
         replace_each(&plan, |plan| {
             let Ok(plan) = serde_json::from_value::<ClusterPlan>(plan) else { return };
             let Ok(experiment) = Experiment::from_plan(&plan) else { return };
@@ -129,7 +129,7 @@ fn lines_and_records_with_absurd_numbers_are_refused_or_summarized() {
         }
     });
 
-    let soak = folder();
+    let soak = directory();
     fs::write(soak.path().join("seeds.jsonl"), "").expect("written");
     let requested = experiment_config("paxos", "append", &[]);
     let config = serde_json::to_value(SoakConfig { requested, ..config }).expect("plain data");
@@ -157,13 +157,13 @@ fn lines_and_records_with_absurd_numbers_are_refused_or_summarized() {
 
 #[test]
 fn an_absurd_number_in_a_plan_is_named_with_its_bounds() {
-    let folder = folder();
+    let directory = directory();
     let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/regressions/bank-no-deduplication.json");
     let text = fs::read_to_string(plan).expect("a plan");
     let absurd = text.replace(r#""gap_max_ms": 0"#, r#""gap_max_ms": 18446744073709551615"#);
     assert_ne!(absurd, text);
-    fs::write(folder.path().join("plan.json"), absurd).expect("written");
-    let output = done(folder.path(), "replay plan.json");
+    fs::write(directory.path().join("plan.json"), absurd).expect("written");
+    let output = done(directory.path(), "replay plan.json");
     let expected = "plan.json: gap_max_ms is 18446744073709551615; it must be between 0 and 600000";
     assert!(stderr(&output).contains(expected), "{}", stderr(&output));
     assert_eq!(output.status.code(), Some(2));

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tempfile::TempDir;
 
-use crate::common::command::{done, folder, squall, stderr, wrapped};
+use crate::common::command::{directory, done, squall, stderr, wrapped};
 
 /// The system calls to inject failures into, where this machine supports them.
 const CALLS: &str = "?open,openat,read,write,fsync,?rename,?renameat,renameat2,?mkdir,mkdirat,?unlink,unlinkat,?symlink,symlinkat,\
@@ -38,14 +38,16 @@ type Call = (String, usize);
 
 fn files(root: &Path) -> Files {
     let mut found = Files::new();
-    let mut folders = vec![root.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for path in fs::read_dir(&folder).expect("a directory").map(|entry| entry.expect("an entry").path()) {
+    let mut directories = vec![root.to_owned()];
+    while let Some(directory) = directories.pop() {
+        for path in
+            fs::read_dir(&directory).expect("a directory").map(|entry| entry.expect("an entry").path())
+        {
             let name = path.strip_prefix(root).expect("below").display().to_string();
             if path.is_symlink() || path.file_name().expect("a name").to_string_lossy().starts_with('.') {
                 continue;
             } else if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else {
                 found.insert(name, fs::read(&path).expect("readable"));
             }
@@ -63,26 +65,26 @@ fn write(root: &Path, files: &Files) {
 
 /// Stores a run, a soak, a merged soak and a page, which the commands read and replace.
 fn stored() -> Files {
-    let folder = folder();
+    let directory = directory();
     let step = |command: &str| {
-        let output = done(folder.path(), &command.replace("DIR", &folder.path().display().to_string()));
+        let output = done(directory.path(), &command.replace("DIR", &directory.path().display().to_string()));
         assert!(matches!(output.status.code(), Some(0 | 1)), "{command}: {}", stderr(&output));
     };
     let keep = |name: &str| {
-        let latest = folder.path().join("results/latest").canonicalize().expect("a result");
-        fs::rename(latest, folder.path().join(name)).expect("moved");
+        let latest = directory.path().join("results/latest").canonicalize().expect("a result");
+        fs::rename(latest, directory.path().join(name)).expect("moved");
     };
     step(COMMANDS[0]);
     keep("run");
     step(SOAK);
     keep("soak");
     COMMANDS[2..].iter().for_each(|command| step(command));
-    files(folder.path())
+    files(directory.path())
 }
 
 /// Runs a command under strace with these options.
-fn traced(folder: &TempDir, command: &str, options: &[&str]) -> Output {
-    let command = squall(folder.path(), &command.replace("DIR", &folder.path().display().to_string()));
+fn traced(directory: &TempDir, command: &str, options: &[&str]) -> Output {
+    let command = squall(directory.path(), &command.replace("DIR", &directory.path().display().to_string()));
     let strace = [&["strace", "-f", "--seccomp-bpf", "-qq", "-y", "-o", "trace"], options].concat();
     wrapped(&strace, &command).output().expect("strace is installed")
 }
@@ -90,11 +92,11 @@ fn traced(folder: &TempDir, command: &str, options: &[&str]) -> Output {
 /// Runs a command without faults. Returns its system calls on the test directory, its exit code and the resulting file
 /// count.
 fn calls(stored: &Files, command: &str) -> (BTreeSet<Call>, (Option<i32>, usize)) {
-    let folder = folder();
-    write(folder.path(), stored);
-    let output = traced(&folder, command, &["-e", &format!("trace={CALLS}")]);
-    let trace = fs::read(folder.path().join("trace")).expect("a trace");
-    let path = format!("{}/", folder.path().display());
+    let directory = directory();
+    write(directory.path(), stored);
+    let output = traced(&directory, command, &["-e", &format!("trace={CALLS}")]);
+    let trace = fs::read(directory.path().join("trace")).expect("a trace");
+    let path = format!("{}/", directory.path().display());
     let (mut counts, mut found) = (BTreeMap::new(), BTreeSet::new());
     for line in String::from_utf8_lossy(&trace).lines() {
         let Some((process, call)) = line.split_once(' ') else { continue };
@@ -105,11 +107,11 @@ fn calls(stored: &Files, command: &str) -> (BTreeSet<Call>, (Option<i32>, usize)
             found.insert((name.to_owned(), *count));
         }
     }
-    (found, (output.status.code(), files(folder.path()).len()))
+    (found, (output.status.code(), files(directory.path()).len()))
 }
 
 /// Returns a file that is lost or incomplete.
-fn damaged<'a>(before: &'a Files, after: &'a Files) -> Option<&'a String> {
+fn corrupt<'a>(before: &'a Files, after: &'a Files) -> Option<&'a String> {
     let may_change = |name: &str| name.starts_with("united/") || name.ends_with(".html");
     let is_lost = |(name, old): &(&String, &Vec<u8>)| {
         after.get(*name).is_none_or(|new| new != *old && !may_change(name))
@@ -134,12 +136,12 @@ fn complaint(
     (call, number): &Call,
     healthy: (Option<i32>, usize),
 ) -> Option<String> {
-    let folder = folder();
-    write(folder.path(), stored);
+    let directory = directory();
+    write(directory.path(), stored);
     let error = if call == "write" { "ENOSPC" } else { "EIO" };
     let fault = format!("inject={call}:error={error}:when={number}");
-    let output = traced(&folder, command, &["-e", &format!("trace={call}"), "-e", &fault]);
-    let (after, text) = (files(folder.path()), stderr(&output));
+    let output = traced(&directory, command, &["-e", &format!("trace={call}"), "-e", &fault]);
+    let (after, text) = (files(directory.path()), stderr(&output));
     let is_right = match output.status.code() {
         Some(2) => text.contains("error: "),
         // A violation decides the exit code, and is printed if it cannot be stored.
@@ -147,14 +149,14 @@ fn complaint(
         // Some calls are not necessary, such as those that remove hidden files.
         code => (code, after.len()) == healthy,
     };
-    let damaged = damaged(stored, &after);
-    if is_right && damaged.is_none() && !text.contains("panicked") {
+    let corrupt = corrupt(stored, &after);
+    if is_right && corrupt.is_none() && !text.contains("panicked") {
         return None;
     }
-    let trace = fs::read(folder.path().join("trace")).expect("a trace");
+    let trace = fs::read(directory.path().join("trace")).expect("a trace");
     let trace = String::from_utf8_lossy(&trace).into_owned();
     let failed = trace.lines().find(|line| line.contains("INJECTED")).unwrap_or_default();
-    Some(format!("{command}: {failed}\n  {:?}, damaged: {damaged:?}, {text}", output.status.code()))
+    Some(format!("{command}: {failed}\n  {:?}, damaged: {corrupt:?}, {text}", output.status.code()))
 }
 
 #[test]

@@ -9,7 +9,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::common::bucket;
-use crate::common::command::{done, folder, squall, stderr};
+use crate::common::command::{directory, done, squall, stderr};
 
 const SMALL: &str = "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --shrink 0s --vacuous-max 100 --jobs 1";
 
@@ -37,7 +37,7 @@ fn make_bucket(store: &TempDir) {
 
 #[test]
 fn a_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
-    let (store, first, second, alone) = (folder(), folder(), folder(), folder());
+    let (store, first, second, alone) = (directory(), directory(), directory(), directory());
     make_bucket(&store);
     let arguments = format!("{SMALL} --seeds 0..2000 --upload {}", bucket(&store));
     // The soak is killed after the first part is copied, and its directory is deleted.
@@ -74,7 +74,7 @@ fn a_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
 
 #[test]
 fn shares_are_merged_from_an_object_store() {
-    let (store, apart, whole) = (folder(), folder(), folder());
+    let (store, apart, whole) = (directory(), directory(), directory());
     make_bucket(&store);
     for share in ["0/2", "1/2"] {
         let arguments = format!("{SMALL} --seeds 3..63 --shard {share} --upload {}", bucket(&store));
@@ -90,10 +90,10 @@ fn shares_are_merged_from_an_object_store() {
 
 #[test]
 fn a_soak_is_copied_to_an_s3_bucket_and_merged_from_there() {
-    let (first, second) = (folder(), folder());
+    let (first, second) = (directory(), directory());
     let bucket = bucket::Bucket::serve();
-    let run = |folder: &TempDir, arguments: &str| {
-        bucket.configure(squall(folder.path(), arguments)).output().expect("it runs")
+    let run = |directory: &TempDir, arguments: &str| {
+        bucket.configure(squall(directory.path(), arguments)).output().expect("it runs")
     };
     let output =
         run(&first, &format!("{SMALL} --seeds 0..40 --results whole --upload s3://squall/nightly/all"));
@@ -117,7 +117,7 @@ fn a_soak_is_copied_to_an_s3_bucket_and_merged_from_there() {
 fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     const GUIDED: &str =
         "soak --guided --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --seeds 0..40 --jobs 1";
-    let (store, first, second) = (folder(), folder(), folder());
+    let (store, first, second) = (directory(), directory(), directory());
     make_bucket(&store);
     let arguments = format!("{GUIDED} --upload {}", bucket(&store));
     let output = done(first.path(), &arguments);
@@ -145,7 +145,7 @@ fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     // A run whose line is missing in the middle runs again.
     std::fs::remove_file(copy.join("summary.json")).expect("removed");
     std::fs::write(copy.join("lines/000001.jsonl"), [lines[0], lines[2], ""].join("\n")).expect("written");
-    let third = folder();
+    let third = directory();
     let output = done(third.path(), &arguments);
     assert!(stderr(&output).contains("39 runs are finished"), "{}", stderr(&output));
     assert_eq!(summary(), before);
@@ -153,7 +153,7 @@ fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
 
 #[test]
 fn a_wrong_address_is_refused() {
-    let (store, results) = (folder(), folder());
+    let (store, results) = (directory(), directory());
     for (address, reason) in [
         ("s3://", "such as s3://bucket/prefix or file:///folder"),
         ("gs://bucket/prefix", "\"gs\" is not a supported kind of object store"),
@@ -180,8 +180,8 @@ fn soaks(results: &Path) -> Vec<String> {
 }
 
 /// Returns all files below a directory.
-fn walk(folder: &Path) -> Vec<String> {
-    let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
+fn walk(directory: &Path) -> Vec<String> {
+    let Ok(entries) = std::fs::read_dir(directory) else { return Vec::new() };
     let mut files = Vec::new();
     for path in entries.filter_map(|entry| entry.ok().map(|entry| entry.path())) {
         if path.is_dir() && !path.is_symlink() {

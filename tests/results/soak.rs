@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use squall::workloads::decide::Decide;
 
-use crate::common::command::{done, folder, squall, stderr};
+use crate::common::command::{directory, done, squall, stderr};
 
 /// The number of times that a soak is killed.
 const KILLS: u64 = 100;
@@ -17,8 +17,8 @@ const SMALL: &str =
     "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --shrink 0s --vacuous-max 100";
 
 /// Returns the directories of the soaks in `results`.
-fn soaks(folder: &Path) -> Vec<PathBuf> {
-    let Ok(entries) = std::fs::read_dir(folder.join("results")) else { return Vec::new() };
+fn soaks(directory: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = std::fs::read_dir(directory.join("results")) else { return Vec::new() };
     let paths = entries.map(|entry| entry.expect("an entry").path());
     let name = |path: &PathBuf| path.file_name().expect("a name").to_string_lossy().into_owned();
     let mut soaks: Vec<_> = paths.filter(|path| name(path).starts_with("soak-")).collect();
@@ -65,8 +65,8 @@ fn counts(soak: &Path) -> Value {
 }
 
 /// Returns the only soak in `results`.
-fn only_soak(folder: &Path) -> PathBuf {
-    let mut soaks = soaks(folder);
+fn only_soak(directory: &Path) -> PathBuf {
+    let mut soaks = soaks(directory);
     assert_eq!(soaks.len(), 1, "one soak: {soaks:?}");
     soaks.remove(0)
 }
@@ -82,10 +82,10 @@ fn assert_complete(soak: &Path) {
 }
 
 /// Starts a soak and kills it some time after it has written `lines_more` lines. Returns true if the soak had already ended.
-fn killed_after(folder: &Path, arguments: &str, lines_more: u64, then: Duration) -> bool {
-    let lines = || soaks(folder).first().map_or(0, |soak| complete_lines(soak) as u64);
+fn killed_after(directory: &Path, arguments: &str, lines_more: u64, then: Duration) -> bool {
+    let lines = || soaks(directory).first().map_or(0, |soak| complete_lines(soak) as u64);
     let enough = lines() + lines_more;
-    let mut command = squall(folder, arguments);
+    let mut command = squall(directory, arguments);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
     while lines() < enough {
         if child.try_wait().expect("a child").is_some() {
@@ -96,7 +96,7 @@ fn killed_after(folder: &Path, arguments: &str, lines_more: u64, then: Duration)
     std::thread::sleep(then);
     child.kill().expect("killed");
     let has_left = child.wait().expect("it is gone").code().is_some();
-    has_left || soaks(folder).iter().any(|soak| soak.join("summary.json").exists())
+    has_left || soaks(directory).iter().any(|soak| soak.join("summary.json").exists())
 }
 
 #[test]
@@ -114,25 +114,25 @@ fn a_soak_that_is_killed_a_hundred_times_loses_and_repeats_no_seed() {
 fn assert_survives_kills(kills_max: u64, seeds: u64) {
     let (mut kills, mut round) = (0, 0);
     while kills < kills_max {
-        let folder = folder();
+        let directory = directory();
         let arguments = format!("{SMALL} --seeds {}..{} --jobs 2", round * 1_000, round * 1_000 + seeds);
         let mut is_over = false;
         while !is_over && kills < kills_max {
             let mut draw = Decide::new(7).at("test.kill", &[kills]);
             let (lines_more, then) = (draw.range(0..=12), Duration::from_micros(draw.range(0..=9_000)));
-            is_over = killed_after(folder.path(), &arguments, lines_more, then);
+            is_over = killed_after(directory.path(), &arguments, lines_more, then);
             kills += u64::from(!is_over);
         }
-        let lines_before = soaks(folder.path()).first().map_or(0, |soak| complete_lines(soak));
-        if soaks(folder.path()).iter().all(|soak| !soak.join("summary.json").exists()) {
-            let text = stderr(&done(folder.path(), &arguments));
+        let lines_before = soaks(directory.path()).first().map_or(0, |soak| complete_lines(soak));
+        if soaks(directory.path()).iter().all(|soak| !soak.join("summary.json").exists()) {
+            let text = stderr(&done(directory.path(), &arguments));
             let expected = format!("{lines_before} seeds are finished");
             assert!(lines_before == 0 || text.contains(&expected), "{expected}: {text}");
         }
-        let soak = only_soak(folder.path());
+        let soak = only_soak(directory.path());
         assert_complete(&soak);
 
-        let alone = self::folder();
+        let alone = self::directory();
         done(alone.path(), &arguments.replace("--jobs 2", "--jobs 1"));
         let uninterrupted = only_soak(alone.path());
         assert_eq!(lines(&soak), lines(&uninterrupted), "round {round}");
@@ -175,42 +175,42 @@ fn a_guided_soak_that_is_killed_repeatedly_makes_the_same_search() {
         "soak --guided --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --seeds 0..240 --jobs 2";
     // A soak can end before it has been killed often enough. The next one is then killed sooner.
     let killed_repeatedly = |attempt: u32| {
-        let (folder, mut kills, mut is_over) = (folder(), 0, false);
+        let (directory, mut kills, mut is_over) = (directory(), 0, false);
         while !is_over && kills < KILLS / 4 {
             let mut draw = Decide::new(8).at("test.kill", &[kills]);
             let (lines_more, then_us) = (draw.range(0..=16), draw.range(0..=40_000));
             is_over = killed_after(
-                folder.path(),
+                directory.path(),
                 GUIDED,
                 lines_more >> attempt,
                 Duration::from_micros(then_us >> attempt),
             );
             kills += u64::from(!is_over);
         }
-        (kills >= 5).then_some(folder)
+        (kills >= 5).then_some(directory)
     };
-    let folder = (0..16).find_map(killed_repeatedly).expect("a soak that is killed at once does not end");
-    let soak = only_soak(folder.path());
+    let directory = (0..16).find_map(killed_repeatedly).expect("a soak that is killed at once does not end");
+    let soak = only_soak(directory.path());
     if !soak.join("summary.json").exists() {
         let done_before = complete_lines(&soak);
-        let text = stderr(&done(folder.path(), GUIDED));
+        let text = stderr(&done(directory.path(), GUIDED));
         assert!(text.contains(&format!("{done_before} runs are finished")), "{done_before}: {text}");
     }
-    let alone = self::folder();
+    let alone = self::directory();
     let output = done(alone.path(), &GUIDED.replace("--jobs 2", "--jobs 1"));
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    let (killed, uninterrupted) = (search(&only_soak(folder.path())), search(&only_soak(alone.path())));
+    let (killed, uninterrupted) = (search(&only_soak(directory.path())), search(&only_soak(alone.path())));
     assert_eq!(killed, uninterrupted);
     assert_eq!((killed.0.len(), &killed.1["runs"]), (240, &240.into()));
 }
 
 #[test]
 fn the_shards_of_a_guided_soak_search_apart_and_are_merged() {
-    let folder = folder();
+    let directory = directory();
     let soak = "soak --guided --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --seeds 0..32";
     let shards = [0, 1].map(|index| {
-        done(folder.path(), &format!("{soak} --shard {index}/2 --results s{index}"));
-        folder.path().join(format!("s{index}/latest"))
+        done(directory.path(), &format!("{soak} --shard {index}/2 --results s{index}"));
+        directory.path().join(format!("s{index}/latest"))
     });
     let read = |soak: &Path| {
         let text = |name| std::fs::read_to_string(soak.join(name)).expect("a file");
@@ -222,12 +222,12 @@ fn the_shards_of_a_guided_soak_search_apart_and_are_merged() {
     let [(first, one), (second, other)] = shards.each_ref().map(|shard| read(shard));
     assert_eq!((first.len(), second.len()), (16, 16));
     assert!(first.is_disjoint(&second) && one > 0);
-    let output = done(folder.path(), "merge s0/latest s1/latest s0/latest --into all");
+    let output = done(directory.path(), "merge s0/latest s1/latest s0/latest --into all");
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    let (lines, merged) = read(&folder.path().join("all"));
+    let (lines, merged) = read(&directory.path().join("all"));
     assert_eq!((lines, merged), (&first | &second, one + other));
-    done(folder.path(), &format!("{soak} --shard 0/4 --results s2"));
-    assert!(stderr(&done(folder.path(), "merge s0/latest s2/latest")).contains("their number of shards"));
+    done(directory.path(), &format!("{soak} --shard 0/4 --results s2"));
+    assert!(stderr(&done(directory.path(), "merge s0/latest s2/latest")).contains("their number of shards"));
 }
 
 /// A child process that is killed on drop.
@@ -241,12 +241,12 @@ impl Drop for Running {
 }
 
 /// Starts a soak, and waits until it has written this number of lines.
-fn started(folder: &Path, arguments: &str, lines: usize) -> Running {
-    let mut command = squall(folder, arguments);
-    command.env("GITHUB_STEP_SUMMARY", folder.join("step"));
+fn started(directory: &Path, arguments: &str, lines: usize) -> Running {
+    let mut command = squall(directory, arguments);
+    command.env("GITHUB_STEP_SUMMARY", directory.join("step"));
     let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
     let mut running = Running(child);
-    while soaks(folder).first().is_none_or(|soak| complete_lines(soak) < lines) {
+    while soaks(directory).first().is_none_or(|soak| complete_lines(soak) < lines) {
         assert!(running.0.try_wait().expect("a child").is_none(), "it ended early");
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -255,25 +255,25 @@ fn started(folder: &Path, arguments: &str, lines: usize) -> Running {
 
 #[test]
 fn a_soak_can_end_at_its_first_failure() {
-    let folder = folder();
-    let output = done(folder.path(), &format!("{SMALL} --seeds 0..2000 --jobs 1 --fail-fast"));
+    let directory = directory();
+    let output = done(directory.path(), &format!("{SMALL} --seeds 0..2000 --jobs 1 --fail-fast"));
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    assert!(lines(&only_soak(folder.path())).len() < 2_000);
+    assert!(lines(&only_soak(directory.path())).len() < 2_000);
 }
 
 #[test]
 fn a_soak_runs_in_one_process_at_a_time() {
-    let folder = folder();
+    let directory = directory();
     let arguments = format!("{SMALL} --seeds 0..1000000 --jobs 1");
-    let _running = started(folder.path(), &arguments, 1);
-    let output = done(folder.path(), &format!("{arguments} --budget 1s"));
+    let _running = started(directory.path(), &arguments, 1);
+    let output = done(directory.path(), &format!("{arguments} --budget 1s"));
     assert_eq!(output.status.code(), Some(2));
     assert!(
         stderr(&output).contains("another process runs the same `squall soak`, in results/soak-"),
         "{}",
         stderr(&output)
     );
-    only_soak(folder.path());
+    only_soak(directory.path());
 }
 
 #[cfg(unix)]
@@ -297,18 +297,18 @@ impl Running {
 fn an_interrupted_soak_summarizes_its_seeds_and_can_be_resumed() {
     for (flags, noun) in [("", "seeds"), ("--guided", "runs")] {
         for (signal, code) in [("INT", 130), ("TERM", 143)] {
-            let folder = folder();
+            let directory = directory();
             let arguments = format!("{SMALL} {flags} --seeds 0..1000000 --jobs 2");
-            let output = started(folder.path(), &arguments, 20).end_by(signal);
+            let output = started(directory.path(), &arguments, 20).end_by(signal);
             let text = stderr(&output);
             assert_eq!(output.status.code(), Some(code), "{text}");
             assert!(text.ends_with("interrupted: the same command resumes this soak\n"), "{text}");
-            let soak = only_soak(folder.path());
+            let soak = only_soak(directory.path());
             assert!(text.contains(&format!(" {noun} ")) && !soak.join("summary.json").exists(), "{text}");
             let finished = complete_lines(&soak);
-            let text = stderr(&done(folder.path(), &format!("{arguments} --budget 1ms")));
+            let text = stderr(&done(directory.path(), &format!("{arguments} --budget 1ms")));
             assert!(text.contains(&format!("{finished} {noun} are finished")), "{text}");
-            assert!(only_soak(folder.path()).join("summary.json").exists());
+            assert!(only_soak(directory.path()).join("summary.json").exists());
         }
     }
 }
@@ -316,25 +316,25 @@ fn an_interrupted_soak_summarizes_its_seeds_and_can_be_resumed() {
 #[cfg(unix)]
 #[test]
 fn an_interrupted_soak_does_not_wait_for_slow_seeds() {
-    let folder = folder();
+    let directory = directory();
     let slow = "soak --duration 600s --clients 200 --nodes 15";
-    let running = started(folder.path(), slow, 0);
+    let running = started(directory.path(), slow, 0);
     std::thread::sleep(Duration::from_millis(300));
     let output = running.end_by("TERM");
     assert_eq!(output.status.code(), Some(143), "{}", stderr(&output));
-    assert_eq!(complete_lines(&only_soak(folder.path())), 0, "it has waited for a seed");
+    assert_eq!(complete_lines(&only_soak(directory.path())), 0, "it has waited for a seed");
 }
 
 /// After the first signal, the soak blocks until its summary is read.
 #[cfg(unix)]
 #[test]
 fn a_second_signal_ends_a_soak_at_once() {
-    let folder = folder();
-    let made = Command::new("mkfifo").arg(folder.path().join("step")).status().expect("it runs");
+    let directory = directory();
+    let made = Command::new("mkfifo").arg(directory.path().join("step")).status().expect("it runs");
     assert!(made.success());
-    let mut running = started(folder.path(), &format!("{SMALL} --seeds 0..1000000"), 1);
+    let mut running = started(directory.path(), &format!("{SMALL} --seeds 0..1000000"), 1);
     running.signal("INT");
-    while !only_soak(folder.path()).join("index.html").exists() {
+    while !only_soak(directory.path()).join("index.html").exists() {
         assert!(running.0.try_wait().expect("a child").is_none(), "it ended early");
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -351,32 +351,32 @@ fn complete_lines(soak: &Path) -> usize {
 
 #[test]
 fn an_incomplete_line_is_reported_and_its_seed_runs_again() {
-    let folder = folder();
+    let directory = directory();
     let arguments = format!("{SMALL} --seeds 0..20 --jobs 1");
-    done(folder.path(), &arguments);
-    let soak = only_soak(folder.path());
+    done(directory.path(), &arguments);
+    let soak = only_soak(directory.path());
     let (before, summary) = (lines(&soak), soak.join("summary.json"));
     // The soak was killed while it wrote its last line.
     let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");
     std::fs::write(soak.join("seeds.jsonl"), &text[..text.len() - 40]).expect("written");
     std::fs::remove_file(summary).expect("removed");
-    let output = stderr(&done(folder.path(), &arguments));
+    let output = stderr(&done(directory.path(), &arguments));
     assert!(
         output.contains("19 seeds are finished\n") && output.contains("stored results is incomplete"),
         "{output}"
     );
-    assert_eq!(lines(&only_soak(folder.path())), before);
+    assert_eq!(lines(&only_soak(directory.path())), before);
     // An error in another line ends the soak.
     std::fs::write(soak.join("seeds.jsonl"), format!("{{}}\n{text}")).expect("written");
     std::fs::remove_file(soak.join("summary.json")).expect("removed");
-    let output = done(folder.path(), &arguments);
+    let output = done(directory.path(), &arguments);
     assert_eq!(output.status.code(), Some(2));
     assert!(stderr(&output).contains("seeds.jsonl:1: missing field"), "{}", stderr(&output));
 }
 
 #[test]
 fn two_merged_shares_equal_one_soak() {
-    let (apart, whole) = (folder(), folder());
+    let (apart, whole) = (directory(), directory());
     let arguments = format!("{SMALL} --seeds 3..73");
     done(whole.path(), &arguments);
     for share in ["0/2", "1/2"] {
@@ -421,22 +421,22 @@ fn two_merged_shares_equal_one_soak() {
 
 #[test]
 fn a_soak_with_absurd_times_can_be_merged() {
-    let folder = folder();
-    done(folder.path(), "soak --seeds 0..3 --nodes 3 --clients 2 --duration 200ms --vacuous-max 100");
-    let soak = only_soak(folder.path());
+    let directory = directory();
+    done(directory.path(), "soak --seeds 0..3 --nodes 3 --clients 2 --duration 200ms --vacuous-max 100");
+    let soak = only_soak(directory.path());
     let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");
     let absurd = text.replace(r#""cpu_us":"#, r#""cpu_us":18446744073709551615,"was":"#);
     assert_ne!(absurd, text);
     std::fs::write(soak.join("seeds.jsonl"), absurd).expect("written");
-    let output = done(folder.path(), &format!("merge {} --into merged", soak.display()));
+    let output = done(directory.path(), &format!("merge {} --into merged", soak.display()));
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
 }
 
 #[test]
 fn a_soak_over_everything_lists_each_mode_and_workload() {
-    let folder = folder();
+    let directory = directory();
     let output = done(
-        folder.path(),
+        directory.path(),
         "soak --mode all --workload all --duration 500ms --clients 4 --seeds 0..120 --vacuous-max 100 --json",
     );
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
@@ -459,27 +459,27 @@ fn a_soak_over_everything_lists_each_mode_and_workload() {
     // The command in a line runs the seed again, with the same digest.
     let line: Value = serde_json::from_str(text.lines().next().expect("a line")).expect("JSON");
     let replay = line["replay"].as_str().expect("a command").strip_prefix("squall ").expect("of ours");
-    let again = done(folder.path(), &format!("{replay} --json"));
+    let again = done(directory.path(), &format!("{replay} --json"));
     let again: Value = serde_json::from_slice(&again.stdout).expect("JSON");
     assert_eq!(again["digest"], line["digest"]);
 }
 
 #[test]
 fn a_share_takes_its_index_from_the_environment_and_github_gets_a_summary() {
-    let folder = folder();
+    let directory = directory();
     let arguments = format!("{SMALL} --seeds 0..40 --shard 4 -q");
-    let output = done(folder.path(), &arguments);
+    let output = done(directory.path(), &arguments);
     assert_eq!(output.status.code(), Some(2));
     assert!(
         stderr(&output).contains("--shard 4 needs the variable JOB_COMPLETION_INDEX"),
         "{}",
         stderr(&output)
     );
-    let step = folder.path().join("step.md");
-    let mut command = squall(folder.path(), &arguments);
+    let step = directory.path().join("step.md");
+    let mut command = squall(directory.path(), &arguments);
     command.env("JOB_COMPLETION_INDEX", "2").env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", &step);
     let output = command.output().expect("it runs");
-    let soak = only_soak(folder.path());
+    let soak = only_soak(directory.path());
     assert_eq!(lines(&soak).keys().copied().collect::<Vec<_>>(), [2, 6, 10, 14, 18, 22, 26, 30, 34, 38]);
     let failed = output.status.code() == Some(1);
     assert_eq!(stderr(&output).contains("::error title=paxos executed-twice"), failed, "{}", stderr(&output));
@@ -504,20 +504,20 @@ fn resident_kib(process: u32) -> Option<u64> {
 #[ignore = "slow: .ci/long resuming"]
 fn memory_does_not_grow_over_ten_thousand_seeds() {
     const SEEDS: usize = 10_000;
-    let folder = folder();
+    let directory = directory();
     let arguments = format!(
         "soak --mode single --clients 2 --ops 4 --duration 20ms --bug no-deduplication --shrink 0s --vacuous-max 100 \
          --seeds 0..{SEEDS} --jobs 2"
     );
-    let mut command = squall(folder.path(), &arguments);
+    let mut command = squall(directory.path(), &arguments);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
     let mut samples = Vec::new();
     while child.try_wait().expect("a child").is_none() {
         std::thread::sleep(Duration::from_millis(20));
-        let seeds = soaks(folder.path()).first().map_or(0, |soak| complete_lines(soak));
+        let seeds = soaks(directory.path()).first().map_or(0, |soak| complete_lines(soak));
         samples.extend(resident_kib(child.id()).map(|kib| (seeds, kib)));
     }
-    assert_eq!(complete_lines(&only_soak(folder.path())), SEEDS);
+    assert_eq!(complete_lines(&only_soak(directory.path())), SEEDS);
     let most = |from: usize, to: usize| {
         samples.iter().filter(|(seeds, _)| (from..to).contains(seeds)).map(|(_, kib)| *kib).max()
     };

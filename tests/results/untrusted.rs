@@ -8,48 +8,48 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::command::{done, folder, squall, stderr, wrapped};
+use crate::common::command::{directory, done, squall, stderr, wrapped};
 
 const SECRET: &str = "the key of the vault";
 const RUN: &str = "run --nodes 3 --duration 500ms --clients 4 --nemesis none";
 
 /// Stores a soak with failures in `soak`, and returns the directory of the first failure.
-fn soak(folder: &TempDir) -> PathBuf {
+fn soak(directory: &TempDir) -> PathBuf {
     let output = done(
-        folder.path(),
+        directory.path(),
         "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --nemesis duplication --seeds 0..8 --shrink 0s",
     );
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
     fs::rename(
-        folder.path().join("results/latest").canonicalize().expect("a soak"),
-        folder.path().join("soak"),
+        directory.path().join("results/latest").canonicalize().expect("a soak"),
+        directory.path().join("soak"),
     )
     .expect("moved");
-    let failures = fs::read_dir(folder.path().join("soak/failures")).expect("failures");
+    let failures = fs::read_dir(directory.path().join("soak/failures")).expect("failures");
     failures.map(|entry| entry.expect("an entry").path()).min().expect("a failure")
 }
 
 /// Stores a run in `run`.
-fn run(folder: &TempDir) -> PathBuf {
-    let output = done(folder.path(), RUN);
+fn run(directory: &TempDir) -> PathBuf {
+    let output = done(directory.path(), RUN);
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-    let run = folder.path().join("run");
-    fs::rename(folder.path().join("results/latest").canonicalize().expect("a run"), &run).expect("moved");
+    let run = directory.path().join("run");
+    fs::rename(directory.path().join("results/latest").canonicalize().expect("a run"), &run).expect("moved");
     run
 }
 
 /// Asserts that the command exits with code 2 and this message within 30 seconds.
-fn assert_refused(folder: &TempDir, arguments: &str, message: &str) {
-    let output = wrapped(&["timeout", "30"], &squall(folder.path(), arguments)).output().expect("it runs");
+fn assert_refused(directory: &TempDir, arguments: &str, message: &str) {
+    let output = wrapped(&["timeout", "30"], &squall(directory.path(), arguments)).output().expect("it runs");
     let text = stderr(&output);
     assert_eq!(output.status.code(), Some(2), "{arguments}: {text}");
     assert!(text.contains(message) && !text.contains("panicked"), "{arguments}: {text}");
 }
 
 /// Returns the paths and contents of all files below a directory, hidden ones included. Links are not followed.
-fn files(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+fn files(directory: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("a directory") {
+    for entry in fs::read_dir(directory).expect("a directory") {
         let entry = entry.expect("an entry");
         let kind = entry.file_type().expect("a kind");
         if kind.is_dir() {
@@ -63,28 +63,28 @@ fn files(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn the_text_of_a_stored_failure_names_no_other_folder() {
-    let folder = folder();
-    let record = soak(&folder).join("run.json");
+fn the_text_of_a_stored_failure_names_no_other_directory() {
+    let directory = directory();
+    let record = soak(&directory).join("run.json");
     let text = fs::read_to_string(&record).expect("a record");
-    let before = files(folder.path()).len();
-    for mode in [&*folder.path().join("elsewhere/x").display().to_string(), "../../../elsewhere"] {
+    let before = files(directory.path()).len();
+    for mode in [&*directory.path().join("elsewhere/x").display().to_string(), "../../../elsewhere"] {
         let changed = text.replace("\"mode\": \"paxos\"", &format!("\"mode\": {mode:?}"));
         assert_ne!(changed, text);
         fs::write(&record, changed).expect("written");
-        assert_refused(&folder, "merge soak --into united", "cannot be the name of a file");
-        assert_eq!(files(folder.path()).len(), before, "{mode}");
+        assert_refused(&directory, "merge soak --into united", "cannot be the name of a file");
+        assert_eq!(files(directory.path()).len(), before, "{mode}");
     }
 }
 
 #[test]
 fn links_and_pipes_among_results_are_refused() {
-    let folder = folder();
-    let failure = soak(&folder);
-    let secret = folder.path().join("secret");
+    let directory = directory();
+    let failure = soak(&directory);
+    let secret = directory.path().join("secret");
     fs::create_dir(&secret).expect("made");
     fs::write(secret.join("plan.json"), SECRET).expect("written");
-    let soak = folder.path().join("soak");
+    let soak = directory.path().join("soak");
     let places = [
         soak.join("soak.json"),
         soak.join("seeds.jsonl"),
@@ -94,86 +94,88 @@ fn links_and_pipes_among_results_are_refused() {
         failure.join("extra"),
     ];
     for place in places {
-        let kept = folder.path().join("kept");
+        let kept = directory.path().join("kept");
         let is_there = fs::rename(&place, &kept).is_ok();
         for target in [secret.clone(), secret.join("plan.json")] {
             symlink(&target, &place).expect("a link");
-            assert_refused(&folder, "merge soak --into united", "is a link, a pipe or a device");
+            assert_refused(&directory, "merge soak --into united", "is a link, a pipe or a device");
             fs::remove_file(&place).expect("removed");
         }
         assert!(Command::new("mkfifo").arg(&place).status().expect("it runs").success());
-        assert_refused(&folder, "merge soak --into united", "is a link, a pipe or a device");
+        assert_refused(&directory, "merge soak --into united", "is a link, a pipe or a device");
         fs::remove_file(&place).expect("removed");
         if is_there {
             fs::rename(&kept, &place).expect("moved");
         }
     }
-    assert!(!folder.path().join("united").exists());
+    assert!(!directory.path().join("united").exists());
     assert_eq!(
-        done(folder.path(), "merge soak --into united").status.code(),
+        done(directory.path(), "merge soak --into united").status.code(),
         Some(1),
         "the soak is whole again"
     );
 }
 
 #[test]
-fn a_stored_run_is_read_and_written_only_in_its_folder() {
-    let folder = folder();
-    let run = run(&folder);
-    let outside = folder.path().join("outside");
+fn a_stored_run_is_read_and_written_only_in_its_directory() {
+    let directory = directory();
+    let run = run(&directory);
+    let outside = directory.path().join("outside");
     fs::write(&outside, SECRET).expect("written");
     for (name, commands) in
         [("report.html", &["report run"][..]), ("plan.json", &["replay run", "report run"])]
     {
-        let (path, kept) = (run.join(name), folder.path().join("kept"));
+        let (path, kept) = (run.join(name), directory.path().join("kept"));
         fs::rename(&path, &kept).expect("moved");
         symlink(&outside, &path).expect("a link");
-        commands.iter().for_each(|command| assert_refused(&folder, command, "is a link, a pipe or a device"));
+        commands
+            .iter()
+            .for_each(|command| assert_refused(&directory, command, "is a link, a pipe or a device"));
         assert_eq!(fs::read_to_string(&outside).expect("valid UTF-8"), SECRET);
         fs::rename(&kept, &path).expect("moved");
     }
 
     // New runs are not written through a link, either.
-    fs::create_dir(folder.path().join("other")).expect("made");
-    fs::remove_dir_all(folder.path().join("results/append")).expect("removed");
-    symlink("../other", folder.path().join("results/append")).expect("a link");
-    assert_refused(&folder, RUN, "is a link, a pipe or a device");
-    assert_eq!(files(&folder.path().join("other")), []);
+    fs::create_dir(directory.path().join("other")).expect("made");
+    fs::remove_dir_all(directory.path().join("results/append")).expect("removed");
+    symlink("../other", directory.path().join("results/append")).expect("a link");
+    assert_refused(&directory, RUN, "is a link, a pipe or a device");
+    assert_eq!(files(&directory.path().join("other")), []);
 }
 
 #[test]
 fn links_that_the_user_names_are_followed() {
-    let folder = folder();
-    assert_eq!(done(folder.path(), RUN).status.code(), Some(0));
+    let directory = directory();
+    assert_eq!(done(directory.path(), RUN).status.code(), Some(0));
     for command in ["replay results/latest", "report results/latest", "check results/latest"] {
-        let output = done(folder.path(), command);
+        let output = done(directory.path(), command);
         assert_eq!(output.status.code(), Some(0), "{command}: {}", stderr(&output));
     }
-    fs::write(folder.path().join("page.html"), "old").expect("written");
-    symlink("page.html", folder.path().join("link.html")).expect("a link");
-    let output = done(folder.path(), "check results/latest --report link.html");
+    fs::write(directory.path().join("page.html"), "old").expect("written");
+    symlink("page.html", directory.path().join("link.html")).expect("a link");
+    let output = done(directory.path(), "check results/latest --report link.html");
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-    assert!(folder.path().join("link.html").is_symlink());
-    assert!(fs::read_to_string(folder.path().join("page.html")).expect("a page").contains("</html>"));
+    assert!(directory.path().join("link.html").is_symlink());
+    assert!(fs::read_to_string(directory.path().join("page.html")).expect("a page").contains("</html>"));
 }
 
 #[test]
-fn links_in_a_folder_of_histories_are_not_followed() {
-    let folder = folder();
-    fs::create_dir(folder.path().join("histories")).expect("made");
-    fs::write(folder.path().join("secret.txt"), SECRET).expect("written");
-    symlink("../secret.txt", folder.path().join("histories/history.txt")).expect("a link");
-    assert_refused(&folder, "check histories", "no history found in histories");
+fn links_in_a_directory_of_histories_are_not_followed() {
+    let directory = directory();
+    fs::create_dir(directory.path().join("histories")).expect("made");
+    fs::write(directory.path().join("secret.txt"), SECRET).expect("written");
+    symlink("../secret.txt", directory.path().join("histories/history.txt")).expect("a link");
+    assert_refused(&directory, "check histories", "no history found in histories");
 }
 
 #[test]
 fn a_report_survives_a_full_disk() {
-    let folder = folder();
-    let run = run(&folder);
+    let directory = directory();
+    let run = run(&directory);
     let before = files(&run);
     // Larger files cannot be written under this limit, and the signal that would end the process is ignored.
     let limited = ["bash", "-c", r#"trap '' XFSZ; ulimit -f 2; exec "$0" "$@""#];
-    let output = wrapped(&limited, &squall(folder.path(), "report run")).output().expect("it runs");
+    let output = wrapped(&limited, &squall(directory.path(), "report run")).output().expect("it runs");
     assert_eq!(output.status.code(), Some(2), "{}", stderr(&output));
     assert!(stderr(&output).contains("cannot write run/report.html"), "{}", stderr(&output));
     assert!(files(&run) == before, "the report is still there, and nothing else is");
@@ -181,8 +183,8 @@ fn a_report_survives_a_full_disk() {
 
 #[test]
 fn a_history_is_not_replaced_by_an_output() {
-    let folder = folder();
-    let at = |name: &str| folder.path().join(name);
+    let directory = directory();
+    let at = |name: &str| directory.path().join(name);
     let history = "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t1\n";
     fs::write(at("h.tsv"), history).expect("written");
     fs::hard_link(at("h.tsv"), at("hard.tsv")).expect("a link");
@@ -190,35 +192,35 @@ fn a_history_is_not_replaced_by_an_output() {
     for output in ["h.tsv", "./h.tsv", "hard.tsv", "soft.tsv"] {
         for flag in ["--report", "--certificate", "--convert", "--convert jsonl -o"] {
             assert_refused(
-                &folder,
+                &directory,
                 &format!("check h.tsv {flag} {output}"),
                 "because the command reads this file",
             );
             assert_eq!(fs::read_to_string(at("h.tsv")).expect("a history"), history);
         }
     }
-    let plan = run(&folder).join("plan.json");
+    let plan = run(&directory).join("plan.json");
     let text = fs::read(&plan).expect("a plan");
-    assert_refused(&folder, "report run -o run/plan.json", "because the command reads this file");
+    assert_refused(&directory, "report run -o run/plan.json", "because the command reads this file");
     assert!(fs::read(&plan).expect("a plan") == text);
 }
 
 #[test]
 fn the_next_command_removes_what_killed_processes_left() {
-    let folder = folder();
-    assert_eq!(done(folder.path(), RUN).status.code(), Some(0));
+    let directory = directory();
+    assert_eq!(done(directory.path(), RUN).status.code(), Some(0));
     let mut ended = Command::new("true").spawn().expect("it runs");
     ended.wait().expect("it ends");
     let mut running = Command::new("sleep").arg("60").spawn().expect("it runs");
     let names = |process: u32| {
         [format!(".unfinished-probe-{process}"), format!("append/.unfinished-x-{process}")]
-            .map(|name| folder.path().join("results").join(name))
+            .map(|name| directory.path().join("results").join(name))
     };
     for path in names(ended.id()).iter().chain(&names(running.id())) {
         fs::create_dir(path).expect("made");
         fs::write(path.join("plan.json"), "{").expect("written");
     }
-    let output = done(folder.path(), RUN);
+    let output = done(directory.path(), RUN);
     running.kill().and_then(|()| running.wait()).expect("it ends");
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
     assert_eq!(names(ended.id()).map(|path| path.exists()), [false; 2]);
@@ -228,17 +230,17 @@ fn the_next_command_removes_what_killed_processes_left() {
 /// Kills runs at different times. The next run leaves only complete results.
 #[test]
 fn a_killed_run_leaves_nothing_behind() {
-    let folder = folder();
+    let directory = directory();
     for delay in 0..24 {
         let mut killed =
-            squall(folder.path(), RUN).stderr(std::process::Stdio::null()).spawn().expect("it runs");
+            squall(directory.path(), RUN).stderr(std::process::Stdio::null()).spawn().expect("it runs");
         std::thread::sleep(std::time::Duration::from_millis(delay * 8));
         killed.kill().and_then(|()| killed.wait()).expect("it ends");
     }
-    assert_eq!(done(folder.path(), RUN).status.code(), Some(0));
+    assert_eq!(done(directory.path(), RUN).status.code(), Some(0));
     let hidden = |(path, _): &(PathBuf, Vec<u8>)| {
-        path.strip_prefix(folder.path()).expect("below").to_string_lossy().contains("/.")
+        path.strip_prefix(directory.path()).expect("below").to_string_lossy().contains("/.")
     };
-    let left: Vec<_> = files(folder.path()).into_iter().filter(hidden).map(|(path, _)| path).collect();
+    let left: Vec<_> = files(directory.path()).into_iter().filter(hidden).map(|(path, _)| path).collect();
     assert_eq!(left, Vec::<PathBuf>::new());
 }

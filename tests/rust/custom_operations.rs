@@ -71,7 +71,7 @@ impl<const IS_BUILT_IN: bool> Server<IS_BUILT_IN> {
 
 macro_rules! server {
     ($is_built_in:literal, $spec:ty, $op:ty, $record:expr, $result:expr) => {
-        impl DrivenNode for Server<$is_built_in> {
+        impl SansIoNode for Server<$is_built_in> {
             type Spec = $spec;
             type Message = ();
             type Record = Option<u32>;
@@ -123,17 +123,17 @@ fn jobs(adds_in_ten: u64) -> CustomWorkload<Jobs> {
 /// Asserts that the server that fsyncs passes a workload, and returns the failure message for the server that does not.
 fn failure<const IS_BUILT_IN: bool, W>(workload: W) -> String
 where
-    Server<IS_BUILT_IN>: DrivenNode<Spec = W::Spec, Record = Option<u32>>,
+    Server<IS_BUILT_IN>: SansIoNode<Spec = W::Spec, Record = Option<u32>>,
     W: Workload + Clone + Send,
 {
-    let folder = command::folder();
+    let directory = command::directory();
     let trial = |syncing| {
-        let system = driven(1, move |boot| Server::<IS_BUILT_IN>::new(boot, syncing));
+        let system = sans_io(1, move |boot| Server::<IS_BUILT_IN>::new(boot, syncing));
         trial(system, workload.clone())
             .nemesis("lose-unsynced")
             .clients(4)
             .duration_ms(3_000)
-            .results(folder.path())
+            .results(directory.path())
     };
     trial(Syncing::BeforeReply).seeds(0..2).assert_valid();
     let lossy = trial(Syncing::Never).seeds(0..8).shrink_s(2);
@@ -165,20 +165,20 @@ fn the_workload_get_put_only_reads_and_writes() {
 
 #[test]
 fn a_search_that_reaches_its_bound_says_what_helps() {
-    let system = driven(1, |boot| Server::<false>::new(boot, Syncing::BeforeReply));
+    let system = sans_io(1, |boot| Server::<false>::new(boot, Syncing::BeforeReply));
     let outcome = trial(system, jobs(6)).nemesis("none").check_s(0).run();
     assert_eq!(outcome.verdict, Verdict::Unknown);
     assert!(
-        outcome.remarks.iter().any(|remark| remark.ends_with("or raise .check_s(…)")),
+        outcome.remarks.iter().any(|note| note.ends_with("or raise .check_s(…)")),
         "{:?}",
         outcome.remarks
     );
 }
 
 #[test]
-fn a_driven_node_is_explored_over_all_schedules() {
+fn a_sans_io_node_is_explored_over_all_schedules() {
     let explore = |syncing| {
-        let system = driven(1, move |boot| Server::<false>::new(boot, syncing));
+        let system = sans_io(1, move |boot| Server::<false>::new(boot, syncing));
         system.explore(Jobs).client([Op::Add(1), Op::Claim]).client([Op::Add(2), Op::Claim])
     };
     let has_two = |nodes: &[Option<&Server<false>>]| nodes[0].is_some_and(|node| node.0.len() == 2);

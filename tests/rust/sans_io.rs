@@ -9,11 +9,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{Value, Verdict};
-use squall::driven::{Boot, Driven, DrivenNode, Io, RequestId};
-use squall::nemesis::{DiskLoss, Moment, PlannedFault, ProcessFault, REPORTED, Target, Trigger};
+use squall::nemesis::{DiskLoss, PlannedFault, ProcessFault, REPORTED, Target, Trigger, TriggerPhase};
+use squall::sans_io::{Boot, Io, RequestId, SansIo, SansIoNode};
 use squall::trial::{RunOptions, SystemUnderTest};
 use squall::workloads::{KeyValue, OpError, append};
-use squall::{Trial, driven, trial};
+use squall::{Trial, sans_io, trial};
 
 use crate::common::command::{self, run_test, stderr, stdout};
 
@@ -35,7 +35,7 @@ impl ForgetfulStore {
     }
 }
 
-impl DrivenNode for ForgetfulStore {
+impl SansIoNode for ForgetfulStore {
     type Spec = KvSpec;
     type Message = ();
     type Record = KvOp;
@@ -63,14 +63,14 @@ impl DrivenNode for ForgetfulStore {
     }
 }
 
-fn careful() -> Trial<Driven<ForgetfulStore>, KeyValue> {
-    trial(driven(3, ForgetfulStore::new), append(2))
+fn careful() -> Trial<SansIo<ForgetfulStore>, KeyValue> {
+    trial(sans_io(3, ForgetfulStore::new), append(2))
         .duration_ms(2_000)
         .seeds(0..40)
         .mutants(&["no-sync", "harmless"])
 }
 
-fn forgetful() -> Trial<Driven<ForgetfulStore>, KeyValue> {
+fn forgetful() -> Trial<SansIo<ForgetfulStore>, KeyValue> {
     careful().bug("no-sync")
 }
 
@@ -86,7 +86,7 @@ struct Watch {
 /// True if the wall clock of a [`Watch`] has jumped.
 static HAS_JUMPED: AtomicBool = AtomicBool::new(false);
 
-impl DrivenNode for Watch {
+impl SansIoNode for Watch {
     type Spec = KvSpec;
     type Message = ();
     type Record = ();
@@ -120,7 +120,7 @@ impl DrivenNode for Watch {
 
 #[test]
 fn only_the_wall_clock_jumps() {
-    let watch = driven(3, |_| Watch::default());
+    let watch = sans_io(3, |_| Watch::default());
     let outcome = trial(watch, append(2)).duration_ms(5_000).nemesis("clock-jump").run();
     assert_eq!(outcome.violations, []);
     assert!(HAS_JUMPED.load(Ordering::Relaxed));
@@ -128,8 +128,8 @@ fn only_the_wall_clock_jumps() {
 
 #[test]
 fn a_failure_is_shrunk_and_its_test_repeats_it() {
-    let folder = command::folder();
-    let trial = forgetful().results(folder.path()).shrink_s(60);
+    let directory = command::directory();
+    let trial = forgetful().results(directory.path()).shrink_s(60);
     if std::env::var_os("SQUALL_REPLAY").is_some() {
         return trial.assert_valid();
     }
@@ -157,15 +157,15 @@ fn a_test_executes_the_commands_of_squall() {
     if std::env::var_os("SQUALL_COMMAND").is_some() {
         return forgetful().assert_valid();
     }
-    let folder = command::folder();
-    let results = folder.path().display();
+    let directory = command::directory();
+    let results = directory.path().display();
     let soak = format!("soak --seeds 0..30 --shrink 1s --results {results}");
     let output = run_test("rust::sans_io::a_test_executes_the_commands_of_squall", "SQUALL_COMMAND", &soak);
     let printed = stderr(&output);
     assert!(!output.status.success() && printed.contains("invalid"), "{printed}");
     assert!(printed.contains("SQUALL_COMMAND='replay "), "the offered commands run the test: {printed}");
     let soaks =
-        std::fs::read_dir(folder.path()).expect("results").filter_map(|entry| Some(entry.ok()?.path()));
+        std::fs::read_dir(directory.path()).expect("results").filter_map(|entry| Some(entry.ok()?.path()));
     assert!(soaks.into_iter().any(|soak| soak.join("index.html").exists()), "{printed}");
 }
 
@@ -216,8 +216,9 @@ fn shrinking_does_not_slip_to_another_panic() {
         assert!(boot.restarts == 0, "cannot restart");
         ForgetfulStore::new(boot)
     };
-    let folder = command::folder();
-    let trial = trial(driven(3, start), append(1)).nemesis("crash").duration_ms(2_000).results(folder.path());
+    let directory = command::directory();
+    let trial =
+        trial(sans_io(3, start), append(1)).nemesis("crash").duration_ms(2_000).results(directory.path());
     let panic = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("the trial fails");
     let message = *panic.downcast::<String>().expect("a formatted message");
     assert!(message.contains("shrunk to 3 nodes") && message.contains("cannot restart"), "{message}");
@@ -240,18 +241,18 @@ struct FlushingStore {
     log: Vec<KvOp>,
     /// Pending replies, each with the number of the flush that it is waiting for.
     waiting: Vec<(u64, RequestId, KvRet)>,
-    lot: Option<u64>,
+    random_number: Option<u64>,
     mistake: Option<FlushMistake>,
 }
 
-impl DrivenNode for FlushingStore {
+impl SansIoNode for FlushingStore {
     type Spec = KvSpec;
     type Message = ();
     type Record = KvOp;
 
     fn tick(&mut self, io: &mut Io<Self>) {
         if self.mistake == Some(FlushMistake::DrawsContents) {
-            self.lot.get_or_insert(io.random());
+            self.random_number.get_or_insert(io.random());
         }
     }
 
@@ -288,14 +289,20 @@ impl DrivenNode for FlushingStore {
     }
 
     fn contents(&self) -> Option<String> {
-        Some(format!("{:?}", self.lot))
+        Some(format!("{:?}", self.random_number))
     }
 }
 
-fn flushing(mistake: Option<FlushMistake>) -> Driven<FlushingStore> {
-    driven(3, move |boot: Boot<KvOp>| {
+fn flushing(mistake: Option<FlushMistake>) -> SansIo<FlushingStore> {
+    sans_io(3, move |boot: Boot<KvOp>| {
         let log = boot.clone().records().collect();
-        FlushingStore { store: ForgetfulStore::new(boot), log, waiting: Vec::new(), lot: None, mistake }
+        FlushingStore {
+            store: ForgetfulStore::new(boot),
+            log,
+            waiting: Vec::new(),
+            random_number: None,
+            mistake,
+        }
     })
 }
 
@@ -310,10 +317,10 @@ fn a_flush_ends_late() {
 }
 
 #[test]
-fn a_crash_strikes_at_an_event_that_a_node_reports() {
+fn a_reported_event_can_trigger_a_crash() {
     let verdict = |mistake| {
         let mut plan = trial(flushing(mistake), append(2)).nemesis("none").duration_ms(3_000).plan(0);
-        let on = Some(Trigger { moment: Moment::BeforeSync, ..Trigger::first(REPORTED) });
+        let on = Some(Trigger { moment: TriggerPhase::BeforeSync, ..Trigger::first(REPORTED) });
         let fault = ProcessFault::Crash { target: Target::Actor, loss: DiskLoss::Unsynced }.into();
         plan.faults.push(PlannedFault { id: 1, at_ms: 0, for_ms: 100, on, fault });
         flushing(mistake).run(&append(2), &plan, RunOptions::default()).verdict

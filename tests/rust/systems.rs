@@ -123,9 +123,9 @@ fn never_the_same() -> u64 {
 
 #[test]
 fn a_failure_that_cannot_be_repeated_is_stored() {
-    let folder = command::folder();
+    let directory = command::directory();
     let store = || Store { forgets: true, duration_ms: Some(never_the_same), ..Store::default() };
-    let message = failure(|| short_trial(store).results(folder.path()).assert_valid());
+    let message = failure(|| short_trial(store).results(directory.path()).assert_valid());
     assert!(message.contains("exactly-once") && message.contains("usual suspects"), "{message}");
     assert!(message.contains("the first event that differs is at"), "{message}");
     let report = Path::new(line(&message, "report:"));
@@ -137,8 +137,8 @@ fn a_failure_that_cannot_be_repeated_is_stored() {
 
 #[test]
 fn the_offered_command_repeats_a_failure() {
-    let folder = command::folder();
-    let trial = short_trial(|| Store { forgets: true, ..Store::default() }).results(folder.path());
+    let directory = command::directory();
+    let trial = short_trial(|| Store { forgets: true, ..Store::default() }).results(directory.path());
     if std::env::var_os("SQUALL_REPLAY").is_some() {
         return trial.assert_valid(); // Running as the suggested replay command.
     }
@@ -150,7 +150,7 @@ fn the_offered_command_repeats_a_failure() {
     let text = command::stdout(&command::run_test(name, "SQUALL_REPLAY", run));
     assert!(text.contains("1 failed") && text.contains("same run as stored: digest"), "{text}");
     // The CLI cannot run this system, so it suggests the test command too.
-    let refused = command::done(folder.path(), &format!("replay {run}"));
+    let refused = command::done(directory.path(), &format!("replay {run}"));
     assert!(command::stderr(&refused).contains(offered), "{}", command::stderr(&refused));
 }
 
@@ -179,9 +179,9 @@ fn software_that_asks_for_time_and_randomness_runs_the_same_again() {
 
 #[test]
 fn a_valid_system_that_differs_from_run_to_run_is_reported() {
-    let folder = command::folder();
+    let directory = command::directory();
     let store = || Store { duration_ms: Some(never_the_same), ..Store::default() };
-    let message = failure(|| short_trial(store).results(folder.path()).assert_valid());
+    let message = failure(|| short_trial(store).results(directory.path()).assert_valid());
     assert!(message.starts_with("not deterministic"), "{message}");
     assert!(Path::new(line(&message, "report:")).exists(), "{message}");
 }
@@ -204,10 +204,10 @@ fn a_correct_system_of_one_server_survives_all_faults() {
 
 #[test]
 fn a_socket_of_tokio_under_turmoil_is_named_as_the_mistake() {
-    let folder = command::folder();
+    let directory = command::directory();
     let trial =
         short_trial(|| Store { opens_socket: true, ..Store::default() }).simulator(Simulator::Turmoil);
-    let message = failure(|| trial.results(folder.path()).assert_valid());
+    let message = failure(|| trial.results(directory.path()).assert_valid());
     assert!(message.starts_with("unknown") && message.contains("turmoil"), "{message}");
 }
 
@@ -303,22 +303,22 @@ impl System for Replicas {
     }
 }
 
-fn damaged_replicas(checks_its_file: bool) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
+fn corrupt_replicas(checks_its_file: bool) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
     let replicas = move || Replicas { checks_its_file, ..Replicas::default() };
     trial(replicas, append(1)).nemesis("bit-flip").duration_ms(1_500).seeds(0..8).shrink_s(0)
 }
 
 #[test]
-fn a_server_with_damaged_data_may_end() {
-    damaged_replicas(true).assert_valid();
-    let events = damaged_replicas(true).run().node_events;
+fn a_server_with_corrupt_data_may_exit() {
+    corrupt_replicas(true).assert_valid();
+    let events = corrupt_replicas(true).run().node_events;
     assert!(events.iter().any(|event| event.detail.contains("its disk was damaged")), "{events:?}");
 }
 
 #[test]
 fn the_contents_of_replicas_are_compared_and_the_report_has_their_logs_and_roles() {
-    let folder = command::folder();
-    let message = failure(|| damaged_replicas(false).results(folder.path()).assert_valid());
+    let directory = command::directory();
+    let message = failure(|| corrupt_replicas(false).results(directory.path()).assert_valid());
     assert!(
         message.contains("leaves the replicas different") && message.contains(" has `the same`"),
         "{message}"
@@ -332,7 +332,7 @@ fn the_contents_of_replicas_are_compared_and_the_report_has_their_logs_and_roles
 }
 
 #[test]
-fn only_replicated_systems_of_users_can_survive_damage() {
+fn only_replicated_user_systems_can_survive_corruption() {
     let message = failure(|| drop(short_trial(Store::default).survives("wipe")));
     assert_eq!(message, "only three servers or more can survive wipe");
     let message = failure(|| drop(trial(squall::paxos(3), append(1)).survives("wipe")));
@@ -343,10 +343,10 @@ fn only_replicated_systems_of_users_can_survive_damage() {
 fn commands_search_shrink_and_explain_on_hosts() {
     const NAME: &str = "rust::systems::commands_search_shrink_and_explain_on_hosts";
     if std::env::var_os("SQUALL_COMMAND").is_some() {
-        return damaged_replicas(false).assert_valid();
+        return corrupt_replicas(false).assert_valid();
     }
-    let folder = command::folder();
-    let results = folder.path().display();
+    let directory = command::directory();
+    let results = directory.path().display();
     let execute = |command: String| {
         let output = command::run_test(NAME, "SQUALL_COMMAND", &command);
         command::stderr(&output) + &command::stdout(&output)

@@ -31,8 +31,8 @@ fn trial_of(name: &str, mistake: &str, is_in_real_time: bool) -> Trial<ServerSys
         .replace("../../target/debug/examples", &command::examples().to_string_lossy())
         .replace("client.py", client)
         .replace("{n1.client}\"", &format!("{{n1.client}} {mistake}\""));
-    let folder = tempfile::tempdir().expect("a directory");
-    let path = folder.path().join("cluster.toml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("cluster.toml");
     std::fs::write(&path, text).expect("a file");
     let cluster = ClusterFile::read(&path).expect("a cluster");
     let system = ServerSystem::new(cluster);
@@ -96,7 +96,7 @@ fn reads_from_a_cache_are_found() {
 }
 
 #[test]
-fn a_server_that_ends_is_reported_with_its_last_words() {
+fn a_server_that_exits_is_reported_with_its_last_log_lines() {
     if can_simulate_servers() {
         let message = finds(&trial("register.toml", "no-such-mistake").nemesis("none"));
         assert!(message.contains("exited with code 101") && message.contains("unknown mistake"), "{message}");
@@ -128,8 +128,8 @@ fn servers_can_run_in_real_time() {
 
 /// Runs the given named shell scripts as a project's test commands.
 fn test_commands(scripts: &[(&str, &str)]) -> String {
-    let folder = command::folder();
-    let tests = folder.path().join("tests");
+    let directory = command::directory();
+    let tests = directory.path().join("tests");
     std::fs::create_dir(&tests).expect("a directory");
     for (name, script) in scripts {
         let path = tests.join(name);
@@ -141,9 +141,9 @@ fn test_commands(scripts: &[(&str, &str)]) -> String {
          command = '{}/register_server {{name}} {{client}} {{n1.client}}'",
         command::examples().display()
     );
-    std::fs::write(folder.path().join("cluster.toml"), cluster).expect("a file");
+    std::fs::write(directory.path().join("cluster.toml"), cluster).expect("a file");
     let run = "run --programs cluster.toml --shrink 0s --nemesis none --duration 1s";
-    stderr(&command::done(folder.path(), run)).lines().take(2).collect::<Vec<_>>().join("\n")
+    stderr(&command::done(directory.path(), run)).lines().take(2).collect::<Vec<_>>().join("\n")
 }
 
 #[test]

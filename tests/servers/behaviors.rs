@@ -21,12 +21,12 @@ struct Server(TempDir);
 impl Server {
     /// Writes a cluster file for the server with the given behavior, plus the TOML in `keys`. Returns `None` if the
     /// test must be skipped.
-    fn new(habit: &str, keys: &str) -> Option<Self> {
-        let server = Self(command::folder());
+    fn new(behavior: &str, keys: &str) -> Option<Self> {
+        let server = Self(command::directory());
         server.write("habits.py", include_str!("../machines/habits.py"));
         server.write("main.py", "import habits");
         let text = format!(
-            "nodes = 1\nport = 80\ncommand = 'python3 -S main.py {habit}'\n{keys}\n[client]\nkind = 'http'\n{REQUESTS}"
+            "nodes = 1\nport = 80\ncommand = 'python3 -S main.py {behavior}'\n{keys}\n[client]\nkind = 'http'\n{REQUESTS}"
         );
         server.write("cluster.toml", &text);
         (can_simulate_servers() && has_program("python3")).then_some(server)
@@ -69,17 +69,17 @@ impl Server {
 }
 
 #[track_caller]
-fn expect(habit: &str, keys: &str, plan: &str, code: i32, words: &[&str]) {
-    let Some(server) = Server::new(habit, keys) else { return };
+fn expect(behavior: &str, keys: &str, plan: &str, code: i32, words: &[&str]) {
+    let Some(server) = Server::new(behavior, keys) else { return };
     let (found, text) = server.run(plan, 0);
-    assert_eq!(found, code, "{habit}: {}", text.chars().take(3_000).collect::<String>());
+    assert_eq!(found, code, "{behavior}: {}", text.chars().take(3_000).collect::<String>());
     assert_in_order(&text, words);
 }
 
 #[test]
 fn whatever_was_synced_survives_a_power_loss() {
-    for habit in ["home", "attributes", "mprotect", "pid-file"] {
-        expect(habit, "", POWER_LOSS, 0, &[]);
+    for behavior in ["home", "attributes", "mprotect", "pid-file"] {
+        expect(behavior, "", POWER_LOSS, 0, &[]);
     }
     expect("whole-records", "", "on sync-begun nth 9: crash it tearing unsynced for 50ms", 0, &[]);
 }
@@ -181,12 +181,12 @@ fn clients_wait_for_the_first_write() {
 fn limits_protect_the_host_and_count_shared_memory_once() {
     expect("fills-disk", "limits = { disk_mib = 20 }", "", 3, &["the files of n1", "`disk_mib`"]);
     expect("floods", "limits = { output_mib = 1 }", "", 3, &["a program of n1", "`output_mib`"]);
-    for (habit, code) in [("shares-memory", 0), ("hoards", 1)] {
-        let Some(server) = Server::new(habit, "limits = { memory_mib = 200 }") else { return };
+    for (behavior, code) in [("shares-memory", 0), ("hoards", 1)] {
+        let Some(server) = Server::new(behavior, "limits = { memory_mib = 200 }") else { return };
         let (found, text) = server.finish(server.command("run --nemesis none --duration 10s --shrink 0s"));
         assert!(
             [code, 3 * code].contains(&found) && text.contains("more than 200 MB") == (code == 1),
-            "{habit}: {text}"
+            "{behavior}: {text}"
         );
     }
 }
@@ -251,11 +251,11 @@ fn a_program_in_real_time_leaves_no_process_behind() {
     let Some(server) = Server::new("", "") else { return };
     let script =
         "(setsid sleep 60 & echo $! >$0/orphan); setsid env -i sleep 60 & echo $! >$0/child; exec sleep 60";
-    let folder = server.0.path().display();
+    let directory = server.0.path().display();
     server.replace(
         "cluster.toml",
         "port = 80\ncommand = 'python3 -S main.py '",
-        &format!("command = \"sh -c '{script}' {folder}\"\nready_timeout_s = 1"),
+        &format!("command = \"sh -c '{script}' {directory}\"\nready_timeout_s = 1"),
     );
 
     let (code, text) =

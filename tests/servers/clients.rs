@@ -35,14 +35,14 @@ struct Cluster(TempDir);
 
 impl Cluster {
     fn new(keys: &str, client: &str) -> Self {
-        let folder = command::folder();
+        let directory = command::directory();
         for name in ["server.py", "client.py", "one_worker.py"] {
-            fs::copy(root().join("tests/servers/clients").join(name), folder.path().join(name))
+            fs::copy(root().join("tests/servers/clients").join(name), directory.path().join(name))
                 .expect("a file");
         }
-        fs::write(folder.path().join("cluster.toml"), format!("nodes = 1\n{keys}\n[client]\n{client}"))
+        fs::write(directory.path().join("cluster.toml"), format!("nodes = 1\n{keys}\n[client]\n{client}"))
             .expect("a file");
-        Self(folder)
+        Self(directory)
     }
 
     /// Runs a `squall` command, and asserts its exit code and that its output contains `expected`.

@@ -24,7 +24,7 @@ fn run(mode: &str, keys: &str, faults: &str) -> (i32, String) {
 
 /// Like `run`, but runs a plan with the given seed.
 fn run_seed(mode: &str, keys: &str, faults: &str, seed: u64) -> (i32, String) {
-    let directory = command::folder();
+    let directory = command::directory();
     let client =
         "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
     let server = format!("python3 -S {SAMPLES}/store.py {mode} {{client-port}}");
@@ -68,7 +68,7 @@ fn a_server_may_stop_at_an_error_of_its_disk_but_must_not_ignore_it() {
 }
 
 #[test]
-fn damage_takes_synced_data() {
+fn corruption_destroys_synced_data() {
     if !can_run() {
         return;
     }
@@ -92,7 +92,7 @@ fn the_strict_disk_loses_a_file_whose_directory_was_not_synced() {
 }
 
 #[test]
-fn crashes_are_aimed_at_syncs() {
+fn crashes_target_fsyncs() {
     if !can_run() {
         return;
     }
@@ -103,9 +103,9 @@ fn crashes_are_aimed_at_syncs() {
     };
     // In about half of the seeds, the lost writes are overwritten before a read.
     let mut runs = (1..16).map(|seed| run_seed("answer-first", "", &crashes("reply-during-sync"), seed));
-    let (_, story) = runs.find(|(code, _)| *code != 0).expect("a seed that fails");
+    let (_, explanation) = runs.find(|(code, _)| *code != 0).expect("a seed that fails");
     let cause = "was acknowledged before n1 had finished the fsync of data";
-    assert_in_order(&story, &[cause, "syncs data for", ", in ", "of data, which held write"]);
+    assert_in_order(&explanation, &[cause, "syncs data for", ", in ", "of data, which held write"]);
     expect("rewrite", "", &crashes("sync-begun"), 1, "not linearizable");
     expect("correct", "", "on sync-begun nth 9: crash it losing unsynced for 50ms", 0, "valid");
     expect("correct", "", "on sync-begun before send: crash it for 1s", 2, "a fault begins after sync-begun");
@@ -116,8 +116,8 @@ fn a_selected_fault_that_cannot_happen_is_named() {
     if !can_run() {
         return;
     }
-    let remark = "the faults ring are selected, but cannot happen to 1 server";
-    expect("correct", "", "soak --nemesis pause,ring --seeds 0..1", 0, remark);
+    let note = "the faults ring are selected, but cannot happen to 1 server";
+    expect("correct", "", "soak --nemesis pause,ring --seeds 0..1", 0, note);
     expect("correct", "", "run --real-time --nemesis disk,clock", 2, "or remove --real-time");
     assert!(
         run("correct", "", "run --real-time --nemesis disk,pause").1.contains("the faults disk are selected")
@@ -147,7 +147,7 @@ fn stalls_of_threads_show_a_race_and_spare_a_lock() {
         [("racing", "none", "invalid"), ("racing", "stall", "invalid"), ("locked", "stall", "valid")]
     {
         let run = |seed| -> Value {
-            let directory = command::folder();
+            let directory = command::directory();
             let options = "--workload unique-ids --nodes 1 --clients 20 --duration 2s --shrink 0s";
             let line = format!(
                 "maelstrom {options} --seed {seed} --nemesis {nemesis} -- python3 -S {SAMPLES}/ids.py {mode}"
@@ -179,7 +179,7 @@ fn a_traced_run_has_the_same_stalls_in_a_library_that_is_loaded_late() {
     if !can_run() {
         return;
     }
-    let directory = command::folder();
+    let directory = command::directory();
     let server = format!("python3 -S {SAMPLES}/late_library.py {SAMPLES}/store.py plain {{client-port}}");
     let client =
         "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";

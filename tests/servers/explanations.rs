@@ -43,7 +43,7 @@ fn the_unsynced_file_is_proved_among_others_although_it_is_encoded() {
 }
 
 #[test]
-fn an_unsynced_directory_is_told_from_an_unsynced_file() {
+fn an_unsynced_directory_is_distinguished_from_an_unsynced_file() {
     let Some(server) = Replicas::compacting("no-directory-sync", "disk = 'strict'") else { return };
     let plan = "at 300ms: maintain n1 with compact for 1ms\nat 1s: crash n1 losing unsynced for 50ms";
     let failing = (0..6).map(|seed| server.run(plan, &format!("--seed {seed}"))).find(|(code, _)| *code == 1);

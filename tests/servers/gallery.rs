@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use crate::common::command::{done, folder, stderr};
+use crate::common::command::{directory, done, stderr};
 use crate::common::needs::{can_simulate_servers, has_program};
 use crate::project::tidy::root;
 
@@ -16,20 +16,21 @@ fn assert_nodes_run(name: &str, program: &str, nodes: usize) {
     if !can_simulate_servers() || !has_program(program) {
         return;
     }
-    let folder = folder();
+    let directory = directory();
     let file = root().join("examples/servers").join(name);
     let run =
-        |options| done(folder.path(), &format!("run --programs {} --shrink 0s {options}", file.display()));
-    let calm = run("--nemesis none --duration 2s");
-    assert_eq!(calm.status.code(), Some(0), "{}", stderr(&calm));
-    let history = fs::read_to_string(folder.path().join("results/latest/history.jsonl")).expect("a history");
+        |options| done(directory.path(), &format!("run --programs {} --shrink 0s {options}", file.display()));
+    let without_faults = run("--nemesis none --duration 2s");
+    assert_eq!(without_faults.status.code(), Some(0), "{}", stderr(&without_faults));
+    let history =
+        fs::read_to_string(directory.path().join("results/latest/history.jsonl")).expect("a history");
     let events = history.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).expect("JSON"));
     let serving: BTreeSet<_> =
         events.filter(|event| event["type"] == "ok").map(|event| event["node"].to_string()).collect();
     assert_eq!(serving.len(), nodes, "{serving:?}");
     // Faults may expose real bugs in the server. Exit code 5 means nondeterminism, and 3 means a simulation gap.
-    let stormy = run("--duration 4s --clients 5 --check-determinism");
-    assert!(matches!(stormy.status.code(), Some(0 | 1 | 4)), "{}", stderr(&stormy));
+    let with_faults = run("--duration 4s --clients 5 --check-determinism");
+    assert!(matches!(with_faults.status.code(), Some(0 | 1 | 4)), "{}", stderr(&with_faults));
 }
 
 #[test]
@@ -74,7 +75,7 @@ fn postgres_at_read_committed_is_not_serializable() {
     if can_simulate_servers() && has_program("postgres") {
         let file = root().join("examples/servers/postgres-read-committed.toml");
         let run = format!("run --programs {} --shrink 0s --nemesis none --duration 2s", file.display());
-        let text = stderr(&done(folder().path(), &run));
+        let text = stderr(&done(directory().path(), &run));
         assert!(text.contains("invalid: transactions are not serializable"), "{text}");
     }
 }
@@ -87,7 +88,7 @@ fn the_gallery_has_galera() {
 
 #[test]
 #[ignore = "slow: .ci/long servers"]
-fn the_gallery_has_each_promise() {
+fn the_gallery_has_each_guarantee() {
     for workload in ["versions", "watch", "lease"] {
         assert_runs(&format!("etcd-promises.toml --workload {workload}"), "etcd");
     }

@@ -62,7 +62,7 @@ fn convergence_shows_servers_that_differ_and_a_value_from_nowhere() {
 }
 
 #[test]
-fn a_client_that_is_no_program_is_told_what_a_lease_needs() {
+fn leases_require_a_client_program() {
     let Some(server) = Replicas::new(1, "correct", "") else { return };
     let (code, text) = server.squall("run --workload lease");
     assert!(code == 2 && text.contains(r#"needs a [client] of kind = "command""#), "{text}");

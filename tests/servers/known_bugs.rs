@@ -7,7 +7,7 @@ use std::{env, fs};
 
 use serde_json::Value;
 
-use crate::common::command::{build_of_squall, folder, stderr};
+use crate::common::command::{build_of_squall, directory, stderr};
 use crate::common::needs::{can_simulate_servers, skip};
 use crate::project::tidy::root;
 
@@ -25,12 +25,12 @@ struct Server {
 impl Server {
     /// Finds a version among the directories that `.ci/long known-bugs` has made. Returns `None` if the test must be skipped.
     fn new(version: &str, file: &str) -> Option<Self> {
-        let Some(folder) = env::var_os("SQUALL_OLD_SERVERS") else {
+        let Some(directory) = env::var_os("SQUALL_OLD_SERVERS") else {
             skip("SQUALL_OLD_SERVERS is not set");
             return None;
         };
-        let folder = PathBuf::from(folder);
-        let (own, squall) = (folder.join(version).join("bin"), folder.join("squall"));
+        let directory = PathBuf::from(directory);
+        let (own, squall) = (directory.join(version).join("bin"), directory.join("squall"));
         assert!(own.is_dir(), "{} is missing", own.display());
         let others = env::var_os("PATH").expect("a PATH");
         let path = env::join_paths([own].into_iter().chain(env::split_paths(&others))).expect("paths");
@@ -38,23 +38,28 @@ impl Server {
     }
 
     /// Runs a `squall` command against this server version, and returns its output.
-    fn run(&self, folder: &Path, command: &str) -> String {
+    fn run(&self, directory: &Path, command: &str) -> String {
         let line = format!("{command} --programs {}", self.file.display());
         stderr(
-            &build_of_squall(&self.squall, folder, &line).env("PATH", &self.path).output().expect("it runs"),
+            &build_of_squall(&self.squall, directory, &line)
+                .env("PATH", &self.path)
+                .output()
+                .expect("it runs"),
         )
     }
 
     /// Searches up to `seeds` seeds for an explanation that contains `words`. Returns the first matching seed and the
     /// cumulative CPU time in microseconds.
-    fn hunt(&self, seeds: u64, words: &str) -> Option<(u64, u64)> {
+    fn search(&self, seeds: u64, words: &str) -> Option<(u64, u64)> {
         let mut cpu_us = 0;
         for first in (0..seeds / BATCH).map(|batch| batch * BATCH) {
-            let folder = folder();
-            let text = self
-                .run(folder.path(), &format!("soak --jobs 1 --shrink 0s --seeds {first}..{}", first + BATCH));
+            let directory = directory();
+            let text = self.run(
+                directory.path(),
+                &format!("soak --jobs 1 --shrink 0s --seeds {first}..{}", first + BATCH),
+            );
             let read = |path: &str| {
-                fs::read_to_string(folder.path().join(path)).unwrap_or_else(|_| panic!("{text}"))
+                fs::read_to_string(directory.path().join(path)).unwrap_or_else(|_| panic!("{text}"))
             };
             for (seed, line) in (first..).zip(read("results/latest/seeds.jsonl").lines()) {
                 let line: Value = serde_json::from_str(line).expect("JSON");
@@ -70,9 +75,9 @@ impl Server {
     }
 
     /// Runs one seed. Returns its line of `seeds.jsonl` and the output.
-    fn soak(&self, folder: &Path, seed: u64, options: &str) -> (Value, String) {
-        let text = self.run(folder, &format!("soak --seed {seed} {options}"));
-        let line = fs::read_to_string(folder.join("results/latest/seeds.jsonl"));
+    fn soak(&self, directory: &Path, seed: u64, options: &str) -> (Value, String) {
+        let text = self.run(directory, &format!("soak --seed {seed} {options}"));
+        let line = fs::read_to_string(directory.join("results/latest/seeds.jsonl"));
         (serde_json::from_str(&line.unwrap_or_else(|_| panic!("{text}"))).expect("one line"), text)
     }
 }
@@ -83,15 +88,15 @@ impl Server {
 fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
     let Some(server) = Server::new(version, file) else { return };
     let (seed, cpu_us) =
-        server.hunt(seeds, words).unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
-    let kept = folder();
+        server.search(seeds, words).unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
+    let kept = directory();
     let (line, text) = server.soak(kept.path(), seed, "");
     println!("{file}, {version}: seed {seed}, after {} CPU seconds\n{text}", cpu_us / 1_000_000);
     if let Some(server) = fixed.and_then(|(version, file)| Server::new(version, file)) {
         let plan = format!("{}/shrunk/plan.json", line["results"].as_str().expect("a directory"));
         let text = server.run(kept.path(), &format!("run --shrink 0s --plan {plan}"));
         assert!(text.starts_with("valid: "), "{text}");
-        let (line, text) = server.soak(folder().path(), seed, "--shrink 0s");
+        let (line, text) = server.soak(directory().path(), seed, "--shrink 0s");
         assert!(line["verdict"] == "valid" || line["verdict"] == "vacuous", "{text}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::common::command::{done, folder, stderr};
+use crate::common::command::{directory, done, stderr};
 use crate::common::needs::{can_simulate_servers, has_program};
 
 const CLIENT: &str =
@@ -23,16 +23,17 @@ fn can_run() -> bool {
 
 /// Runs a cluster configured by the TOML in `keys` under a fault plan.
 fn run(keys: &str, plan: &str, options: &str) -> Ended {
-    let folder = folder();
-    fs::write(folder.path().join("cluster.toml"), format!("{keys}\n{CLIENT}")).expect("a file");
-    fs::write(folder.path().join("faults"), plan).expect("a file");
+    let directory = directory();
+    fs::write(directory.path().join("cluster.toml"), format!("{keys}\n{CLIENT}")).expect("a file");
+    fs::write(directory.path().join("faults"), plan).expect("a file");
     let faults = if plan.is_empty() { "--nemesis none" } else { "--plan faults" };
     let output = done(
-        folder.path(),
+        directory.path(),
         &format!("run --programs cluster.toml --clients 2 --shrink 0s {faults} {options}"),
     );
-    let [log, history] = ["log.txt", "history.jsonl"]
-        .map(|name| fs::read_to_string(folder.path().join("results/latest").join(name)).unwrap_or_default());
+    let [log, history] = ["log.txt", "history.jsonl"].map(|name| {
+        fs::read_to_string(directory.path().join("results/latest").join(name)).unwrap_or_default()
+    });
     let text = stderr(&output).split_whitespace().collect::<Vec<_>>().join(" ");
     Ended { code: output.status.code().expect("a code"), text, log, history }
 }
@@ -96,7 +97,7 @@ fn a_cluster_is_set_up_checked_and_prepared_in_this_order() {
 }
 
 #[test]
-fn faults_aim_at_the_server_that_says_that_it_leads() {
+fn faults_target_the_self_reported_leader() {
     if can_run() {
         let command = format!(
             "sh -c 'test {{number}} = 2 && (sleep 0.6; echo I lead now) & exec {SCRIPT} idle {{name}}'"

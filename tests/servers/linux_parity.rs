@@ -1,4 +1,4 @@
-//! Tests Linux's guarantees between processes. Each case in `machines/promises.py` must observe the same behavior
+//! Tests Linux's guarantees between processes. Each case in `machines/guarantees.py` must observe the same behavior
 //! natively and in simulation.
 
 use std::fs;
@@ -31,7 +31,7 @@ impl Drop for Native {
 
 /// Runs a case's observer and peer natively, and returns their output. A peer that reports readiness is killed and
 /// restarted.
-fn natively(promise: &str, folder: &Path) -> String {
+fn natively(guarantee: &str, directory: &Path) -> String {
     let port =
         TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port").port();
     let side = |role| {
@@ -39,12 +39,12 @@ fn natively(promise: &str, folder: &Path) -> String {
         python.args([
             "-S",
             &format!("{MACHINES}/promises.py"),
-            promise,
+            guarantee,
             role,
             "127.0.0.1",
             &port.to_string(),
         ]);
-        python.current_dir(folder).stdout(Stdio::piped());
+        python.current_dir(directory).stdout(Stdio::piped());
         python
     };
     let mut peer = Native(side("peer").spawn().expect("it starts"));
@@ -61,8 +61,8 @@ fn natively(promise: &str, folder: &Path) -> String {
 }
 
 /// Runs a case in simulation and returns the log. The observer is a server's sidecar, and the peer runs on `host`.
-fn simulated(promise: &str, host: &str, faults: &str, folder: &Path) -> String {
-    let side = |role| format!("python3 -S {MACHINES}/promises.py {promise} {role} {host} 7000");
+fn simulated(guarantee: &str, host: &str, faults: &str, directory: &Path) -> String {
+    let side = |role| format!("python3 -S {MACHINES}/promises.py {guarantee} {role} {host} 7000");
     let (observer, peer) = (side("observer"), side("peer"));
     let places = match host {
         "n1" => format!("sidecars = ['{observer}', '{peer}']"),
@@ -73,25 +73,25 @@ fn simulated(promise: &str, host: &str, faults: &str, folder: &Path) -> String {
     let text = format!(
         "nodes = 1\nport = 80\ncommand = 'python3 -S {MACHINES}/habits.py correct'\n{places}\n[client]\n{client}"
     );
-    fs::write(folder.join("cluster.toml"), text).expect("a file");
-    fs::write(folder.join("faults"), faults).expect("a file");
+    fs::write(directory.join("cluster.toml"), text).expect("a file");
+    fs::write(directory.join("faults"), faults).expect("a file");
     let faults = if faults.is_empty() { "--nemesis none" } else { "--plan faults" };
     let output = command::done(
-        folder,
+        directory,
         &format!("run --programs cluster.toml {faults} --duration 1s --ops 3 --shrink 0s"),
     );
     assert!([Some(0), Some(4)].contains(&output.status.code()), "{}", stderr(&output));
-    fs::read_to_string(folder.join("results/latest/log.txt")).expect("a run that passes keeps its log")
+    fs::read_to_string(directory.join("results/latest/log.txt")).expect("a run that passes keeps its log")
 }
 
 #[track_caller]
-fn compare(promise: &str, host: &str, faults: &str, expected: &[&str]) {
+fn compare(guarantee: &str, host: &str, faults: &str, expected: &[&str]) {
     if !can_simulate_servers() || !has_program("python3") {
         return;
     }
-    assert_eq!(observations(&natively(promise, command::folder().path())), expected, "natively");
+    assert_eq!(observations(&natively(guarantee, command::directory().path())), expected, "natively");
     assert_eq!(
-        observations(&simulated(promise, host, faults, command::folder().path())),
+        observations(&simulated(guarantee, host, faults, command::directory().path())),
         expected,
         "simulated"
     );
@@ -115,7 +115,7 @@ fn a_machine_without_power_is_silent() {
         return;
     }
     let log =
-        simulated("kill", "n2", "at 200ms: crash n2 losing unsynced for 790ms", command::folder().path());
+        simulated("kill", "n2", "at 200ms: crash n2 losing unsynced for 790ms", command::directory().path());
     let is_early = |line: &&str| {
         line.split_whitespace().next().and_then(|ms| ms.parse().ok()).is_some_and(|ms: u64| ms < 990)
     };

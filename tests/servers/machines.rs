@@ -33,7 +33,7 @@ fn write_cluster(directory: &Path, commands: &[&str]) {
 }
 
 fn trial(commands: &[&str], nemesis: &str) -> Trial<ServerSystem, KeyValue> {
-    let directory = command::folder();
+    let directory = command::directory();
     write_cluster(directory.path(), commands);
     let cluster = ClusterFile::read(&directory.path().join("cluster.toml")).expect("a cluster");
     squall::trial(ServerSystem::new(cluster), register(1)).nemesis(nemesis).duration_ms(1_000).shrink_s(0)
@@ -54,8 +54,14 @@ fn partitions_cut_udp_and_ports_that_the_file_does_not_name() {
     }
     for mode in ["udp", "tcp"] {
         let command = server(mode);
-        let calm = trial(&[&command, &command], "none").run();
-        assert_eq!(calm.verdict, Verdict::Valid, "{mode}: {:?} {:?}", calm.violations, calm.remarks);
+        let without_faults = trial(&[&command, &command], "none").run();
+        assert_eq!(
+            without_faults.verdict,
+            Verdict::Valid,
+            "{mode}: {:?} {:?}",
+            without_faults.violations,
+            without_faults.remarks
+        );
         assert!(failing_seed(&trial(&[&command, &command], "isolate")).is_some(), "{mode}");
     }
 }
@@ -86,7 +92,7 @@ fn a_stored_run_has_the_output_of_its_servers_and_on_request_their_calls() {
         return;
     }
     let stored = |level: &str| {
-        let directory = command::folder();
+        let directory = command::directory();
         write_cluster(directory.path(), &["sh -c 'echo out; sleep 0.5; printf err >&2; exit 3'"]);
         let mut run =
             command::squall(directory.path(), "run --programs cluster.toml --shrink 0s --nemesis none");

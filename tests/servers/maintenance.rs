@@ -34,11 +34,11 @@ fn a_crash_falls_between_two_calls_without_a_wait() {
 #[test]
 fn a_crash_waits_for_a_call_of_its_kind() {
     let Some(server) = Replicas::compacting("removes-first", "") else { return };
-    for (cue, code) in
+    for (trigger, code) in
         [("before-call /remove log$/", 0), ("after-call /remove log$/", 1), ("after-call /rename/", 0)]
     {
-        let (own, text) = server.run(&format!("{COMPACT}\non {cue} from 500ms: crash it for 50ms"), "");
-        assert!(own == code && text.contains("2 faults"), "{cue}: {text}");
+        let (own, text) = server.run(&format!("{COMPACT}\non {trigger} from 500ms: crash it for 50ms"), "");
+        assert!(own == code && text.contains("2 faults"), "{trigger}: {text}");
     }
 }
 
@@ -63,7 +63,7 @@ fn crashes_at_new_calls_get_one_step_further_each_time_and_the_harmful_one_is_pr
 }
 
 #[test]
-fn the_moment_of_a_crash_is_not_blamed_if_any_crash_does_the_harm() {
+fn crash_timing_is_not_blamed_if_any_crash_causes_the_failure() {
     let Some(server) = Replicas::compacting("starts-empty", "") else { return };
     // The second crash would be moved beyond the end of the run.
     for at_ms in [500, 1_900] {

@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use crate::common::command::folder;
+use crate::common::command::directory;
 use crate::common::needs::{can_simulate_servers, has_program};
 use crate::common::replicas::{Replicas, assert_in_order};
 
 fn cluster(text: &str) -> Option<Replicas> {
-    let cluster = can_simulate_servers().then(|| Replicas(folder()))?;
+    let cluster = can_simulate_servers().then(|| Replicas(directory()))?;
     fs::write(cluster.0.path().join("cluster.toml"), text).unwrap();
     Some(cluster)
 }
@@ -42,7 +42,7 @@ fn sixty_four_machines_have_their_names_everywhere() {
 }
 
 #[test]
-fn clients_ask_one_role_and_the_story_blames_another() {
+fn clients_ask_one_role_and_the_explanation_blames_another() {
     let example = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/compose");
     let text = format!(
         r#"port = 7000

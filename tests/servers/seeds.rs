@@ -75,7 +75,7 @@ fn a_server_is_not_blamed_for_clients_whose_pause_outlasts_the_run() {
 }
 
 #[test]
-fn a_client_without_cas_is_told_the_key_that_leaves_it_out() {
+fn the_error_for_a_client_without_cas_suggests_disabling_it() {
     let script = "from squall_client import Client\nclass Forgetful(Client):\n def write(self, key, value): pass\n def read(self, key): pass\nForgetful().serve()";
     for (key, code, words) in
         [("", 3, "write cas = false in [client]"), ("cas = false", 1, "not linearizable")]

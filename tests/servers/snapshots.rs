@@ -10,7 +10,7 @@ use crate::common::command::{squall, stderr};
 use crate::common::needs::{can_take_snapshots, has_program};
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
-const CALM: &str = "--nemesis none --clients 4 --duration 1s";
+const NO_FAULTS: &str = "--nemesis none --clients 4 --duration 1s";
 
 fn stateful(mode: &str, keys: &str) -> Option<Replicas> {
     let listener =
@@ -21,7 +21,7 @@ fn stateful(mode: &str, keys: &str) -> Option<Replicas> {
 
 /// Runs three seeds, asserts that none fails, and returns their result lines.
 fn soak(servers: &Replicas, options: &str) -> Vec<Value> {
-    let (_, text) = servers.squall(&format!("soak --seeds 0..3 --shrink 0s {CALM} {options}"));
+    let (_, text) = servers.squall(&format!("soak --seeds 0..3 --shrink 0s {NO_FAULTS} {options}"));
     let mut lines: Vec<Value> =
         servers.file("seeds.jsonl").lines().map(|line| line.parse().expect("JSON")).collect();
     let has_passed = |line: &Value| line["verdict"] == "valid" || line["verdict"] == "vacuous";
@@ -66,7 +66,7 @@ fn a_failure_that_only_a_snapshot_causes_does_not_count() {
     assert_in_order(&lines[1].to_string(), &["the run from a snapshot differed"]);
     assert_in_order(&lines[2].to_string(), &["boots the servers anew, because seed 1 gave another run"]);
     let bench =
-        squall(server.0.path(), &format!("bench --servers cluster.toml --seeds 0..2 {CALM}")).output();
+        squall(server.0.path(), &format!("bench --servers cluster.toml --seeds 0..2 {NO_FAULTS}")).output();
     assert_in_order(&stderr(&bench.expect("it runs")), &["the seeds [1] gave two different runs"]);
 }
 
@@ -90,7 +90,7 @@ fn a_killed_soak_leaves_no_process() {
     let Some(server) = stateful(&mark, "") else { return };
     let mut command = squall(
         server.0.path(),
-        &format!("soak cluster.toml --jobs 1 --seeds 0..900 {CALM} --results {mark}"),
+        &format!("soak cluster.toml --jobs 1 --seeds 0..900 {NO_FAULTS} --results {mark}"),
     );
     let mut soak = command.stderr(Stdio::null()).spawn().expect("it starts");
     let is_marked = |entry: &fs::DirEntry| {
@@ -98,9 +98,9 @@ fn a_killed_soak_leaves_no_process() {
     };
     let processes = || fs::read_dir("/proc").expect("/proc").flatten().filter(is_marked).count();
     let has_resumed = || {
-        let mut folders = fs::read_dir(server.0.path().join(&mark)).into_iter().flatten().flatten();
-        folders.any(|folder| {
-            fs::read_to_string(folder.path().join("seeds.jsonl"))
+        let mut directories = fs::read_dir(server.0.path().join(&mark)).into_iter().flatten().flatten();
+        directories.any(|directory| {
+            fs::read_to_string(directory.path().join("seeds.jsonl"))
                 .is_ok_and(|lines| lines.contains("has_resumed"))
         })
     };
@@ -113,7 +113,7 @@ fn a_killed_soak_leaves_no_process() {
 }
 
 #[test]
-fn a_failure_is_shrunk_from_its_end_and_has_a_moment_of_no_return() {
+fn a_failure_is_shrunk_from_its_end_and_has_a_point_of_no_return() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
     let later: String = (10..19).map(|nth| format!("at {nth}00ms: pause n1 for 5ms\n")).collect();
     let plan = format!("at 700ms: crash n1 losing unsynced for 50ms\n{later}");
@@ -162,7 +162,7 @@ fn a_measurement_is_kept_until_a_file_of_the_server_changes() {
     let source = include_str!("../machines/replicas.py");
     let write =
         |more| fs::write(servers.0.path().join("server.py"), format!("{source}{more}")).expect("a file");
-    let cache = crate::common::command::folder();
+    let cache = crate::common::command::directory();
     let duration_ms = || {
         let mut run = squall(servers.0.path(), "run cluster.toml --seed 8 --nemesis pause --shrink 0s");
         let output = run.env("SQUALL_CACHE", cache.path()).output().expect("it runs");
@@ -187,8 +187,10 @@ fn zookeeper_starts_with_the_same_archive_of_classes_in_every_command() {
     if !has_program("java") || !can_take_snapshots() {
         return;
     }
-    let (servers, examples) =
-        (Replicas(crate::common::command::folder()), crate::project::tidy::root().join("examples/servers"));
+    let (servers, examples) = (
+        Replicas(crate::common::command::directory()),
+        crate::project::tidy::root().join("examples/servers"),
+    );
     let file = fs::read_to_string(examples.join("zookeeper.toml"))
         .expect("a file")
         .replace("-Xmx", "-Xlog:class+load -Xmx");
@@ -212,15 +214,15 @@ fn a_script_that_starts_a_recent_erlang_gets_its_flag() {
     ];
     for (program, release, keys, flags) in cases {
         let Some(server) = Replicas::of_command(1, "start.sh", keys) else { return };
-        let folder = server.0.path();
-        fs::create_dir_all(folder.join(format!("otp/releases/{release}"))).unwrap();
-        fs::create_dir(folder.join("otp/bin")).unwrap();
-        fs::write(folder.join("otp/bin/erl"), "").unwrap();
-        fs::write(folder.join("start.sh"), format!("#!/bin/sh\necho \"{program} <$ERL_AFLAGS>\"; exit 1"))
+        let directory = server.0.path();
+        fs::create_dir_all(directory.join(format!("otp/releases/{release}"))).unwrap();
+        fs::create_dir(directory.join("otp/bin")).unwrap();
+        fs::write(directory.join("otp/bin/erl"), "").unwrap();
+        fs::write(directory.join("start.sh"), format!("#!/bin/sh\necho \"{program} <$ERL_AFLAGS>\"; exit 1"))
             .unwrap();
-        fs::set_permissions(folder.join("start.sh"), fs::Permissions::from_mode(0o755)).unwrap();
-        let mut command = squall(folder, &format!("run {CALM} cluster.toml"));
-        command.env("PATH", folder.join("otp/bin")).output().unwrap();
+        fs::set_permissions(directory.join("start.sh"), fs::Permissions::from_mode(0o755)).unwrap();
+        let mut command = squall(directory, &format!("run {NO_FAULTS} cluster.toml"));
+        command.env("PATH", directory.join("otp/bin")).output().unwrap();
         assert_in_order(&server.file("log.txt"), &[&format!("{program} <{flags}>")]);
     }
 }

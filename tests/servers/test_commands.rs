@@ -26,10 +26,10 @@ struct Project(TempDir);
 impl Project {
     /// Creates a project, adding the lines in `keys` to its cluster file.
     fn new(keys: &str, scripts: &[(&str, &str)]) -> Self {
-        let folder = command::folder();
-        fs::create_dir(folder.path().join("tests")).expect("a directory");
+        let directory = command::directory();
+        fs::create_dir(directory.path().join("tests")).expect("a directory");
         for (name, script) in scripts {
-            let path = folder.path().join("tests").join(name);
+            let path = directory.path().join("tests").join(name);
             fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
             fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");
             fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).expect("a permission");
@@ -42,8 +42,8 @@ impl Project {
             "nodes = 1\ncommand = '{} {{name}} {{client}} {{n1.client}}'\n{tests}\n{keys}",
             server.display()
         );
-        fs::write(folder.path().join("cluster.toml"), text).expect("a file");
-        Self(folder)
+        fs::write(directory.path().join("cluster.toml"), text).expect("a file");
+        Self(directory)
     }
 
     /// Runs a `squall` command, and asserts its exit code and that its output contains `expected`.
@@ -191,8 +191,8 @@ fn a_client_that_prints_something_else_shifts_no_answers() {
     }
 }
 
-fn succeed(command: &mut Command, folder: &Path) {
-    let output = command.current_dir(folder).output().expect("it runs");
+fn succeed(command: &mut Command, directory: &Path) {
+    let output = command.current_dir(directory).output().expect("it runs");
     assert!(output.status.success(), "{}", stderr(&output));
 }
 
@@ -202,7 +202,7 @@ fn the_libraries_for_python_and_rust_are_understood() {
     if !can_run() || !has_program("python3") {
         return;
     }
-    let libraries = command::folder();
+    let libraries = command::directory();
     let at = libraries.path();
     succeed(Command::new("python3").args("-m pip install --target . antithesis==0.4.0".split(' ')), at);
     let manifest = "[package]\nname = 'asserts'\nedition = '2021'\n[[bin]]\nname = 'asserts'\npath = 'main.rs'\n\

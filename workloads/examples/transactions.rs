@@ -25,17 +25,17 @@ fn main() {
             let level =
                 arguments.get(3).map_or_else(IsolationLevel::default, |name| name.parse().expect("a level"));
             let history = history(&arguments);
-            let before = processor_time();
+            let before = cpu_time();
             let judged = transactions::check(&history, level, &Bounds::default());
-            told(&arguments[1..].join(" "), &judged.outcome, before)
+            format_outcome(&arguments[1..].join(" "), &judged.outcome, before)
         }
         Some("write") => json_lines(&shape(&arguments).transactions()),
         Some("judge") => {
             let bytes = fs::read(&arguments[1]).expect("a file");
-            let before = processor_time();
+            let before = cpu_time();
             let options = JudgeOptions::default();
             let (_, judged) = judge(&arguments[1], &bytes, &options, &Bounds::default()).expect("a history");
-            told(&arguments[1], &judged.outcome, before)
+            format_outcome(&arguments[1], &judged.outcome, before)
         }
         _ => "transactions check|write COUNT [ANOMALY|lists|registers] [LEVEL], or transactions judge FILE\n"
             .to_owned(),
@@ -69,9 +69,9 @@ fn shape(arguments: &[String]) -> SimulatedTransactions {
     SimulatedTransactions { planted, ..SimulatedTransactions::like_elle(datatype, count, 1) }
 }
 
-fn told(what: &str, outcome: &CheckOutcome, before: Duration) -> String {
+fn format_outcome(what: &str, outcome: &CheckOutcome, before: Duration) -> String {
     let kinds: Vec<&str> = outcome.violations.iter().map(|violation| violation.kind.as_str()).collect();
-    let seconds = (processor_time() - before).as_secs_f64();
+    let seconds = (cpu_time() - before).as_secs_f64();
     let memory = status("VmHWM:").map_or(0, |kilobytes| kilobytes / 1024);
     let length = outcome.violations.first().map_or(0, |violation| violation.edges.len());
     format!(
@@ -88,7 +88,7 @@ fn status(name: &str) -> Option<u64> {
 }
 
 /// Returns the CPU time of this process, with a resolution of 10 ms.
-fn processor_time() -> Duration {
+fn cpu_time() -> Duration {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |at: usize| fields.get(at).and_then(|field| field.parse::<u64>().ok()).unwrap_or(0);

@@ -10,7 +10,7 @@ use squall_checker::models::{Bank, BankAction, BankRet, ConservedTotal};
 use squall_checker::{Check, Value};
 
 use crate::decide::Decide;
-use crate::script::{Keys, drawn_scripts, weighted};
+use crate::script::{Keys, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 /// The maximum transfer amount.
@@ -75,7 +75,7 @@ impl Workload for BankWorkload {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<BankStep>> {
-        drawn_scripts(shape, decide, |draw| {
+        generate_scripts(shape, decide, |draw| {
             if weighted(draw, &[(50, true), (50, false)]) {
                 return BankStep::Read;
             }

@@ -15,7 +15,7 @@ use serde_json::json;
 use squall_checker::{Check, Linearizable, Spec};
 
 use crate::decide::{Decide, Draw};
-use crate::script::{drawn_scripts, weighted};
+use crate::script::{generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 /// The `config` workload: clients read and change the configuration of a sharded cluster.
@@ -217,7 +217,7 @@ impl Workload for ConfigWorkload {
             (15, |group, _, _| ConfigStep::Leave { group }),
             (20, |group, shard, _| ConfigStep::Move { shard, group }),
         ];
-        drawn_scripts(shape, decide, |draw| {
+        generate_scripts(shape, decide, |draw| {
             let step = weighted(draw, &mix);
             let group = 1 + u32::try_from(draw.below(u64::from(self.groups))).expect("few groups");
             let shard = u32::try_from(draw.below(u64::from(self.shards))).expect("few shards");
@@ -229,7 +229,10 @@ impl Workload for ConfigWorkload {
         let group = match step {
             ConfigStep::Query | ConfigStep::Past { .. } => return Ok(()),
             ConfigStep::Move { shard, .. } if *shard >= self.shards => {
-                return Err(format!("shard {shard} does not exist; there are {}, numbered from 0", self.shards));
+                return Err(format!(
+                    "shard {shard} does not exist; there are {}, numbered from 0",
+                    self.shards
+                ));
             }
             ConfigStep::Join { group } | ConfigStep::Leave { group } | ConfigStep::Move { group, .. } => {
                 group

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use squall_checker::{Check, Linearizable, Spec};
 
 use crate::decide::{Decide, Draw};
-use crate::script::drawn_scripts;
+use crate::script::generate_scripts;
 use crate::workload::{ClientScript, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
 /// The number of operations that must succeed after all faults have ended.
@@ -90,7 +90,7 @@ impl<S: Spec<Op: PartialEq> + Clone + 'static> Workload for CustomWorkload<S> {
             let step = (self.draw)(id, &mut Decide::new(key).at("operation", &[]));
             ScriptedStep { id, pause_ms, step }
         };
-        let scripts = drawn_scripts(shape, decide, Draw::u64).into_iter();
+        let scripts = generate_scripts(shape, decide, Draw::u64).into_iter();
         scripts.map(|script| ClientScript { steps: script.steps.into_iter().map(drawn).collect() }).collect()
     }
 

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_decides_alike_whoever_else_decides() {
+    fn a_decision_is_independent_of_other_decisions() {
         let decide = Decide::new(1);
         let alone: Vec<u64> = (0..100).map(|nth| decide.at("link", &[nth]).below(1_000)).collect();
         for nth in (0..100).rev().step_by(3) {

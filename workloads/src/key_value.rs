@@ -12,7 +12,7 @@ use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::{Check, ExactlyOnce, Value};
 
 use crate::decide::{Decide, Draw};
-use crate::script::{Keys, drawn_scripts, element, weighted};
+use crate::script::{Keys, element, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 /// The operations that a key-value workload issues.
@@ -184,7 +184,7 @@ impl Workload for KeyValue {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<KeyValueStep>> {
-        drawn_scripts(shape, decide, |draw| {
+        generate_scripts(shape, decide, |draw| {
             let f = self.function(draw);
             KeyValueStep { f, slot: self.slot(draw) }
         })

@@ -13,6 +13,9 @@ pub mod config;
 pub mod counter;
 mod custom;
 pub mod decide;
+#[cfg(feature = "promises")]
+#[doc(hidden)]
+pub mod guarantees;
 pub mod key_value;
 pub mod log;
 mod lost_writes;
@@ -24,9 +27,6 @@ pub mod network_shape;
 mod none;
 #[doc(hidden)]
 pub mod planted_transactions;
-#[cfg(feature = "promises")]
-#[doc(hidden)]
-pub mod promises;
 mod queue;
 pub mod registers;
 mod released;

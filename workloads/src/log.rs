@@ -14,7 +14,7 @@ use squall_checker::{Bounds, Check, CheckOutcome, History};
 
 use crate::decide::Decide;
 use crate::lost_writes;
-use crate::script::{Keys, drawn_scripts, element, weighted};
+use crate::script::{Keys, element, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 /// The `log` workload: clients send records to logs and poll them.
@@ -118,7 +118,7 @@ impl Workload for LogWorkload {
             (45, |slot| LogScriptStep::Poll { slot }),
             (5, |slot| LogScriptStep::Assign { slot }),
         ];
-        drawn_scripts(shape, decide, |draw| weighted(draw, &mix)(self.keys.slot(draw)))
+        generate_scripts(shape, decide, |draw| weighted(draw, &mix)(self.keys.slot(draw)))
     }
 
     fn check_step(&self, step: &LogScriptStep) -> Result<(), String> {

@@ -32,8 +32,9 @@ pub(crate) fn check<'h, O, R>(
             finals[key].last().filter(|(read, _)| history.get(*write).precedes(history.get(*read)))?;
         let is_shown = finals[key].iter().any(|(_, elements)| elements.contains(element));
         (!is_shown).then(|| {
-            let message =
-                format!("{element} was added to {key} and acknowledged, but no final read of {key} contains it");
+            let message = format!(
+                "{element} was added to {key} and acknowledged, but no final read of {key} contains it"
+            );
             Violation {
                 key: Some((*key).into()),
                 operations: vec![*write, *read],

@@ -22,7 +22,7 @@ use squall_checker::judge::Model;
 use squall_checker::{Check, Spec};
 
 use crate::decide::{Decide, Draw};
-use crate::script::{Keys, drawn_scripts, element, weighted};
+use crate::script::{Keys, element, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 #[doc(hidden)]
@@ -125,8 +125,8 @@ impl MaelstromWorkload {
 
     /// Returns short descriptions of the workload's operations and of the property it checks.
     pub fn summary(self) -> (&'static str, &'static str) {
-        let (_, operations, promise) = self.description();
-        (operations, promise)
+        let (_, operations, guarantee) = self.description();
+        (operations, guarantee)
     }
 
     /// Returns the workload with this name.
@@ -409,7 +409,7 @@ impl Workload for MaelstromWorkload {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<MaelstromStep>> {
-        drawn_scripts(shape, decide, |draw| self.draw(draw))
+        generate_scripts(shape, decide, |draw| self.draw(draw))
     }
 
     fn check_step(&self, step: &MaelstromStep) -> Result<(), String> {

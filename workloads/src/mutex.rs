@@ -12,7 +12,7 @@ use squall_checker::Check;
 use squall_checker::models::mutex::{Mutex, MutexAction, MutexOp};
 
 use crate::decide::Decide;
-use crate::script::{Keys, drawn_scripts};
+use crate::script::{Keys, generate_scripts};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 /// The `mutex` workload: clients acquire and release locks.
@@ -60,7 +60,7 @@ impl Workload for MutexWorkload {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<MutexStep>> {
-        drawn_scripts(shape, decide, |draw| MutexStep { slot: self.keys.slot(draw) })
+        generate_scripts(shape, decide, |draw| MutexStep { slot: self.keys.slot(draw) })
     }
 
     fn check_step(&self, step: &MutexStep) -> Result<(), String> {

@@ -9,7 +9,7 @@ use squall_checker::models::{KeyedAction, Queue, QueueAction, QueueRet};
 use squall_checker::{Check, Linearizable};
 
 use crate::decide::Decide;
-use crate::script::{drawn_scripts, element, weighted};
+use crate::script::{element, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
 type QueueOp = KeyedAction<QueueAction>;
@@ -60,7 +60,7 @@ impl Workload for QueueWorkload {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<QueueStep>> {
-        drawn_scripts(shape, decide, |draw| {
+        generate_scripts(shape, decide, |draw| {
             weighted(draw, &[(48, QueueStep::Enqueue), (52, QueueStep::Dequeue)])
         })
     }

@@ -13,7 +13,7 @@ use squall_checker::models::multi_register::{MultiRegister, MultiRegisterOp, Reg
 use squall_checker::{Bounds, Check, CheckOutcome, History, Value};
 
 use crate::decide::Decide;
-use crate::script::{Keys, drawn_scripts, element, weighted};
+use crate::script::{Keys, element, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 /// The `multi` or `swap` workload: clients write, swap and read groups of registers.
@@ -132,7 +132,7 @@ impl Workload for Registers {
             (reads, |slot, _| RegistersStep::Read { slot }),
             (swaps, |slot, without| RegistersStep::Swap { slot, without }),
         ];
-        drawn_scripts(shape, decide, |draw| {
+        generate_scripts(shape, decide, |draw| {
             let step = weighted(draw, &mix);
             let (slot, without) = (self.groups.slot(draw), draw.below(u64::from(self.width)));
             step(slot, u32::try_from(without).expect("small"))

@@ -11,7 +11,7 @@ use crate::decide::{Decide, Draw};
 use crate::workload::{ClientScript, ScriptSize, ScriptedStep};
 
 /// Generates a script for each client. `step` generates one step, given that step's own random number generator.
-pub(crate) fn drawn_scripts<T>(
+pub(crate) fn generate_scripts<T>(
     shape: &ScriptSize,
     decide: &Decide,
     mut step: impl FnMut(&mut Draw) -> T,

@@ -10,7 +10,7 @@ use squall_checker::models::set::{Set, SetAction, SetOp, SetRet};
 use squall_checker::{Check, Value};
 
 use crate::decide::Decide;
-use crate::script::{AddOrRead, Keys, drawn_scripts, element};
+use crate::script::{AddOrRead, Keys, element, generate_scripts};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 #[doc(hidden)]
@@ -49,7 +49,7 @@ impl Workload for SetWorkload {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<AddOrRead>> {
-        drawn_scripts(shape, decide, |draw| AddOrRead::draw(draw, self.keys, 55))
+        generate_scripts(shape, decide, |draw| AddOrRead::draw(draw, self.keys, 55))
     }
 
     fn check_step(&self, step: &AddOrRead) -> Result<(), String> {

@@ -15,7 +15,7 @@ use serde_json::json;
 use squall_checker::{Bounds, Check, CheckOutcome, History, OpId, Spec, Verdict, Violation};
 
 use crate::decide::Decide;
-use crate::script::{drawn_scripts, weighted};
+use crate::script::{generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
 /// How long servers get to recover between the last fault and the final command, in simulated milliseconds.
@@ -234,9 +234,9 @@ impl Workload for TestCommands {
         let mix: Vec<_> = template.mix().into_iter().filter(|(_, name)| is_possible(name)).collect();
         let mut scripts = match mix[..] {
             [] => vec![ClientScript { steps: Vec::new() }; shape.clients as usize],
-            _ => {
-                drawn_scripts(shape, decide, |draw| CommandStep { command: Arc::clone(weighted(draw, &mix)) })
-            }
+            _ => generate_scripts(shape, decide, |draw| CommandStep {
+                command: Arc::clone(weighted(draw, &mix)),
+            }),
         };
         if let (Some(command), Some(first)) = (singleton, scripts.first_mut()) {
             let step = CommandStep { command: Arc::clone(command) };
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_choose_the_commands_that_may_run_beside_others() {
+    fn clients_choose_the_commands_that_may_run_concurrently() {
         let names = [
             "first_a",
             "parallel_driver_b",

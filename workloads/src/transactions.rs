@@ -18,13 +18,13 @@ use squall_checker::{Bounds, Check, CheckOutcome, Completion, History, Pruning, 
 use crate::choice::{WorkloadChoice, WorkloadSettings};
 use crate::decide::Decide;
 use crate::lost_writes;
-use crate::script::{Keys, drawn_scripts, element, weighted};
+use crate::script::{Keys, element, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 /// The maximum number of micro-operations per transaction.
 const STEPS_MAX: u32 = 8;
 /// The maximum number of micro-operations in a generated transaction.
-const DRAWN_MAX: u64 = 4;
+const GENERATED_STEPS_MAX: u64 = 4;
 
 /// The `transactions` workload: clients read and append to several lists atomically.
 #[derive(Clone, Debug)]
@@ -143,22 +143,22 @@ impl Spec for ListTransactions {
         ret: Option<&TransactionRet>,
     ) -> Option<Self::State> {
         let mut next = state.clone();
-        let mut told = ret.map(|ret| ret.iter());
+        let mut returned_lists = ret.map(|ret| ret.iter());
         for micro in op.iter() {
             match micro {
                 MicroOp::Append { key, element } => {
                     next.entry(Arc::clone(key)).or_default().push(Value::Int(*element));
                 }
                 MicroOp::Read { key } => {
-                    let Some(told) = &mut told else { continue };
+                    let Some(returned_lists) = &mut returned_lists else { continue };
                     let holds = next.get(key).map_or(&[][..], |list| list);
-                    if told.next()?.as_list() != Some(holds) {
+                    if returned_lists.next()?.as_list() != Some(holds) {
                         return None;
                     }
                 }
             }
         }
-        told.is_none_or(|mut told| told.next().is_none()).then_some(next)
+        returned_lists.is_none_or(|mut returned_lists| returned_lists.next().is_none()).then_some(next)
     }
 
     fn describe(&self, op: &TransactionOp, ret: Option<&TransactionRet>) -> String {
@@ -287,8 +287,8 @@ impl Workload for Transactions {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<TransactionStep>> {
-        drawn_scripts(shape, decide, |draw| {
-            let steps = (0..draw.range(1..=DRAWN_MAX)).map(|_| {
+        generate_scripts(shape, decide, |draw| {
+            let steps = (0..draw.range(1..=GENERATED_STEPS_MAX)).map(|_| {
                 let reads = weighted(draw, &[(50, true), (50, false)]);
                 let slot = self.keys.slot(draw);
                 if reads { MicroStep::Read { slot } } else { MicroStep::Append { slot } }

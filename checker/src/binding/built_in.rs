@@ -5,7 +5,7 @@ use super::{BindingError, CheckAnswer, CheckTask, plain_values};
 use crate::format::{Ending, ExactValue, InvalidOperation, RawOperation, Recording, Signature, read_exact};
 use crate::history::op_id;
 use crate::isolation::{ConsistencyLevel, IsolationLevel};
-use crate::judge::{JudgeOptions, Model, judge_one_reading, spec_of};
+use crate::judge::{JudgeOptions, Model, check_one_interpretation, spec_of};
 use crate::kv::{InitialValues, KvSpec};
 use crate::longest_order::longest_orders;
 use crate::model::ModelDefinition;
@@ -39,12 +39,12 @@ pub(super) fn check(
             plain_values::convert(operations);
         }
     })?;
-    refuse_ambiguities(&recording, model)?;
+    reject_ambiguities(&recording, model)?;
     let initial =
         initial_values(task, if has_registers { plain_values::distinct_from_nil } else { Value::clone })?;
     let options =
         JudgeOptions { model: Some(model), initial: Some(initial.clone()), ..JudgeOptions::default() };
-    let judged = judge_one_reading(&recording, &options, level, bounds)?;
+    let judged = check_one_interpretation(&recording, &options, level, bounds)?;
     // A drain expands to several operations in a linearization.
     let has_orders = (is_key_value || WITH_ORDERS.split(' ').any(|name| name == model.name()))
         && recording.operations().all(|raw| &*raw.function != "drain");
@@ -60,7 +60,7 @@ pub(super) fn check(
 }
 
 /// Returns an error for the first operation whose meaning the model would have to guess.
-fn refuse_ambiguities(recording: &Recording<'_>, model: Model) -> Result<(), BindingError> {
+fn reject_ambiguities(recording: &Recording<'_>, model: Model) -> Result<(), BindingError> {
     let ambiguity = |raw: &RawOperation| {
         let returns_nothing = match Signature::from_name(&raw.function) {
             Signature::Store => model.name() != "versioned-register",

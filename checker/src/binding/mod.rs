@@ -5,8 +5,8 @@
 
 mod answer;
 mod built_in;
+mod custom_model;
 mod drawing;
-mod own_model;
 mod plain_values;
 mod request;
 
@@ -83,7 +83,7 @@ pub fn check(
     let bounds = Bounds { certificates: task.wants_orders, ..bounds.clone() };
     match &task.model {
         Some(model) => built_in::check(operations, model, task, &bounds),
-        None => own_model::check(operations, task, &bounds, caller),
+        None => custom_model::check(operations, task, &bounds, caller),
     }
 }
 

@@ -35,7 +35,8 @@ fn only_step(value: &Value) -> Result<(&str, &Value, &Value), String> {
 }
 
 fn step_key(key: &Value) -> Result<Arc<str>, String> {
-    key_of(key).ok_or_else(|| format!("the key is {}; expected a string or a number", quote(&key.to_string())))
+    key_of(key)
+        .ok_or_else(|| format!("the key is {}; expected a string or a number", quote(&key.to_string())))
 }
 
 /// Returns the function, the key and the value of an invocation.

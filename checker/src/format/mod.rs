@@ -5,11 +5,11 @@
 //! for the checker to resolve. This module does not open files. `tests/format_layers.rs` defines the layering of its
 //! submodules.
 
+mod ambiguity;
 mod assembly;
 mod catalog;
 mod compact;
 mod documents;
-mod doubt;
 mod encoding;
 mod error;
 mod exact;
@@ -31,10 +31,10 @@ mod surroundings;
 mod syntax;
 mod writers;
 
+pub(crate) use ambiguity::{Ambiguity, MapPairs, Rejection, Strictness};
 pub use catalog::Format;
 pub(crate) use compact::rows::{Rows, RowsByKey};
 pub(crate) use documents::ETCD_REQUEST;
-pub(crate) use doubt::{Doubt, MapPairs, Refusal, Strictness};
 pub use encoding::to_utf8;
 pub(crate) use error::shortened;
 pub use error::{FormatError, UnknownName};
@@ -47,7 +47,7 @@ pub(crate) use keys::{key_of, pair, step_parts};
 pub use limits::Limits;
 pub(crate) use operation_table::OperationTable;
 pub(crate) use outcomes::WriteResult;
-pub use outcomes::{OutcomeCount, OutcomeReading};
+pub use outcomes::{OutcomeCount, OutcomeInterpretation};
 pub use raw::{
     Ending, EventPlace, FailureDetails, InvalidOperation, RawOperation, RecordedSpec, TRANSACTION, Time,
 };
@@ -99,21 +99,22 @@ pub fn read_with_columns<'a>(
     columns: &Columns,
 ) -> Result<Recording<'a>, FormatError> {
     let read = |columns: &Columns| {
-        let recording = read_with_doubts(name, bytes, format, limits, columns)?;
-        recording.refusal_of_fields().map_or(Ok(recording), Err)
+        let recording = read_with_ambiguities(name, bytes, format, limits, columns)?;
+        recording.unknown_field_rejection().map_or(Ok(recording), Err)
     };
-    read(columns)
-        .map_err(|refusal| with_tried_remedies(refusal, columns, bytes.len(), &|map| read(map).map(|_| None)))
+    read(columns).map_err(|rejection| {
+        with_tried_remedies(rejection, columns, bytes.len(), &|map| read(map).map(|_| None))
+    })
 }
 
 /// Reads a recorded history, using the default interpretation of each ambiguity.
-pub(crate) fn read_with_doubts<'a>(
+pub(crate) fn read_with_ambiguities<'a>(
     name: &'a str,
     bytes: &'a [u8],
     format: Option<Format>,
     limits: Limits,
     columns: &Columns,
-) -> Result<Recording<'a>, Refusal> {
+) -> Result<Recording<'a>, Rejection> {
     let source = Source::new(name, bytes, limits)?;
     if columns.is_empty()
         && let Some(recording) = documents::read_known(source, format)?
@@ -137,34 +138,39 @@ pub(crate) fn read_for_program<'a>(
     };
     let trial = |columns: &Columns| read(columns).map(|_| None);
     let mut recording =
-        read(columns).map_err(|refusal| with_tried_remedies(refusal, columns, bytes.len(), &trial))?;
+        read(columns).map_err(|rejection| with_tried_remedies(rejection, columns, bytes.len(), &trial))?;
     // A model program is started only once, so only the default interpretation is checked. The program can request the
     // raw errors.
-    recording.remarks.doubts.clear();
+    recording.notes.ambiguities.clear();
     Ok(recording)
 }
 
 impl<'a> Recording<'a> {
     /// Returns the `--map` entries that the file was read with.
     pub(crate) fn columns(&self) -> Columns {
-        Columns::default().with(&self.remarks.given).unwrap_or_default()
+        Columns::default().with(&self.notes.given).unwrap_or_default()
     }
 
     /// Returns mappings with which [`read_with_columns`] reproduces this recording, by explicitly ignoring the
     /// ambiguous fields.
-    pub(crate) fn columns_without_fields_in_doubt(&self) -> Columns {
-        let doubts = self.remarks.doubts.iter().filter(|doubt| doubt.drops_field);
-        let ignored: MapPairs = doubts.flat_map(|doubt| doubt.choices[0].pairs.clone()).collect();
+    pub(crate) fn columns_without_ambiguous_fields(&self) -> Columns {
+        let ambiguities = self.notes.ambiguities.iter().filter(|ambiguity| ambiguity.drops_field);
+        let ignored: MapPairs =
+            ambiguities.flat_map(|ambiguity| ambiguity.choices[0].pairs.clone()).collect();
         self.columns().with(&ignored).unwrap_or_else(|| self.columns())
     }
 
     /// Rereads the same source with different mappings.
-    pub(crate) fn read_again(&self, columns: &Columns) -> Result<Recording<'a>, Refusal> {
+    pub(crate) fn read_again(&self, columns: &Columns) -> Result<Recording<'a>, Rejection> {
         readers::read(self.source, Some(self.format()), columns)
     }
 
     /// Returns an error if an unknown field was ignored even though it could change the verdict.
-    pub(crate) fn refusal_of_fields(&self) -> Option<Refusal> {
-        self.remarks.doubts.iter().find(|doubt| doubt.drops_field).map(|doubt| doubt.refusal(self.source))
+    pub(crate) fn unknown_field_rejection(&self) -> Option<Rejection> {
+        self.notes
+            .ambiguities
+            .iter()
+            .find(|ambiguity| ambiguity.drops_field)
+            .map(|ambiguity| ambiguity.rejection(self.source))
     }
 }

@@ -11,7 +11,7 @@ use crate::value::Value;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
-pub enum OutcomeReading {
+pub enum OutcomeInterpretation {
     /// The operation took effect.
     Completed,
     /// The operation found nothing: the key is absent, or the queue is empty.
@@ -24,7 +24,7 @@ pub enum OutcomeReading {
     Indeterminate,
 }
 
-impl OutcomeReading {
+impl OutcomeInterpretation {
     /// All interpretations.
     pub(crate) const ALL: [Self; 5] =
         [Self::Completed, Self::Absent, Self::Mismatch, Self::Failed, Self::Indeterminate];
@@ -41,7 +41,7 @@ impl OutcomeReading {
     }
 }
 
-impl fmt::Display for OutcomeReading {
+impl fmt::Display for OutcomeInterpretation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -56,7 +56,7 @@ pub struct OutcomeCount {
     /// The number of operations.
     pub count: usize,
     /// How the outcome was interpreted.
-    pub reading: OutcomeReading,
+    pub reading: OutcomeInterpretation,
 }
 
 /// What a completed write or delete reveals about the previous or resulting state.

@@ -6,9 +6,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use super::ambiguity::{Ambiguity, MapPairs};
 use super::catalog::Format;
 use super::compact::rows::Rows;
-use super::doubt::{Doubt, MapPairs};
 use super::error::FormatError;
 use super::kept_record::KeptRecord;
 use super::key_value;
@@ -32,7 +32,7 @@ pub struct Recording<'a> {
     content: Content<'a>,
     fault_events: usize,
     pub(crate) values: RecordedValues,
-    pub(crate) remarks: Remarks,
+    pub(crate) notes: Notes,
 }
 
 /// How the inputs and outputs of recorded operations are represented.
@@ -46,7 +46,7 @@ pub(crate) enum RecordedValues {
 
 /// Notes on what a reader skipped, assumed and observed in a file.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Remarks {
+pub(crate) struct Notes {
     /// The unknown functions whose records have an expected value.
     pub(crate) expecting: Vec<Arc<str>>,
     pub(crate) log_messages: usize,
@@ -71,7 +71,7 @@ pub(crate) struct Remarks {
     /// The `--map` entries that the file was read with.
     pub(crate) given: MapPairs,
     /// The ambiguities found in the file.
-    pub(crate) doubts: Vec<Doubt>,
+    pub(crate) ambiguities: Vec<Ambiguity>,
 }
 
 #[derive(Clone, Debug)]
@@ -105,7 +105,7 @@ impl<'a> Recording<'a> {
             content: Content::Table(Arc::new(operations)),
             fault_events,
             values: RecordedValues::Parsed,
-            remarks: Remarks::default(),
+            notes: Notes::default(),
         }
     }
 
@@ -117,9 +117,9 @@ impl<'a> Recording<'a> {
 
     /// Builds a recording from transactions that have no timestamps.
     pub(crate) fn from_sessions(source: Source<'a>, format: Format, sessions: SessionTable) -> Self {
-        let (content, remarks) =
-            (Content::Sessions(Arc::new(sessions)), Remarks { lacks_times: true, ..Remarks::default() });
-        Self { content, remarks, ..Self::from_operations(source, format, Vec::new(), 0) }
+        let (content, notes) =
+            (Content::Sessions(Arc::new(sessions)), Notes { lacks_times: true, ..Notes::default() });
+        Self { content, notes, ..Self::from_operations(source, format, Vec::new(), 0) }
     }
 
     /// Returns the history's name, as shown in error messages.
@@ -139,47 +139,51 @@ impl<'a> Recording<'a> {
 
     /// Returns the names of fields whose values were not used.
     pub fn unused_fields(&self) -> &[String] {
-        &self.remarks.unused_fields
+        &self.notes.unused_fields
     }
 
     /// Returns the reader's assumptions about the file, as text. See also [`Self::lacks_invocations`] and
     /// [`Self::lacks_times`].
     pub fn assumptions(&self) -> &[String] {
-        &self.remarks.assumptions
+        &self.notes.assumptions
     }
 
     /// Returns each error, status or flag of operations that did not complete normally, with its count and
     /// interpretation, most frequent first.
     pub fn outcomes(&self) -> &[OutcomeCount] {
-        &self.remarks.outcomes
+        &self.notes.outcomes
     }
 
     /// Describes the file's ambiguities. [`judge`](crate::judge) returns a verdict only if it is the same under every
     /// interpretation.
     pub fn open_questions(&self) -> impl Iterator<Item = &str> {
-        self.remarks.doubts.iter().filter(|doubt| !doubt.only_excuses()).map(|doubt| doubt.question.as_str())
+        self.notes
+            .ambiguities
+            .iter()
+            .filter(|ambiguity| !ambiguity.matters_only_if_invalid())
+            .map(|ambiguity| ambiguity.question.as_str())
     }
 
     /// Returns the number of log messages skipped between the operations of a text log.
     pub fn log_messages(&self) -> usize {
-        self.remarks.log_messages
+        self.notes.log_messages
     }
 
     /// Returns true if the history has completions but no invocations. Each operation may then have started as early as
     /// its process's previous completion.
     pub fn lacks_invocations(&self) -> bool {
-        self.remarks.lacks_invocations
+        self.notes.lacks_invocations
     }
 
     /// Returns true if there are no invocations and each line is assumed to mark an operation's completion.
     #[doc(hidden)]
     pub fn ends_at_lines(&self) -> bool {
-        self.remarks.lacks_invocations && !self.remarks.lines_are_beginnings
+        self.notes.lacks_invocations && !self.notes.lines_are_beginnings
     }
 
     /// Returns true if the format has no timestamps, so operations from different processes are unordered.
     pub fn lacks_times(&self) -> bool {
-        self.remarks.lacks_times
+        self.notes.lacks_times
     }
 
     /// Returns the initial register values, if the history's first line specifies them: either a comment such as

@@ -5,7 +5,7 @@
 //! valid plays no role, or suggestions would tend to hide violations. The only exception is that a fix that makes the
 //! check vacuous loses to a later one.
 
-use super::doubt::{MapPairs, Refusal};
+use super::ambiguity::{MapPairs, Rejection};
 use super::error::FormatError;
 use super::fields::columns::Columns;
 use crate::hash::HashSet;
@@ -19,10 +19,10 @@ const TRIALS_MIN: usize = 6;
 
 /// A function that reads the file with the given mappings. Returns the verdict, or `None` if the file is parsed but not
 /// checked.
-pub(crate) type Trial<'t> = &'t dyn Fn(&Columns) -> Result<Option<Verdict>, Refusal>;
+pub(crate) type Trial<'t> = &'t dyn Fn(&Columns) -> Result<Option<Verdict>, Rejection>;
 
 /// A set of `--map` entries with which the file can be read.
-struct Working {
+struct WorkingMap {
     columns: Columns,
     verdict: Option<Verdict>,
     /// The ambiguity error, if the mappings include a guess that affects the verdict.
@@ -41,12 +41,12 @@ struct RemedySearch<'t> {
 /// Tests a rejected file's candidate fixes, and returns the error with the working ones appended. `bytes` is the file
 /// size.
 pub(crate) fn with_tried_remedies(
-    refusal: Refusal,
+    rejection: Rejection,
     given: &Columns,
     bytes: usize,
     trial: Trial<'_>,
 ) -> FormatError {
-    let Refusal { mut error, remedies, advice, .. } = refusal;
+    let Rejection { mut error, remedies, advice, .. } = rejection;
     let mut search = RemedySearch { trial, tried: HashSet::default(), trials_left: 0, obstacle: None };
     let mut has_remedy = false;
     for alike in remedies.chunk_by(|one, other| one.purpose == other.purpose) {
@@ -70,7 +70,7 @@ pub(crate) fn with_tried_remedies(
 
 impl RemedySearch<'_> {
     /// Returns the best working mappings that extend `given` with one of `remedies`.
-    fn best(&mut self, given: &Columns, remedies: &mut dyn Iterator<Item = &MapPairs>) -> Option<Working> {
+    fn best(&mut self, given: &Columns, remedies: &mut dyn Iterator<Item = &MapPairs>) -> Option<WorkingMap> {
         let mut vacuous = None;
         for pairs in remedies {
             match given.with(pairs).and_then(|columns| self.complete(columns)) {
@@ -82,20 +82,20 @@ impl RemedySearch<'_> {
     }
 
     /// Tries `columns`, extending it until the file can be read. Each recursion level consumes one attempt.
-    fn complete(&mut self, columns: Columns) -> Option<Working> {
+    fn complete(&mut self, columns: Columns) -> Option<WorkingMap> {
         if self.trials_left == 0 || !self.tried.insert(columns.to_string()) {
             return None;
         }
         self.trials_left -= 1;
-        let refusal = match (self.trial)(&columns) {
-            Ok(verdict) => return Some(Working { columns, verdict, guess: None }),
-            Err(refusal) => refusal,
+        let rejection = match (self.trial)(&columns) {
+            Ok(verdict) => return Some(WorkingMap { columns, verdict, guess: None }),
+            Err(rejection) => rejection,
         };
-        let guess = refusal.is_ambiguous.then(|| (*refusal.error).clone());
-        if refusal.remedies.is_empty() && refusal.advice.is_none() {
-            self.obstacle.get_or_insert(*refusal.error);
+        let guess = rejection.is_ambiguous.then(|| (*rejection.error).clone());
+        if rejection.remedies.is_empty() && rejection.advice.is_none() {
+            self.obstacle.get_or_insert(*rejection.error);
         }
-        let working = self.best(&columns, &mut refusal.remedies.iter().map(|remedy| &remedy.pairs))?;
-        Some(Working { guess: guess.or(working.guess), ..working })
+        let working = self.best(&columns, &mut rejection.remedies.iter().map(|remedy| &remedy.pairs))?;
+        Some(WorkingMap { guess: guess.or(working.guess), ..working })
     }
 }

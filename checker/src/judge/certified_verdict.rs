@@ -50,7 +50,7 @@ impl CertifiedVerdict {
             schema: SCHEMA,
             history: recording.name().to_owned(),
             format: recording.format().name().to_owned(),
-            columns: recording.columns_without_fields_in_doubt(),
+            columns: recording.columns_without_ambiguous_fields(),
             model: judged.model.name().to_owned(),
             failed_cas: options.failed_cas,
             level: options.level.into(),

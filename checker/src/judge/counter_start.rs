@@ -1,7 +1,7 @@
 //! Detects verdicts that depend on a counter's initial value. A counter starts at zero unless the user says otherwise,
 //! but its first observed total may suggest a different start.
 
-use super::judge_one_reading;
+use super::check_one_interpretation;
 use crate::format::{FormatError, InvalidOperation, Recording};
 use crate::history::OpId;
 use crate::model::JudgeOptions;
@@ -22,7 +22,7 @@ pub(super) fn ambiguity(
     }
     let start = shown_starts(recording).into_iter().find(|start| {
         let options = JudgeOptions { initial: Some(Value::Int(*start).into()), ..options.clone() };
-        judge_one_reading(recording, &options, level, bounds)
+        check_one_interpretation(recording, &options, level, bounds)
             .is_ok_and(|it| it.outcome.verdict == Verdict::Valid)
     })?;
     let message = format!(

@@ -21,7 +21,7 @@ pub(super) fn mark_unobserved(
 ) {
     if outcome.verdict != Verdict::Valid
         || !Model::all().contains(&model)
-        || !recording.remarks.write_results.is_empty()
+        || !recording.notes.write_results.is_empty()
         || WITH_CONDITIONS.contains(&model.name())
     {
         return;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::JudgeError;
 use crate::format::{
-    Ending, Format, FormatError, MapPairs, RawOperation, Recording, Refusal, Signature, known_name, pair,
+    Ending, Format, FormatError, MapPairs, RawOperation, Recording, Rejection, Signature, known_name, pair,
 };
 use crate::model::{JudgeOptions, UsedFunctions};
 use crate::registry::{is_known_function, nearest_function};
@@ -31,13 +31,13 @@ const HINTS: [(&str, &str); 8] = [
 const AS_CELLS: &str = "to read strings as numbers and lists";
 
 /// Attaches candidate fixes to a model error, or returns the error unchanged if `--map` cannot help.
-pub(super) fn refusal(
+pub(super) fn rejection(
     recording: &Recording<'_>,
     options: &JudgeOptions,
     error: JudgeError,
-) -> Result<Refusal, JudgeError> {
-    if let Some(refusal) = recording.refusal_of_fields() {
-        return Ok(refusal);
+) -> Result<Rejection, JudgeError> {
+    if let Some(rejection) = recording.unknown_field_rejection() {
+        return Ok(rejection);
     }
     let JudgeError::Format(error) = error else { return Err(error) };
     let strings = (recording.format() == Format::JSON_TABLE).then(|| vec![("strings", "cells".to_owned())]);
@@ -51,7 +51,7 @@ pub(super) fn refusal(
     }
     let result =
         function_with_result(recording, &error).map(|name| vec![("ignore", format!("result-of-{name}"))]);
-    Ok(Refusal::from(error)
+    Ok(Rejection::from(error)
         .with_remedies(AS_CELLS, strings)
         .with_remedies("to check without such results", result))
 }
@@ -82,7 +82,7 @@ fn meanings(used: &UsedFunctions<'_, '_>) -> Vec<MapPairs> {
         let inputs =
             || used.recording.operations().filter(|raw| raw.function == *name).map(|raw| raw.input.clone());
         let takes_value = inputs().all(|input| input != Some(Value::Nil) && input != Some(Value::text("")));
-        let takes_pair = used.recording.remarks.expecting.contains(name)
+        let takes_pair = used.recording.notes.expecting.contains(name)
             || inputs().all(|input| input.as_ref().and_then(pair).is_some());
         functions.extend(takes_pair.then_some("cas"));
         functions.extend((takes_value && is_appended(used.recording, name)).then_some("append"));

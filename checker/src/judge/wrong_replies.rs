@@ -36,7 +36,7 @@ pub(super) struct WrongReplies {
 impl WrongReplies {
     /// Returns the replies whose key differs from their request's, if any.
     pub(super) fn for_other_keys(recording: &Recording<'_>) -> Option<Self> {
-        let others = &recording.remarks.other_keys;
+        let others = &recording.notes.other_keys;
         let operations: Vec<RawOperation> =
             recording.table().filter(|_| !others.is_empty())?.iter().collect();
         let wrong = operations.iter().enumerate().filter_map(|(index, raw)| {

@@ -1,7 +1,7 @@
 //! Everything that a model program can be sent about an operation. The program's `init` response selects which fields
 //! queries include.
 
-use super::dialog::{CallKind, Greeting};
+use super::dialog::{CallKind, InitResponse};
 use crate::format::Ending;
 use crate::history::{Completion, ProcessId};
 
@@ -26,42 +26,42 @@ pub(super) struct RecordedCall {
 
 impl RecordedCall {
     /// Returns true if the program decides what a failed or indeterminate completion means.
-    fn is_left_to_program(&self, greeting: &Greeting) -> bool {
-        greeting.judges_failures
+    fn is_left_to_program(&self, init_response: &InitResponse) -> bool {
+        init_response.judges_failures
             && self.ending != Ending::Ok
             && self.output.is_some()
             && self.returned.is_some()
     }
 
     /// Returns the JSON fields that describe this operation in a query.
-    pub(super) fn question(&self, greeting: &Greeting) -> String {
+    pub(super) fn question(&self, init_response: &InitResponse) -> String {
         let mut text = format!(r#""input":{}"#, self.input);
         let mut add = |name: &str, json: &str| text.extend([",\"", name, "\":", json]);
         // Porcupine has an output even for an operation that never returned.
         let has_output =
-            self.ending == Ending::Ok || self.returned.is_none() || self.is_left_to_program(greeting);
+            self.ending == Ending::Ok || self.returned.is_none() || self.is_left_to_program(init_response);
         if let Some(output) = self.output.as_ref().filter(|_| has_output) {
             add("output", output);
         }
-        if self.is_left_to_program(greeting) {
+        if self.is_left_to_program(init_response) {
             add("outcome", if self.ending == Ending::Fail { r#""fail""# } else { r#""info""# });
         }
         if let Some(fields) = &self.further_fields {
             add("fields", fields);
         }
-        if !greeting.ignores_process {
+        if !init_response.ignores_process {
             add("process", &self.recorded_process);
         }
-        if !greeting.ignores_times {
+        if !init_response.ignores_times {
             self.times.iter().for_each(|(name, time)| add(name, time));
         }
         text
     }
 
     /// Returns the completion that the search should use, given the program's classification of the call.
-    pub(super) fn completion(&self, greeting: &Greeting, kind: &CallKind) -> Completion<()> {
+    pub(super) fn completion(&self, init_response: &InitResponse, kind: &CallKind) -> Completion<()> {
         let is_indeterminate = match self.ending {
-            ending if self.is_left_to_program(greeting) => {
+            ending if self.is_left_to_program(init_response) => {
                 kind.is_indeterminate.unwrap_or(ending == Ending::Info)
             }
             Ending::Ok => kind.is_indeterminate == Some(true),

@@ -17,7 +17,7 @@ const ENTRY_BYTES: usize = 96;
 
 /// The model program's response to the `init` query.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Greeting {
+pub(super) struct InitResponse {
     /// The possible initial states.
     pub(super) states: Arc<[u32]>,
     /// True if the program interprets the outputs of failed and indeterminate operations itself.
@@ -74,7 +74,7 @@ impl Dialog {
     }
 
     /// Sends the `init` query. Like all queries, returns `None` after a failure.
-    pub(super) fn greet(&mut self) -> Option<Greeting> {
+    pub(super) fn query_init(&mut self) -> Option<InitResponse> {
         self.exchange(r#"{"init":true}"#, &["states", "failures", "ignores"], |dialog, answer| {
             let states = dialog.states_of(answer)?;
             if states.is_empty() {
@@ -84,7 +84,7 @@ impl Dialog {
             let ignored = items(field(answer, "ignores").unwrap_or("[]"))
                 .filter(|names| names.iter().all(|name| [r#""process""#, r#""times""#].contains(name)))
                 .ok_or(r#"the field `ignores` of the response must be a list of "process" and "times""#)?;
-            Ok(Greeting {
+            Ok(InitResponse {
                 states,
                 judges_failures: judges_failures
                     .or(Err("the field `failures` of the response must be true or false"))?,
@@ -99,10 +99,9 @@ impl Dialog {
         let question = format!("{{\"key\":{{{}}}}}", self.calls[call as usize]);
         self.exchange(&question, &["key", "read_only", "indeterminate"], |_, answer| {
             let flag = |name: &str| {
-                field(answer, name)
-                    .map(str::parse)
-                    .transpose()
-                    .or(Err("the fields `read_only` and `indeterminate` of the response must be true or false"))
+                field(answer, name).map(str::parse).transpose().or(Err(
+                    "the fields `read_only` and `indeterminate` of the response must be true or false",
+                ))
             };
             let key = match field(answer, "key")
                 .ok_or(r#"expected {"key": ...}, with null if there are no keys"#)?

@@ -112,8 +112,8 @@ pub fn judge<'a>(
     }
     let history = ProgramHistory::new(calls, ask);
     let withheld = recorded::withheld_outputs(&recording).filter(|_| !history.judges_failures());
-    recording.remarks.assumptions.extend(withheld);
-    recording.remarks.kept_records = Default::default();
+    recording.notes.assumptions.extend(withheld);
+    recording.notes.kept_records = Default::default();
     let mut outcome = history.try_check(bounds)?;
     let operations = history.count();
     operations.mark_vacuous(&mut outcome);

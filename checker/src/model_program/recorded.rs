@@ -50,7 +50,7 @@ struct RecordedOperation<'r> {
 /// Collects everything recorded about an operation.
 pub(super) fn call(recording: &Recording<'_>, raw: &RawOperation) -> Result<RecordedCall, InvalidOperation> {
     let (format, empty) = (recording.format(), KeptRecord::default());
-    let kept = |place: EventPlace| recording.remarks.kept_records.get(&place.offset).unwrap_or(&empty);
+    let kept = |place: EventPlace| recording.notes.kept_records.get(&place.offset).unwrap_or(&empty);
     let (invocation, completion) = (kept(raw.invocation), raw.completion.map_or(&empty, kept));
     let is_row = raw.completion.is_some_and(|place| place.offset == raw.invocation.offset);
     let operation = RecordedOperation { raw, invocation, completion, format, is_row };
@@ -93,7 +93,7 @@ fn is_mismatch(raw: &RawOperation) -> bool {
 pub(super) fn withheld_outputs(recording: &Recording<'_>) -> Option<String> {
     let mut lines = recording.operations().filter_map(|raw| {
         let place = raw.completion.filter(|_| raw.ending != Ending::Ok && !is_mismatch(&raw))?;
-        (!recording.remarks.kept_records.get(&place.offset)?.states_ending).then_some(place.line())
+        (!recording.notes.kept_records.get(&place.offset)?.states_ending).then_some(place.line())
     });
     let (first, count) = (lines.next()?, lines.count() + 1);
     let operations = match count {

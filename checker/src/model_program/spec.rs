@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 
 use super::call::RecordedCall;
-use super::dialog::{CallKind, Dialog, Greeting, number};
+use super::dialog::{CallKind, Dialog, InitResponse, number};
 use super::{Ask, ModelProgramError};
 use crate::format::Ending;
 use crate::history::{Completion, History, OpId, Operation, ProcessId};
@@ -51,7 +51,7 @@ pub(crate) struct ProgramHistory {
     /// True if states and calls are opaque handles that only the program can describe.
     has_handles: bool,
     dialog: Mutex<Dialog>,
-    greeting: Greeting,
+    init_response: InitResponse,
     history: History<ProgramCall, ()>,
     /// True once the program has returned more than one possible state.
     has_branched: AtomicBool,
@@ -78,13 +78,13 @@ impl ProgramHistory {
     /// Queries the program for its initial states and each call's key. Any failure is reported later, by the check.
     pub(super) fn new(calls: Vec<RecordedCall>, ask: Ask) -> Self {
         let mut dialog = Dialog::new(ask);
-        let greeting = dialog.greet().unwrap_or_default();
+        let init_response = dialog.query_init().unwrap_or_default();
         let (mut kinds, mut operations) = (Vec::<Option<CallKind>>::new(), Vec::with_capacity(calls.len()));
         for call in calls {
-            let (index, _) = dialog.calls.insert_full(call.question(&greeting));
+            let (index, _) = dialog.calls.insert_full(call.question(&init_response));
             kinds.resize(dialog.calls.len(), None);
             let kind = kinds[index].get_or_insert_with(|| dialog.kind(number(index)).unwrap_or_default());
-            let completion = call.completion(&greeting, kind);
+            let completion = call.completion(&init_response, kind);
             let op = ProgramCall {
                 number: number(index),
                 key: Arc::clone(&kind.key),
@@ -99,13 +99,13 @@ impl ProgramHistory {
                 completion,
             });
         }
-        Self::from_operations(dialog, greeting, operations, false)
+        Self::from_operations(dialog, init_response, operations, false)
     }
 
     /// Queries only the initial states, since the program already has the operations.
     pub(crate) fn from_handles(calls: Vec<HandledCall>, ask: Ask) -> Self {
         let mut dialog = Dialog::new(ask);
-        let greeting = dialog.greet().unwrap_or_default();
+        let init_response = dialog.query_init().unwrap_or_default();
         let operation = |call: HandledCall| {
             let (index, _) = dialog.calls.insert_full(format!(r#""input":{}"#, call.number));
             let op =
@@ -118,27 +118,27 @@ impl ProgramHistory {
             Operation { process: call.process, op, invoked: call.invoked, returned, completion }
         };
         let operations = calls.into_iter().map(operation).collect();
-        Self::from_operations(dialog, greeting, operations, true)
+        Self::from_operations(dialog, init_response, operations, true)
     }
 
     fn from_operations(
         dialog: Dialog,
-        greeting: Greeting,
+        init_response: InitResponse,
         operations: Vec<Operation<ProgramCall, ()>>,
         has_handles: bool,
     ) -> Self {
         Self {
             has_handles,
             dialog: Mutex::new(dialog),
-            has_branched: AtomicBool::new(greeting.states.len() > 1),
-            greeting,
+            has_branched: AtomicBool::new(init_response.states.len() > 1),
+            init_response,
             history: History::from_sorted(operations),
         }
     }
 
     /// Returns true if the program has asked for the outputs of failed and indeterminate operations.
     pub(super) fn judges_failures(&self) -> bool {
-        self.greeting.judges_failures
+        self.init_response.judges_failures
     }
 
     fn dialog(&self) -> MutexGuard<'_, Dialog> {
@@ -246,7 +246,7 @@ impl Spec for ProgramSpec<'_> {
     type State = Arc<[u32]>;
 
     fn init(&self) -> Arc<[u32]> {
-        Arc::clone(&self.program.greeting.states)
+        Arc::clone(&self.program.init_response.states)
     }
 
     fn step(&self, states: &Arc<[u32]>, call: &ProgramCall, _: Option<&()>) -> Option<Arc<[u32]>> {

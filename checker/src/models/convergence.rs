@@ -50,7 +50,7 @@ trait Mergeable: Spec {
     fn is_update(op: &Self::Op) -> bool;
 
     /// Returns the anomaly in a final read, if any: its kind, its message and a witness update.
-    fn fault(
+    fn anomaly(
         &self,
         updates: &[Numbered<'_, Self>],
         read: Numbered<'_, Self>,
@@ -75,7 +75,7 @@ impl<S: Mergeable> Check<S> for Convergence {
             let ends = updates.iter().map(|(_, update)| update.returned.unwrap_or(update.invoked));
             let last = ends.max().unwrap_or(0);
             let final_reads = || reads.iter().filter(|(_, read)| read.invoked > last && read.ret().is_some());
-            let found = final_reads().find_map(|read| Some((read, spec.fault(&updates, *read)?)));
+            let found = final_reads().find_map(|read| Some((read, spec.anomaly(&updates, *read)?)));
             let violation = found.map(|((read, _), (kind, message, update))| -> Violation {
                 let operations = update.into_iter().chain([*read]).collect();
                 Explanation::from_steps(kind, message, Vec::new()).violation(NAME, Some(&key), operations)
@@ -104,7 +104,7 @@ impl Mergeable for Set {
         op.action != SetAction::Read
     }
 
-    fn fault(
+    fn anomaly(
         &self,
         updates: &[Numbered<'_, Self>],
         (_, read): Numbered<'_, Self>,
@@ -150,7 +150,7 @@ impl Mergeable for Counter {
         op.action != CounterAction::Read
     }
 
-    fn fault(
+    fn anomaly(
         &self,
         updates: &[Numbered<'_, Self>],
         (_, read): Numbered<'_, Self>,

@@ -24,10 +24,10 @@ pub(crate) fn check<S: Spec>(
     spec: &S,
     history: &History<S::Op, S::Ret>,
     bounds: &Bounds<'_>,
-    objection: Reason<'_, S>,
+    rejection_reason: Reason<'_, S>,
 ) -> CheckOutcome {
     let mut outcome = Linearizable.check(spec, history, bounds);
-    let objection = |order: &[LegalStep], stuck: OpId| {
+    let rejection_reason = |order: &[LegalStep], stuck: OpId| {
         let op = &history.get(stuck).op;
         let mut state = spec.init_for(op);
         for step in order {
@@ -36,13 +36,13 @@ pub(crate) fn check<S: Spec>(
                 return None;
             }
         }
-        objection(&state, op)
+        rejection_reason(&state, op)
     };
     let operations = DescribedHistory {
         outline: &|id| history.get(id).outline(),
         by: &|id| by(spec, history.get(id)),
         asked_by: &|id| asked_by(spec, history.get(id)),
-        objection: &objection,
+        rejection_reason: &rejection_reason,
     };
     explain_by_last_steps(&operations, &mut outcome);
     outcome
@@ -55,11 +55,11 @@ struct DescribedHistory<'h> {
     by: &'h dyn Fn(OpId) -> String,
     /// See [`asked_by`].
     asked_by: &'h dyn Fn(OpId) -> String,
-    objection: Objection<'h>,
+    rejection_reason: RejectionReason<'h>,
 }
 
 /// Returns why an operation is illegal after the given steps, if the specification provides a reason.
-type Objection<'h> = &'h dyn Fn(&[LegalStep], OpId) -> Option<String>;
+type RejectionReason<'h> = &'h dyn Fn(&[LegalStep], OpId) -> Option<String>;
 
 fn explain_by_last_steps(operations: &DescribedHistory<'_>, outcome: &mut CheckOutcome) {
     for violation in outcome.violations.iter_mut().filter(|violation| violation.kind == "not-linearizable") {
@@ -69,7 +69,7 @@ fn explain_by_last_steps(operations: &DescribedHistory<'_>, outcome: &mut CheckO
         if violation.longest_order.len() > STEPS_SHOWN {
             shorten(operations, violation, stuck);
         }
-        if let Some(reason) = (operations.objection)(&violation.longest_order, stuck) {
+        if let Some(reason) = (operations.rejection_reason)(&violation.longest_order, stuck) {
             violation.message += &format!(": {}", brief(&reason));
         }
         violation.longest_order.drain(..violation.longest_order.len().saturating_sub(STEPS_SHOWN));

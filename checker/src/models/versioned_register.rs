@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 
 use super::KeyedAction;
-use super::readings::{acknowledgement, assuming, convert, is_illegal, is_refusal, judged_at};
+use super::interpretation::{acknowledgement, assuming, convert, is_illegal, is_rejection_marker, judged_at};
 use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, Recording, pair};
 use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, Operation};
@@ -215,7 +215,7 @@ fn operation(raw: &RawOperation) -> Result<(VersionedOp, Completion<VersionedRet
         (Ending::Fail, _) => error.map_or(Completion::Fail, Completion::Ok),
         (Ending::Info, _) => Completion::Info,
         (_, Some(Value::Int(new))) => Completion::Ok(VersionedRet::Done(Some(*new))),
-        (_, Some(output)) if is_refusal(output) => Completion::Ok(VersionedRet::Mismatch),
+        (_, Some(output)) if is_rejection_marker(output) => Completion::Ok(VersionedRet::Mismatch),
         (_, output) => {
             match output.as_ref().and_then(|it| if let Value::Text(name) = it { named(name) } else { None }) {
                 Some(ret) => Completion::Ok(ret),

@@ -33,7 +33,7 @@ pub(super) enum SequentialOrder {
 
 /// A chain of operations that take effect in order: all of a process's completed operations, or a single indeterminate
 /// one.
-struct Line {
+struct Chain {
     operations: Vec<OpId>,
     /// For an indeterminate operation: the index of its process's chain, and how many operations in that chain precede
     /// it.
@@ -42,7 +42,7 @@ struct Line {
 
 /// An operation appended to the order, with the data needed to backtrack.
 struct Placement {
-    line: usize,
+    chain: usize,
     operation: OpId,
     partition: usize,
     state_before: u32,
@@ -53,13 +53,13 @@ struct ChoicePoint {
     /// The length of the order at the branch point.
     placed: usize,
     /// The untried choices, as chain indices, with the best one last.
-    lines: Vec<usize>,
+    chains: Vec<usize>,
 }
 
 /// The state of a sequential consistency search.
 pub(super) struct SequentialSearch<'h> {
     operations: &'h mut dyn NumberedOperations,
-    lines: Vec<Line>,
+    chains: Vec<Chain>,
     /// For each operation, the index of its partition's state in `position`.
     partitions: Vec<usize>,
     /// The number of operations ordered so far from each chain, followed by each partition's state id.
@@ -74,30 +74,34 @@ pub(super) struct SequentialSearch<'h> {
 
 impl<'h> SequentialSearch<'h> {
     pub(super) fn new(operations: &'h mut dyn NumberedOperations, by_partition: &Partitions<'_>) -> Self {
-        let mut lines: Vec<Line> = Vec::new();
+        let mut chains: Vec<Chain> = Vec::new();
         let mut line_of: HashMap<ProcessId, usize> = HashMap::default();
         let outlines = (0..operations.count()).map(|index| (OpId(index), operations.outline(index)));
         for (id, operation) in outlines.filter(|(_, operation)| operation.completion != Completion::Fail) {
             let own = *line_of.entry(operation.process).or_insert_with(|| {
-                lines.push(Line { operations: Vec::new(), after: None });
-                lines.len() - 1
+                chains.push(Chain { operations: Vec::new(), after: None });
+                chains.len() - 1
             });
             if operation.ret().is_some() {
-                lines[own].operations.push(id);
+                chains[own].operations.push(id);
             } else {
-                let before = u32::try_from(lines[own].operations.len()).expect("ids have 32 bits");
-                lines.push(Line { operations: vec![id], after: Some((own, before)) });
+                let before = u32::try_from(chains[own].operations.len()).expect("ids have 32 bits");
+                chains.push(Chain { operations: vec![id], after: Some((own, before)) });
             }
         }
         let mut search = Self {
             partitions: vec![0; operations.count() as usize],
             operations,
-            position: vec![0; lines.len()],
+            position: vec![0; chains.len()],
             order: Vec::new(),
-            left: lines.iter().filter(|line| line.after.is_none()).map(|line| line.operations.len()).sum(),
+            left: chains
+                .iter()
+                .filter(|chain| chain.after.is_none())
+                .map(|chain| chain.operations.len())
+                .sum(),
             steps: 0,
             work: 0,
-            lines,
+            chains,
         };
         for ids in by_partition.values() {
             for id in ids {
@@ -110,9 +114,9 @@ impl<'h> SequentialSearch<'h> {
     }
 
     /// Returns a chain's next operation and the resulting state, if that operation is legal now.
-    fn legal_step(&mut self, line: usize) -> Option<(OpId, u32)> {
-        let Line { operations, after } = &self.lines[line];
-        let id = *operations.get(self.position[line] as usize)?;
+    fn legal_step(&mut self, chain: usize) -> Option<(OpId, u32)> {
+        let Chain { operations, after } = &self.chains[chain];
+        let id = *operations.get(self.position[chain] as usize)?;
         if after.is_some_and(|(own, before)| self.position[own] < before) {
             return None;
         }
@@ -122,21 +126,21 @@ impl<'h> SequentialSearch<'h> {
         Some((id, self.operations.step(state, id.0)?))
     }
 
-    fn place(&mut self, line: usize, operation: OpId, state: u32) {
+    fn place(&mut self, chain: usize, operation: OpId, state: u32) {
         let partition = self.partitions[operation.index()];
         let state_before = std::mem::replace(&mut self.position[partition], state);
-        self.position[line] += 1;
-        self.left -= usize::from(self.lines[line].after.is_none());
-        self.order.push(Placement { line, operation, partition, state_before });
+        self.position[chain] += 1;
+        self.left -= usize::from(self.chains[chain].after.is_none());
+        self.order.push(Placement { chain, operation, partition, state_before });
     }
 
     /// Backtracks until only the first `placed` operations remain in the order.
     fn truncate(&mut self, placed: usize) {
         while self.order.len() > placed {
-            let Placement { line, partition, state_before, .. } = self.order.pop().expect("it is longer");
+            let Placement { chain, partition, state_before, .. } = self.order.pop().expect("it is longer");
             self.position[partition] = state_before;
-            self.position[line] -= 1;
-            self.left += usize::from(self.lines[line].after.is_none());
+            self.position[chain] -= 1;
+            self.left += usize::from(self.chains[chain].after.is_none());
         }
     }
 
@@ -144,20 +148,20 @@ impl<'h> SequentialSearch<'h> {
     /// write, best last.
     fn place_reads(&mut self) -> Vec<usize> {
         let mut writes: Vec<(Reverse<(bool, OpId)>, usize)> = Vec::new();
-        for line in 0..self.lines.len() {
-            let is_indeterminate = self.lines[line].after.is_some();
-            while let Some((id, state)) = self.legal_step(line) {
+        for chain in 0..self.chains.len() {
+            let is_indeterminate = self.chains[chain].after.is_some();
+            while let Some((id, state)) = self.legal_step(chain) {
                 if self.operations.access(id.0) != Access::ReadOnly {
-                    writes.push((Reverse((is_indeterminate, id)), line));
+                    writes.push((Reverse((is_indeterminate, id)), chain));
                 } else if !is_indeterminate {
-                    self.place(line, id, state);
+                    self.place(chain, id, state);
                     continue;
                 }
                 break;
             }
         }
         writes.sort_shared();
-        writes.into_iter().map(|(_, line)| line).collect()
+        writes.into_iter().map(|(_, chain)| chain).collect()
     }
 
     /// Searches until an order is found, every order was tried, or a bound is reached.
@@ -166,34 +170,34 @@ impl<'h> SequentialSearch<'h> {
         let mut choices: Vec<ChoicePoint> = Vec::new();
         let (mut longest, mut next) = (Vec::new(), Vec::new());
         loop {
-            let lines = self.place_reads();
+            let chains = self.place_reads();
             if self.left == 0 {
                 return SequentialOrder::Found(self.placed());
             }
-            if lines.is_empty() && (next.is_empty() || self.order.len() > longest.len()) {
+            if chains.is_empty() && (next.is_empty() || self.order.len() > longest.len()) {
                 (longest, next) = (self.placed(), self.next_completed());
             }
             if let Some(limit) = self.limit(visited.len(), bounds, stop) {
                 return SequentialOrder::Undecided(limit);
             }
             if visited.insert(self.position.clone().into()) {
-                choices.push(ChoicePoint { placed: self.order.len(), lines });
+                choices.push(ChoicePoint { placed: self.order.len(), chains });
             }
-            let (line, id, state) = loop {
+            let (chain, id, state) = loop {
                 let Some(choice) = choices.last_mut() else {
                     return SequentialOrder::Impossible { longest, next };
                 };
-                let (placed, line) = (choice.placed, choice.lines.pop());
+                let (placed, chain) = (choice.placed, choice.chains.pop());
                 self.truncate(placed);
-                match line {
+                match chain {
                     None => drop(choices.pop()),
-                    Some(line) => {
-                        let (id, state) = self.legal_step(line).expect("it was legal at this position");
-                        break (line, id, state);
+                    Some(chain) => {
+                        let (id, state) = self.legal_step(chain).expect("it was legal at this position");
+                        break (chain, id, state);
                     }
                 }
             };
-            self.place(line, id, state);
+            self.place(chain, id, state);
         }
     }
 
@@ -203,8 +207,8 @@ impl<'h> SequentialSearch<'h> {
 
     /// Returns each process's next completed operation that is not yet in the order.
     fn next_completed(&self) -> Vec<OpId> {
-        let lines = self.lines.iter().zip(&self.position).filter(|(line, _)| line.after.is_none());
-        lines.filter_map(|(line, placed)| line.operations.get(*placed as usize).copied()).collect()
+        let chains = self.chains.iter().zip(&self.position).filter(|(chain, _)| chain.after.is_none());
+        chains.filter_map(|(chain, placed)| chain.operations.get(*placed as usize).copied()).collect()
     }
 
     /// Returns the bound that was reached, if any.

@@ -90,8 +90,10 @@ impl<'h> ExternalReads<'h> {
     fn access(&mut self, transaction: u32, key: u32) -> &mut TransactionAccess<'h> {
         let latest = &mut self.latest[key as usize];
         if latest.0 != transaction {
-            *latest =
-                (transaction, u32::try_from(self.used).expect("bounded by the step count, which fits in 32 bits"));
+            *latest = (
+                transaction,
+                u32::try_from(self.used).expect("bounded by the step count, which fits in 32 bits"),
+            );
             if self.used == self.accesses.len() {
                 self.accesses.push(TransactionAccess::default());
             }

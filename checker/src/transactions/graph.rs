@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topological_order_puts_each_node_behind_its_predecessors() {
+    fn a_topological_order_puts_each_node_after_its_predecessors() {
         assert_eq!(topological_order(5, &[(3, 1), (1, 0), (3, 0), (0, 4)]), [2, 3, 1, 0, 4]);
     }
 

@@ -27,7 +27,7 @@ const CYCLES_MAX: usize = 16;
 /// A search at a stronger level that would also prove the requested one gets `1 / HELPFUL_SHARE` of the step budget.
 const HELPFUL_SHARE: u64 = 16;
 /// The step budget for a search that only refines the report on other levels. Enough for a few hundred transactions.
-const ASIDE_STEPS_MAX: u64 = 10_000;
+const OPTIONAL_SEARCH_STEPS_MAX: u64 = 10_000;
 /// The step budget per transaction for the initial backtracking search for a serial order.
 const PLACING_STEPS: u64 = 256;
 /// Histories with more transactions than this try the serial order search first, even if all values are unique.
@@ -139,7 +139,7 @@ impl IsolationCheck<'_> {
             true if level == self.weakest_proof() => steps_max,
             true => steps_max / HELPFUL_SHARE,
             false if self.needs_serial_order() && is_serial => steps_max / HELPFUL_SHARE,
-            false => steps_max.min(ASIDE_STEPS_MAX),
+            false => steps_max.min(OPTIONAL_SEARCH_STEPS_MAX),
         }
     }
 

@@ -78,9 +78,7 @@ impl<'h> ReadAnomalies<'h> {
             let before: Vec<String> =
                 steps[..position].iter().filter(is_on_key).map(ToString::to_string).collect();
             let (before, contradicts) = (brief(&before.join(", ")), brief(&steps[position].to_string()));
-            let alone = format!(
-                "in isolation, T{id} would see a single state of {name} plus its own writes"
-            );
+            let alone = format!("in isolation, T{id} would see a single state of {name} plus its own writes");
             (format!("T{id} contradicts itself: after {before} came {contradicts}"), Some(alone))
         });
     }
@@ -127,8 +125,7 @@ impl<'h> ReadAnomalies<'h> {
         let id = read.reader;
         self.record(Anomaly::PhantomElement, read, &[id], &|history, name, read| {
             let value = history.value(value);
-            let unwritten =
-                format!("no transaction in this history writes {value} to {name}");
+            let unwritten = format!("no transaction in this history writes {value} to {name}");
             (format!("T{id} {read}, but no transaction wrote {value} to {name}"), Some(unwritten))
         });
     }
@@ -187,7 +184,8 @@ impl<'h> ReadAnomalies<'h> {
                 times => format!("{times} times"),
             };
             let element = history.value(element);
-            let only = writer.map(|writer| format!("T{writer} is the only transaction that appended {element}"));
+            let only =
+                writer.map(|writer| format!("T{writer} is the only transaction that appended {element}"));
             (format!("T{id} {read}, which shows {element} {times}, more often than it was appended"), only)
         });
     }

@@ -83,7 +83,7 @@ pub(super) fn infer<'h>(history: &'h TransactionHistory, stop: &'h StopSignal<'h
     versions.find_reads();
     versions.find_chains();
     versions.add_anti_dependencies();
-    versions.add_edges_behind_initial_chains();
+    versions.add_edges_after_initial_chains();
     if history.has_times() {
         versions.add_edges_of_real_time();
     }
@@ -230,7 +230,7 @@ impl RegisterVersions<'_> {
     }
 
     /// Orders each key's initial version chain before all other writes to that key, using one helper node per key.
-    fn add_edges_behind_initial_chains(&mut self) {
+    fn add_edges_after_initial_chains(&mut self) {
         let keys = self.history.keys.len();
         let mut is_initial = vec![false; self.versions.len()];
         let mut helpers = Vec::with_capacity(keys);

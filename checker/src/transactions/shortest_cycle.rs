@@ -250,9 +250,9 @@ pub(super) fn nonadjacent_cycles(component: &Subgraph) -> Vec<Subgraph> {
             if label & label::ANTI_DEPENDENCY != 0 {
                 edges.push(2 * from, 2 * to + 1, label);
             } else {
-                let behind_anti_dependency = u32::from(label == label::FROM_HELPER);
+                let after_anti_dependency = u32::from(label == label::FROM_HELPER);
                 edges.push(2 * from, 2 * to, label);
-                edges.push(2 * from + 1, 2 * to + behind_anti_dependency, label);
+                edges.push(2 * from + 1, 2 * to + after_anti_dependency, label);
             }
         }
     }

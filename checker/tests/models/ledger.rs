@@ -52,7 +52,7 @@ fn case(random: &mut Random) -> Vec<KvOperation> {
 }
 
 /// Replaces each element with a string token, and each list with the concatenation of its tokens.
-fn as_texts(operations: &[KvOperation]) -> Vec<KvOperation> {
+fn as_strings(operations: &[KvOperation]) -> Vec<KvOperation> {
     let token = |value: &Value| format!("<{value}>");
     let changed = |operation: &KvOperation| {
         let mut operation = operation.clone();
@@ -173,7 +173,7 @@ fn the_ledger_agrees_with_the_exactly_once_check() {
             let tied = status == AppendStatus::Missing && reads_begin_at_once(&history);
             assert!(has || !kinds.contains(&kind) || graver || tied, "{kind}: {}", case());
         }
-        let texts = Ledger::new(&common::history(&as_texts(&operations)));
+        let texts = Ledger::new(&common::history(&as_strings(&operations)));
         assert_eq!(statuses(&texts), statuses(&ledger), "texts have the same ledger as lists: {}", case());
         for (status, count) in ledger.count() {
             *seen.entry(status).or_default() += u64::try_from(count).unwrap();

@@ -204,10 +204,10 @@ fn random_events(random: &mut Random) -> Vec<Event> {
                 Step::Poll { records }
             }
         };
-        let moment = (4 * number).max(busy.get(&process).copied().unwrap_or(0));
+        let effect_time = (4 * number).max(busy.get(&process).copied().unwrap_or(0));
         let free = busy.get(&process).copied().unwrap_or(0);
-        let invoked = moment.saturating_sub(random.below(stretch * 2)).max(free);
-        let returned = (fate != 0).then_some(moment + 1 + random.below(stretch * 2));
+        let invoked = effect_time.saturating_sub(random.below(stretch * 2)).max(free);
+        let returned = (fate != 0).then_some(effect_time + 1 + random.below(stretch * 2));
         match returned {
             Some(returned) => drop(busy.insert(process, returned + 1)),
             None => process += 10 * (number + 1),

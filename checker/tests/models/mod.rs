@@ -27,9 +27,9 @@ use crate::common::forged::Forged;
 use crate::common::verified;
 use crate::common::{Random, brute_force, cases, verify_edges, verify_order};
 
-/// Returns a random interval around `moment`. Its ends often tie with those of other intervals.
-fn interval(random: &mut Random, moment: u64, stretch: u64) -> (u64, u64) {
-    (moment.saturating_sub(random.below(stretch)), moment + random.below(stretch))
+/// Returns a random interval around `effect_time`. Its ends often tie with those of other intervals.
+fn interval(random: &mut Random, effect_time: u64, stretch: u64) -> (u64, u64) {
+    (effect_time.saturating_sub(random.below(stretch)), effect_time + random.below(stretch))
 }
 
 /// Returns the completion timestamp, or `None` if the operation is indeterminate.

@@ -395,8 +395,8 @@ fn bank_case(random: &mut Random, count: u64) -> Vec<BankOperation> {
 
 /// Returns true if a history is legal. The state is the set of balances, which is unknown until the first read.
 fn bank_oracle(bank: Bank, operations: &[BankOperation]) -> bool {
-    type Told = Option<BTreeMap<Value, i64>>;
-    let step = |balances: &Told, operation: &BankOperation| match (&operation.op, operation.ret()) {
+    type KnownBalances = Option<BTreeMap<Value, i64>>;
+    let step = |balances: &KnownBalances, operation: &BankOperation| match (&operation.op, operation.ret()) {
         (BankAction::Transfer { from, to, amount }, ret) => {
             let Some(balances) = balances else { return vec![None] };
             let mut next = balances.clone();

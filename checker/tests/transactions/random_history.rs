@@ -60,9 +60,9 @@ pub(crate) fn random_transactions(
         .collect();
     let mut transactions = run(random, datatype, &requests, faults);
     let stretch = 1 + random.below(4);
-    for (moment, transaction) in (0u64..).map(|number| 3 * number).zip(&mut transactions) {
-        transaction.invoked = moment.saturating_sub(random.below(stretch * 2));
-        let returned = moment + random.below(stretch * 2);
+    for (effect_time, transaction) in (0u64..).map(|number| 3 * number).zip(&mut transactions) {
+        transaction.invoked = effect_time.saturating_sub(random.below(stretch * 2));
+        let returned = effect_time + random.below(stretch * 2);
         if transaction.completion != Completion::Info {
             transaction.returned = Some(returned);
         }

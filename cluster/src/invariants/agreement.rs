@@ -369,10 +369,7 @@ impl Monitor {
         let server = self.server(node);
         let before = server.committed;
         require(slot > before, "X3", || {
-            format!(
-                "{node} moved its commit index to {} when it was already at {}",
-                slot.0, before.0
-            )
+            format!("{node} moved its commit index to {} when it was already at {}", slot.0, before.0)
         })?;
         server.committed = slot;
         Ok(())
@@ -539,7 +536,10 @@ impl Monitor {
         };
         let executed = self.mutations.get(version).expect("both maps know the same mutations");
         require(executed.reply == reply, "E3", || {
-            format!("{node} sent client {} a reply that differs from the result of its request", client.number())
+            format!(
+                "{node} sent client {} a reply that differs from the result of its request",
+                client.number()
+            )
         })
     }
 

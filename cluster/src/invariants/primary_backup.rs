@@ -110,8 +110,8 @@ impl ViewMonitor {
         })?;
         if let Some(before) = self.terms.get(&self.newest) {
             let ObservedView { view: before, acknowledged, .. } = *before;
-            let is_heir = before.members().any(|member| member == view.primary);
-            require(is_heir, "P1", || {
+            let is_successor = before.members().any(|member| member == view.primary);
+            require(is_successor, "P1", || {
                 format!("the view service announced {view}, whose primary was not a member of {before}")
             })?;
             require(acknowledged, "P2", || {
@@ -122,8 +122,10 @@ impl ViewMonitor {
             let mut pairs = before.members().flat_map(|old| view.members().map(move |new| (old, new)));
             let is_earlier = pairs.any(|(old, new)| old.server == new.server && new.boot < old.boot);
             require(!is_earlier, "P3", || {
-                format!("the view service announced {view}, which contains an older incarnation of a server \
-                 than {before}")
+                format!(
+                    "the view service announced {view}, which contains an older incarnation of a server \
+                 than {before}"
+                )
             })?;
         }
         self.newest = num;

@@ -38,7 +38,7 @@ const REMEMBERED_MAX: usize = 1 << 15;
 
 /// A configuration created by the controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Made {
+struct ObservedConfiguration {
     digest: u64,
     shards: Vec<GroupId>,
     groups: Vec<GroupId>,
@@ -61,7 +61,7 @@ enum ShardPlace {
 }
 
 /// Describes a shard's location as a relative clause, such as "which no group served".
-fn in_words(place: Option<&ShardPlace>) -> String {
+fn describe_location(place: Option<&ShardPlace>) -> String {
     match place {
         Some(ShardPlace::Serving(group)) => format!("which {group} served at that time"),
         Some(ShardPlace::Moving { to, .. }) => format!("which was on its way to {to}"),
@@ -92,7 +92,7 @@ struct ObservedAttempt {
 /// Checks the invariants that span the shard groups and the controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ShardMonitor {
-    made: VecMap<u64, Made>,
+    made: VecMap<u64, ObservedConfiguration>,
     in_effect: VecMap<GroupId, u64>,
     places: VecMap<ShardId, ShardPlace>,
     /// The completed shard migrations, as (configuration number, shard) pairs.
@@ -106,7 +106,7 @@ pub struct ShardMonitor {
     /// The last slot that any replica of a group has applied.
     furthest: VecMap<GroupId, Slot>,
     /// True if a snapshot contains slots whose application was never observed.
-    is_blind: bool,
+    has_missed_events: bool,
     /// For each replica, whether it applied its latest slot before any other replica in its group.
     is_first: VecMap<(NodeId, GroupId), bool>,
 }
@@ -134,7 +134,7 @@ impl ShardMonitor {
             }
             Event::SnapshotInstalled { last, .. } | Event::SnapshotRestored { last, .. } => {
                 let furthest = self.furthest.entry(group).or_default();
-                self.is_blind |= *last > *furthest;
+                self.has_missed_events |= *last > *furthest;
                 *furthest = (*furthest).max(*last);
                 Ok(())
             }
@@ -150,7 +150,8 @@ impl ShardMonitor {
                 self.on_reply((*client, *seq), *reply)
             }
             Event::Shard(event) => {
-                let is_first = !self.is_blind && self.is_first.get(&(node, group)).copied().unwrap_or(true);
+                let is_first =
+                    !self.has_missed_events && self.is_first.get(&(node, group)).copied().unwrap_or(true);
                 self.on_shard_event(group, is_first, event)
             }
             _ => Ok(()),
@@ -160,7 +161,8 @@ impl ShardMonitor {
     fn on_shard_event(&mut self, group: GroupId, is_first: bool, event: &ShardEvent) -> Result<(), Breach> {
         match event {
             ShardEvent::ConfigurationMade { num, digest, shards, groups } => {
-                let made = Made { digest: *digest, shards: shards.clone(), groups: groups.clone() };
+                let made =
+                    ObservedConfiguration { digest: *digest, shards: shards.clone(), groups: groups.clone() };
                 self.on_made(*num, made)
             }
             ShardEvent::Executed { shard, version, client, seq, request, reply } => {
@@ -175,7 +177,7 @@ impl ShardMonitor {
                 require(*num == 1 && before.is_none(), "S1", || {
                     format!(
                         "{group} began to serve shard {shard} in configuration {num}, {}",
-                        in_words(before.as_ref())
+                        describe_location(before.as_ref())
                     )
                 })
             }
@@ -186,7 +188,7 @@ impl ShardMonitor {
                 require(before == Some(ShardPlace::Serving(group)), "S1", || {
                     format!(
                         "{group} handed off shard {shard} in configuration {num}, {}",
-                        in_words(before.as_ref())
+                        describe_location(before.as_ref())
                     )
                 })
             }
@@ -197,9 +199,7 @@ impl ShardMonitor {
                     Some(ShardPlace::Moving { num: of, may_be_unseen: true, .. }) if of == num
                 );
                 require(is_unseen || self.installed.contains(&(*num, *shard)), "S5", || {
-                    format!(
-                        "{group} deleted its copy of shard {shard} before the new owner had installed it"
-                    )
+                    format!("{group} deleted its copy of shard {shard} before the new owner had installed it")
                 })
             }
             ShardEvent::Decided { id, attempt, commit } => self.on_decided(*id, *attempt, *commit),
@@ -211,7 +211,7 @@ impl ShardMonitor {
         }
     }
 
-    fn on_made(&mut self, num: u64, made: Made) -> Result<(), Breach> {
+    fn on_made(&mut self, num: u64, made: ObservedConfiguration) -> Result<(), Breach> {
         if let Some(known) = self.made.get(&num) {
             return require(*known == made, "C5", || {
                 format!("two controller replicas created different versions of configuration {num}")
@@ -268,7 +268,7 @@ impl ShardMonitor {
             return require(false, "S1", || {
                 format!(
                     "{group} took over shard {shard} in configuration {num}, {}",
-                    in_words(before.as_ref())
+                    describe_location(before.as_ref())
                 )
             });
         };
@@ -278,7 +278,9 @@ impl ShardMonitor {
             )
         })?;
         require(frozen == payload, "S3", || {
-            format!("{group} took over shard {shard} with data that differs from what the old owner handed off")
+            format!(
+                "{group} took over shard {shard} with data that differs from what the old owner handed off"
+            )
         })
     }
 
@@ -297,7 +299,7 @@ impl ShardMonitor {
                 format!(
                     "{group} executed a request of client {} on shard {shard}, {}",
                     client.number(),
-                    in_words(place)
+                    describe_location(place)
                 )
             })?;
             require(version == last + 1, "S2", || {
@@ -334,8 +336,11 @@ impl ShardMonitor {
 
     fn on_reply(&self, (client, seq): (ClientId, u64), reply: u64) -> Result<(), Breach> {
         let Some(executed) = self.replies.get(&(client, seq)) else {
-            return require(self.is_blind || self.replies.len() >= REMEMBERED_MAX, "E4", || {
-                format!("client {} received a reply to a request that no server had executed", client.number())
+            return require(self.has_missed_events || self.replies.len() >= REMEMBERED_MAX, "E4", || {
+                format!(
+                    "client {} received a reply to a request that no server had executed",
+                    client.number()
+                )
             });
         };
         require(*executed == reply, "E3", || {

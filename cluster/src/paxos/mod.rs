@@ -157,7 +157,7 @@ impl<C: Command> Paxos<C> {
         });
         if !paxos.can_vote {
             // Clear a corrupt disk so that its remaining records do not look intact on the next boot.
-            if disk.iter().any(Stored::is_damaged) {
+            if disk.iter().any(Stored::is_corrupt) {
                 context.effects.replace(Vec::new());
             }
         } else if context.config.members.len() == 1 {
@@ -198,9 +198,9 @@ impl<C: Command> Paxos<C> {
         let known = disk
             .iter()
             .any(|stored| stored.intact && stored.record == Some(Record::Identity { node: config.id }));
-        let damaged = disk.iter().any(Stored::is_damaged);
+        let corrupt = disk.iter().any(Stored::is_corrupt);
         let votes = config.bugs.has(Bug::WipedReplicaVotes)
-            || (known && (!damaged || config.bugs.has(Bug::ChecksumUnchecked)));
+            || (known && (!corrupt || config.bugs.has(Bug::ChecksumUnchecked)));
         let mut paxos = Self {
             role: ReplicaRole::Follower,
             can_vote: votes,
@@ -214,7 +214,7 @@ impl<C: Command> Paxos<C> {
             transfers: SnapshotTransfers::default(),
             deferred: Vec::new(),
         };
-        if !votes && damaged {
+        if !votes && corrupt {
             return paxos;
         }
         let dropped = usize::from(config.bugs.has(Bug::LastRecordDropped) && disk.len() > 1);

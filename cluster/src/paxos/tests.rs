@@ -391,7 +391,7 @@ fn a_full_log_is_reported() {
 }
 
 #[test]
-fn damaged_disk_makes_a_learner_for_good() {
+fn corrupt_disk_makes_a_permanent_learner() {
     let mut script = Script::new();
     script.hear(TWO, accept(ballot(1, 2), 1, 7, 0));
     script.disk.last_mut().expect("something was written").intact = false;

@@ -220,12 +220,12 @@ impl Server {
     /// The primary may continue alone only if it has not yet acknowledged the view, because no later view can exist
     /// until then. Otherwise the backup may have been promoted before it crashed, which only the view service knows.
     fn on_refused(&mut self, context: &mut Context<'_, Self>, by: Member) {
-        let may_go_on = match &self.role {
+        let may_continue = match &self.role {
             ServerRole::Primary(BackupStatus::Transferring { .. }) => true,
             ServerRole::Primary(BackupStatus::InSync) => context.has(Bug::RestartedBackupSkipped),
             _ => false,
         };
-        let Some(backup) = self.view.and_then(|view| view.backup).filter(|_| may_go_on) else { return };
+        let Some(backup) = self.view.and_then(|view| view.backup).filter(|_| may_continue) else { return };
         let is_dead = by.boot > backup.boot || context.has(Bug::RefusalTakenForDeath);
         if by.server == backup.server && is_dead {
             self.role = ServerRole::Primary(BackupStatus::Absent);

@@ -99,7 +99,7 @@ impl Node for ViewService {
         disk: &[Stored<ViewRecord>],
         effects: &mut Effects<Self>,
     ) -> Self {
-        let intact = !disk.iter().any(Stored::is_damaged);
+        let intact = !disk.iter().any(Stored::is_corrupt);
         let identity = ViewRecord::Identity { node: config.id };
         let known = disk.iter().any(|stored| stored.record.as_ref() == Some(&identity));
         let mut service = Self {
@@ -243,14 +243,14 @@ impl ViewService {
         let mut primary = view.primary;
         let mut backup = view.backup.filter(|backup| !self.is_dead(context.config, *backup));
         if self.is_dead(context.config, primary) {
-            let heir = if context.config.bugs.has(Bug::SparePromoted) {
+            let successor = if context.config.bugs.has(Bug::SparePromoted) {
                 self.find_spare(context.config, &[Some(primary), backup])
             } else {
                 backup.take().filter(|backup| self.is_alive(*backup))
             };
             // No other server has the state, so the view service waits for this one.
-            let Some(heir) = heir else { return };
-            primary = heir;
+            let Some(successor) = successor else { return };
+            primary = successor;
         }
         let backup = backup.or_else(|| self.find_spare(context.config, &[Some(primary)]));
         let next = View { num: view.num + 1, primary, backup };

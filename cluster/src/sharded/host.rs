@@ -127,11 +127,11 @@ impl Node for Host {
         disk: &[Stored<HostRecord>],
         effects: &mut Effects<Self>,
     ) -> Self {
-        let is_damaged = disk.iter().any(Stored::is_damaged);
+        let is_corrupt = disk.iter().any(Stored::is_corrupt);
         let mut host = Self { controller: None, groups: VecMap::new() };
         let mut writes = Vec::new();
         if let Some(replica) = &config.controller {
-            let own = records_of(disk, is_damaged, |record| match record {
+            let own = records_of(disk, is_corrupt, |record| match record {
                 HostRecord::Controller(record) => Some(record.clone()),
                 HostRecord::Group { .. } => None,
             });
@@ -140,7 +140,7 @@ impl Node for Host {
             writes.push(ReplicaEffects::controller(inner));
         }
         for (group, replica) in &config.groups {
-            let own = records_of(disk, is_damaged, |record| match record {
+            let own = records_of(disk, is_corrupt, |record| match record {
                 HostRecord::Group { group: of, record } if of == group => Some(record.clone()),
                 HostRecord::Group { .. } | HostRecord::Controller(_) => None,
             });
@@ -177,12 +177,12 @@ impl Node for Host {
 /// Extracts one replica's records from the shared disk. Appends a corrupt record if any part of the disk is corrupt.
 fn records_of<R>(
     disk: &[Stored<HostRecord>],
-    is_damaged: bool,
+    is_corrupt: bool,
     own: impl Fn(&HostRecord) -> Option<R>,
 ) -> Vec<Stored<R>> {
     let records = disk.iter().filter_map(|stored| own(stored.record.as_ref()?));
     let whole = records.map(Stored::new);
-    whole.chain(is_damaged.then_some(Stored { record: None, intact: false })).collect()
+    whole.chain(is_corrupt.then_some(Stored { record: None, intact: false })).collect()
 }
 
 /// The effects of one replica's step, converted to host effects.
@@ -360,7 +360,7 @@ impl Host {
 struct ReplicaSummary {
     group: GroupId,
     leads: bool,
-    stands: bool,
+    is_candidate: bool,
     votes: bool,
     ballot: Ballot,
     commit: Slot,
@@ -374,7 +374,7 @@ impl ReplicaSummary {
         Self {
             group,
             leads: paxos.leading_ballot().is_some(),
-            stands: paxos.role() == Role::Candidate.name(),
+            is_candidate: paxos.role() == Role::Candidate.name(),
             votes: paxos.can_vote(),
             ballot: paxos.promised(),
             commit: paxos.log().commit(),
@@ -417,13 +417,15 @@ impl ServerView for Host {
         let is_asked = |replica: &ReplicaSummary| group.is_none_or(|group| replica.group.0 == group);
         match role {
             Role::Leader => self.replicas().filter(is_asked).any(|replica| replica.leads),
-            Role::Candidate => self.replicas().filter(is_asked).any(|replica| replica.stands),
+            Role::Candidate => self.replicas().filter(is_asked).any(|replica| replica.is_candidate),
             Role::Controller => {
                 group.is_none_or(|group| GroupId(group) == GroupId::CONTROLLER)
                     && self.controller.as_ref().is_some_and(ServerView::is_leader)
             }
-            party => self.groups.iter().any(|(id, replica)| {
-                group.is_none_or(|group| id.0 == group) && replica.is_leading() && replica.state.plays(party)
+            other_role => self.groups.iter().any(|(id, replica)| {
+                group.is_none_or(|group| id.0 == group)
+                    && replica.is_leading()
+                    && replica.state.plays(other_role)
             }),
         }
     }

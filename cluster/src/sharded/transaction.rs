@@ -217,12 +217,12 @@ impl GroupState {
             let request = &prepared.transaction.request;
             // The coordinator may have answered the client, and the client may have sent its next request, before the
             // decision arrived.
-            let has_gone_on = self.shards_of(&request.operation).into_iter().any(|shard| {
+            let has_moved_on = self.shards_of(&request.operation).into_iter().any(|shard| {
                 let session = self.serving(shard).and_then(|shard| shard.session(request.client));
                 session.is_some_and(|session| session.seq > request.seq)
             });
             if let Some(commit) = commit
-                && !(has_gone_on && context.bugs.has(Bug::FinishDropped))
+                && !(has_moved_on && context.bugs.has(Bug::FinishDropped))
             {
                 self.write(context, request, &commit.outcome, &commit.writes);
             }

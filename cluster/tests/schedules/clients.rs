@@ -13,16 +13,16 @@ use squall_cluster::node::NodeId;
 
 /// A violation that a client observed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Complaint(pub String);
+pub(crate) struct ClientViolation(pub String);
 
-impl fmt::Display for Complaint {
+impl fmt::Display for ClientViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-fn require(holds: bool, message: impl FnOnce() -> String) -> Result<(), Complaint> {
-    if holds { Ok(()) } else { Err(Complaint(message())) }
+fn require(holds: bool, message: impl FnOnce() -> String) -> Result<(), ClientViolation> {
+    if holds { Ok(()) } else { Err(ClientViolation(message())) }
 }
 
 /// What clients have observed about one list.
@@ -37,7 +37,7 @@ struct List {
 
 /// The operations and observations of all clients.
 #[derive(Default)]
-pub(crate) struct Book {
+pub(crate) struct ClientChecker {
     unique: i64,
     lists: BTreeMap<Key, List>,
     outstanding: BTreeMap<NodeId, (Operation, u64)>,
@@ -50,7 +50,7 @@ pub(crate) struct Book {
 
 const CHAIN: &str = "chain";
 
-impl Book {
+impl ClientChecker {
     /// Generates a client's next operation. A read-only client sticks with the server that responds to it.
     pub(crate) fn invoke(&mut self, client: NodeId, only_reads: bool, draw: u64, now: u64) -> Operation {
         self.unique += 1;
@@ -75,7 +75,7 @@ impl Book {
         client: NodeId,
         answer: &ClientAnswer,
         now: u64,
-    ) -> Result<(), Complaint> {
+    ) -> Result<(), ClientViolation> {
         let (operation, began) = self.outstanding.remove(&client).expect("an answer belongs to an operation");
         let reply = match answer {
             ClientAnswer::Indeterminate => return Ok(()),
@@ -110,20 +110,20 @@ impl Book {
         }
     }
 
-    fn forbid(&mut self, element: i64) -> Result<(), Complaint> {
+    fn forbid(&mut self, element: i64) -> Result<(), ClientViolation> {
         self.never.insert(element);
         let in_list = self.lists.values().any(|list| list.longest.contains(&element));
         require(!in_list && !self.seen.contains(&element), || format!("{element} failed but was seen"))
     }
 
-    fn look(&mut self, value: Option<&Value>) -> Result<(), Complaint> {
+    fn look(&mut self, value: Option<&Value>) -> Result<(), ClientViolation> {
         self.last_seen = value.cloned();
         let Some(element) = value.map(|value| value[0]) else { return Ok(()) };
         self.seen.insert(element);
         require(!self.never.contains(&element), || format!("{element} failed but was seen"))
     }
 
-    fn read(&mut self, key: &Key, value: &[i64], began: u64, now: u64) -> Result<(), Complaint> {
+    fn read(&mut self, key: &Key, value: &[i64], began: u64, now: u64) -> Result<(), ClientViolation> {
         let list = self.lists.entry(key.clone()).or_default();
         let common = value.len().min(list.longest.len());
         require(value[..common] == list.longest[..common], || format!("reads of {key} disagree"))?;
@@ -145,7 +145,7 @@ impl Book {
     }
 
     /// Runs the checks that need the complete history.
-    pub(crate) fn finish(&self) -> Result<(), Complaint> {
+    pub(crate) fn finish(&self) -> Result<(), ClientViolation> {
         let elements: usize = self.lists.values().map(|list| list.longest.len()).sum();
         require(elements > 0, || "nothing happened".into())
     }

@@ -4,7 +4,7 @@ use squall_cluster::node::NodeId;
 use squall_cluster::replica::Replica;
 use squall_cluster::server_view::ServerView;
 
-use crate::world::{Failure, Happening, World, describe};
+use crate::world::{Failure, ServerEventKind, World, describe};
 
 impl World {
     /// Injects a random fault and schedules the next one.
@@ -12,9 +12,9 @@ impl World {
         if self.healed {
             return;
         }
-        let gap = self.weather.fault_gap_us;
+        let gap = self.fault_rates.fault_gap_us;
         let wait = gap / 2 + self.random.below(gap);
-        self.schedule(wait, Happening::Fault);
+        self.schedule(wait, ServerEventKind::Fault);
         let count = u64::from(self.plan.replicas);
         let leader = self.leader();
         let any = NodeId(u32::try_from(1 + self.random.below(count)).expect("few servers"));
@@ -61,7 +61,7 @@ impl World {
         if self.servers[&id].node.is_none() {
             return;
         }
-        self.figures.crashes += 1;
+        self.stats.crashes += 1;
         let kept = self.random.index(self.servers[&id].pending.len() + 1);
         let server = self.server_mut(id);
         server.node = None;
@@ -74,14 +74,14 @@ impl World {
         }
         let budget = (self.plan.replicas as usize - 1) / 2;
         if self.plan.wipes && self.wiped.len() < budget && self.random.chance(300) && self.wiped.insert(id) {
-            self.spoil(id);
+            self.corrupt_disk(id);
         }
         let down = 5_000 + self.random.below(300_000);
-        self.schedule(down, Happening::Restart { id });
+        self.schedule(down, ServerEventKind::Restart { id });
     }
 
     /// Wipes a disk or corrupts one of its records.
-    fn spoil(&mut self, id: NodeId) {
+    fn corrupt_disk(&mut self, id: NodeId) {
         let wipe = self.random.chance(500);
         let undecodable = self.random.chance(500);
         let index = self.random.index(self.servers[&id].disk.len().max(1));
@@ -101,15 +101,15 @@ impl World {
         self.healed = true;
         self.cuts.clear();
         self.lagging = None;
-        self.weather.loss = 0;
-        self.weather.tail = 0;
-        self.weather.duplication = 0;
+        self.fault_rates.loss = 0;
+        self.fault_rates.tail = 0;
+        self.fault_rates.duplication = 0;
         let ids: Vec<NodeId> = self.servers.keys().copied().collect();
         for id in ids {
             self.boot(id);
         }
-        if self.plan.limps {
-            self.limp();
+        if self.plan.isolates_one_server {
+            self.isolate_one_server();
         }
     }
 
@@ -119,7 +119,7 @@ impl World {
     }
 
     /// Isolates one server, preferably the leader, in one or both directions for the rest of the schedule.
-    fn limp(&mut self) {
+    fn isolate_one_server(&mut self) {
         self.cut_from_servers(self.leader().unwrap_or(NodeId(1)));
     }
 
@@ -133,7 +133,7 @@ impl World {
 
     /// Checks that no replica lags far behind the others.
     pub(crate) fn compare(&self) -> Result<(), Failure> {
-        if self.plan.limps {
+        if self.plan.isolates_one_server {
             return Ok(());
         }
         let furthest = self.servers.values().filter_map(|s| s.node.as_ref()).map(Replica::applied).max();

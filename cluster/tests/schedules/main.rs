@@ -13,7 +13,7 @@ mod world;
 use squall_cluster::bugs::{Bug, Bugs, Layer, Mode};
 use squall_cluster::paxos::{ReadPath, Timing};
 
-use plan::{Figures, Plan};
+use plan::{Plan, Stats};
 use world::{Failure, run};
 
 /// Returns how many schedules a test runs. The `SQUALL_SCHEDULES` environment variable overrides `default`.
@@ -22,11 +22,11 @@ fn schedules(default: u64) -> u64 {
 }
 
 /// Runs schedules that must pass, and checks that they were not vacuous.
-fn assert_clean(plan: &Plan, seeds: u64) -> Figures {
-    let mut total = Figures::default();
+fn assert_clean(plan: &Plan, seeds: u64) -> Stats {
+    let mut total = Stats::default();
     for seed in 0..seeds {
         match run(plan, seed) {
-            Ok(figures) => total.add(&figures),
+            Ok(stats) => total.add(&stats),
             Err(failure) => panic!("seed {seed} of {plan:?}: {failure}"),
         }
     }
@@ -137,38 +137,38 @@ fn wiped_minority_is_correct() {
 /// After healing, one server stays isolated in one or both directions, and the others must make progress.
 #[test]
 fn a_group_with_one_isolated_server_makes_progress() {
-    assert_clean(&Plan { limps: true, ..Plan::new(3) }, schedules(150));
-    assert_clean(&Plan { limps: true, ..Plan::new(5) }, schedules(50));
+    assert_clean(&Plan { isolates_one_server: true, ..Plan::new(3) }, schedules(150));
+    assert_clean(&Plan { isolates_one_server: true, ..Plan::new(5) }, schedules(50));
 }
 
 /// The same seed gives the same schedule.
 #[test]
 fn schedules_are_deterministic() {
     for seed in 0..10 {
-        let figures = || run(&Plan::new(3), seed).map_err(|failure| failure.to_string());
-        assert_eq!(figures(), figures());
+        let stats = || run(&Plan::new(3), seed).map_err(|failure| failure.to_string());
+        assert_eq!(stats(), stats());
     }
 }
 
 /// The monitors find almost every planted bug.
 #[test]
 fn monitors_find_planted_bugs() {
-    let missed = hunt_all(schedules(60), true);
+    let missed = find_all_bugs(schedules(60), true);
     assert!(missed.len() <= 5, "missed {missed:?}");
 }
 
 /// Client-side checks alone find most planted bugs, through wrong replies or lack of progress.
 #[test]
 fn clients_observe_planted_bugs() {
-    let missed = hunt_all(schedules(60), false);
+    let missed = find_all_bugs(schedules(60), false);
     assert!(missed.len() <= 20, "missed {missed:?}");
 }
 
-fn hunt_all(seeds: u64, monitored: bool) -> Vec<Bug> {
+fn find_all_bugs(seeds: u64, monitored: bool) -> Vec<Bug> {
     let mut missed = Vec::new();
     for bug in Bug::ALL.iter().copied().filter(|bug| bug.modes().contains(&Mode::Paxos)) {
         let name = format!("{:4} {:26}", bug.id(), bug.name());
-        if let Some((seed, failure)) = hunt(bug, seeds, monitored) {
+        if let Some((seed, failure)) = find_bug(bug, seeds, monitored) {
             println!("{name} seed {seed:4}: {failure}");
         } else {
             println!("{name} missed in {seeds} seeds");
@@ -194,14 +194,14 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
             base.clone(),
             Plan { replicas: 5, ..base.clone() },
             Plan { wipes: true, ..base.clone() },
-            Plan { limps: true, ..base.clone() },
+            Plan { isolates_one_server: true, ..base.clone() },
             Plan { page_entries: 3, ..base },
             compacting,
         ],
     }
 }
 
-fn hunt(bug: Bug, seeds: u64, monitored: bool) -> Option<(u64, Failure)> {
+fn find_bug(bug: Bug, seeds: u64, monitored: bool) -> Option<(u64, Failure)> {
     let plans = plans_for(bug);
     // A stale read needs a reader at the right server at the right time.
     let seeds = if bug.layer() == Layer::Reads { 10 * seeds } else { seeds };

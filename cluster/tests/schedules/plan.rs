@@ -14,11 +14,11 @@ pub(crate) struct Plan {
     pub(crate) readers: u32,
     pub(crate) bugs: Bugs,
     pub(crate) wipes: bool,
-    pub(crate) limps: bool,
+    pub(crate) isolates_one_server: bool,
     /// True for a schedule without faults on a fast network.
     pub(crate) calm: bool,
     /// Whether to measure message, disk and log sizes, which slows the run down.
-    pub(crate) weighed: bool,
+    pub(crate) measures_sizes: bool,
     /// Whether monitors check the events. Otherwise only the client-side checks run.
     pub(crate) monitored: bool,
     pub(crate) page_entries: usize,
@@ -43,9 +43,9 @@ impl Plan {
             readers: 0,
             bugs: Bugs::NONE,
             wipes: false,
-            limps: false,
+            isolates_one_server: false,
             calm: false,
-            weighed: false,
+            measures_sizes: false,
             monitored: true,
             page_entries: 256,
             page_bytes: 40_000,
@@ -61,7 +61,7 @@ impl Plan {
 
 /// Statistics from a schedule that passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Figures {
+pub(crate) struct Stats {
     pub(crate) steps: u64,
     pub(crate) answered: u64,
     pub(crate) indeterminate: u64,
@@ -73,7 +73,7 @@ pub(crate) struct Figures {
     pub(crate) digest: u64,
 }
 
-impl Figures {
+impl Stats {
     pub(crate) fn add(&mut self, other: &Self) {
         self.steps += other.steps;
         self.answered += other.answered;
@@ -86,7 +86,7 @@ impl Figures {
     }
 }
 
-impl Figures {
+impl Stats {
     pub(crate) fn count(&mut self, kind: &str) {
         self.leaders += u64::from(kind == "leader-elected");
         self.snapshots += u64::from(kind == "snapshot-written");

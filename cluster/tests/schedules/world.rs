@@ -19,14 +19,14 @@ use squall_cluster::replica::{Replica, ReplicaConfig, ReplicaRecord, ReplicaTime
 use squall_cluster::server_view::ServerView;
 use squall_cluster::session::Request;
 
-use crate::clients::{Book, Complaint};
-use crate::plan::{Figures, Plan};
+use crate::clients::{ClientChecker, ClientViolation};
+use crate::plan::{Plan, Stats};
 
 /// The reason why a schedule failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     Breach(Breach),
-    Client(Complaint),
+    Client(ClientViolation),
     NoRecovery(String),
     Diverged(String),
     Panic,
@@ -99,7 +99,7 @@ pub(crate) struct Client {
     pub(crate) done_after_heal: u32,
 }
 
-pub(crate) enum Happening {
+pub(crate) enum ServerEventKind {
     Deliver { from: NodeId, to: NodeId, message: Message },
     ServerTimer { id: NodeId, timer: ReplicaTimer, armed: u64 },
     ClientTimer { id: NodeId, timer: ClientTimer, armed: u64 },
@@ -110,7 +110,7 @@ pub(crate) enum Happening {
 }
 
 /// The fault rates and delays of a schedule.
-pub(crate) struct Weather {
+pub(crate) struct FaultRates {
     pub(crate) loss: u64,
     pub(crate) duplication: u64,
     pub(crate) delay_us: u64,
@@ -124,19 +124,19 @@ pub(crate) struct World {
     pub(crate) random: Random,
     pub(crate) now: u64,
     pub(crate) order: u64,
-    pub(crate) queue: BTreeMap<(u64, u64), Happening>,
+    pub(crate) queue: BTreeMap<(u64, u64), ServerEventKind>,
     pub(crate) servers: BTreeMap<NodeId, Server>,
     pub(crate) clients: BTreeMap<NodeId, Client>,
     pub(crate) cuts: BTreeSet<(NodeId, NodeId)>,
     /// The server that receives messages from other servers late.
     pub(crate) lagging: Option<NodeId>,
-    pub(crate) weather: Weather,
+    pub(crate) fault_rates: FaultRates,
     pub(crate) healed: bool,
     pub(crate) wiped: BTreeSet<NodeId>,
     pub(crate) monitor: Monitor,
-    pub(crate) book: Book,
+    pub(crate) client_checker: ClientChecker,
     pub(crate) failure: Option<Failure>,
-    pub(crate) figures: Figures,
+    pub(crate) stats: Stats,
 }
 
 /// The rate of a correct clock, in parts per million.
@@ -145,7 +145,7 @@ const LIVENESS_MS: u64 = 6_000;
 const DONE_AFTER_HEAL: u32 = 6;
 
 /// Runs one schedule.
-pub(crate) fn run(plan: &Plan, seed: u64) -> Result<Figures, Failure> {
+pub(crate) fn run(plan: &Plan, seed: u64) -> Result<Stats, Failure> {
     let mut world = World::new(plan, seed);
     let chaos_end = plan.chaos_ms * 1_000;
     world.run_until(chaos_end, false)?;
@@ -158,10 +158,10 @@ pub(crate) fn run(plan: &Plan, seed: u64) -> Result<Figures, Failure> {
         return Err(Failure::NoRecovery(format!("{id} got {done} answers; {}", state.join(" "))));
     }
     world.run_until(world.now + 500_000, false)?;
-    world.servers.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| world.weigh_server(id));
-    world.book.finish().map_err(Failure::Client)?;
+    world.servers.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| world.measure_server(id));
+    world.client_checker.finish().map_err(Failure::Client)?;
     world.compare()?;
-    Ok(world.figures)
+    Ok(world.stats)
 }
 
 /// Returns the record for a preloaded entry, accepted before the schedule starts.
@@ -193,7 +193,7 @@ impl World {
     fn new(plan: &Plan, seed: u64) -> Self {
         let mut random = Random(mix(seed ^ 0x5ca1_ab1e));
         let members: Vec<NodeId> = (1..=plan.replicas).map(NodeId).collect();
-        let weather = Weather {
+        let fault_rates = FaultRates {
             loss: random.pick(&[0, 0, 20, 100, 250]),
             duplication: random.pick(&[0, 20, 200]),
             delay_us: random.pick(&[500, 2_000, 8_000]),
@@ -211,13 +211,13 @@ impl World {
             clients: BTreeMap::new(),
             cuts: BTreeSet::new(),
             lagging: None,
-            weather,
+            fault_rates,
             healed: false,
             wiped: BTreeSet::new(),
             monitor: Monitor::new(members.iter().copied()),
-            book: Book::default(),
+            client_checker: ClientChecker::default(),
             failure: None,
-            figures: Figures::default(),
+            stats: Stats::default(),
         };
         for id in &members {
             world.add_server(*id, &members);
@@ -226,10 +226,16 @@ impl World {
             world.add_client(slot, &members);
         }
         if plan.calm {
-            world.weather =
-                Weather { loss: 0, duplication: 0, delay_us: 500, tail: 0, sync_us: 100, ..world.weather };
+            world.fault_rates = FaultRates {
+                loss: 0,
+                duplication: 0,
+                delay_us: 500,
+                tail: 0,
+                sync_us: 100,
+                ..world.fault_rates
+            };
         } else {
-            world.schedule(300_000, Happening::Fault);
+            world.schedule(300_000, ServerEventKind::Fault);
         }
         world
     }
@@ -268,7 +274,7 @@ impl World {
         let node = ClientNode::boot(&config, 1, &[], &mut Effects::new());
         let client = Client { config, node, connection: 0, timers: BTreeMap::new(), done_after_heal: 0 };
         self.clients.insert(id, client);
-        self.schedule(u64::from(slot) * 1_000 + 1, Happening::Invoke { id });
+        self.schedule(u64::from(slot) * 1_000 + 1, ServerEventKind::Invoke { id });
     }
 
     /// Samples a server's clock rate. The extremes are as likely as all other rates combined.
@@ -281,20 +287,20 @@ impl World {
         self.random.pick(&[MILLION - error, MILLION + error, any, any])
     }
 
-    pub(crate) fn schedule(&mut self, delay_us: u64, happening: Happening) {
+    pub(crate) fn schedule(&mut self, delay_us: u64, event_kind: ServerEventKind) {
         self.order += 1;
-        self.queue.insert((self.now + delay_us, self.order), happening);
+        self.queue.insert((self.now + delay_us, self.order), event_kind);
     }
 
     fn run_until(&mut self, end: u64, stop_early: bool) -> Result<(), Failure> {
-        while let Some(((at, _), happening)) = self.queue.pop_first() {
+        while let Some(((at, _), event_kind)) = self.queue.pop_first() {
             if at > end {
-                self.schedule(at - self.now, happening);
+                self.schedule(at - self.now, event_kind);
                 break;
             }
             self.now = at;
-            self.figures.steps += 1;
-            self.happen(happening);
+            self.stats.steps += 1;
+            self.happen(event_kind);
             if let Some(failure) = self.failure.take() {
                 return Err(failure);
             }
@@ -306,41 +312,41 @@ impl World {
         Ok(())
     }
 
-    fn happen(&mut self, happening: Happening) {
-        if let Some(id) = self.paused(&happening) {
+    fn happen(&mut self, event_kind: ServerEventKind) {
+        if let Some(id) = self.paused(&event_kind) {
             let delay = self.servers[&id].paused_until - self.now;
-            self.schedule(delay, happening);
+            self.schedule(delay, event_kind);
             return;
         }
-        match happening {
-            Happening::Deliver { from, to, message } => self.deliver(from, to, message),
-            Happening::ServerTimer { id, timer, armed } => {
+        match event_kind {
+            ServerEventKind::Deliver { from, to, message } => self.deliver(from, to, message),
+            ServerEventKind::ServerTimer { id, timer, armed } => {
                 if self.servers[&id].timers.get(&timer) == Some(&armed) {
                     self.server_mut(id).timers.remove(&timer);
                     self.step_server(id, Input::Timer(timer));
                 }
             }
-            Happening::ClientTimer { id, timer, armed } => {
+            ServerEventKind::ClientTimer { id, timer, armed } => {
                 if self.clients[&id].timers.get(&timer) == Some(&armed) {
                     self.client_mut(id).timers.remove(&timer);
                     self.step_client(id, Input::Timer(timer));
                 }
             }
-            Happening::Synced { id, incarnation } => self.synced(id, incarnation),
-            Happening::Invoke { id } => {
+            ServerEventKind::Synced { id, incarnation } => self.synced(id, incarnation),
+            ServerEventKind::Invoke { id } => {
                 let only_reads = id.0 - NodeId::FIRST_CLIENT < self.plan.readers;
-                let operation = self.book.invoke(id, only_reads, self.random.next(), self.now);
+                let operation = self.client_checker.invoke(id, only_reads, self.random.next(), self.now);
                 self.step_client(id, Input::Invoke(operation));
             }
-            Happening::Fault => self.fault(),
-            Happening::Restart { id } => self.boot(id),
+            ServerEventKind::Fault => self.fault(),
+            ServerEventKind::Restart { id } => self.boot(id),
         }
     }
 
-    fn paused(&self, happening: &Happening) -> Option<NodeId> {
-        let id = match happening {
-            Happening::Deliver { to, .. } => *to,
-            Happening::ServerTimer { id, .. } | Happening::Synced { id, .. } => *id,
+    fn paused(&self, event_kind: &ServerEventKind) -> Option<NodeId> {
+        let id = match event_kind {
+            ServerEventKind::Deliver { to, .. } => *to,
+            ServerEventKind::ServerTimer { id, .. } | ServerEventKind::Synced { id, .. } => *id,
             _ => return None,
         };
         self.servers.get(&id).filter(|server| server.paused_until > self.now).map(|_| id)
@@ -399,7 +405,7 @@ impl World {
                     self.order += 1;
                     let armed = self.order;
                     self.server_mut(id).timers.insert(timer, armed);
-                    self.schedule(delay, Happening::ServerTimer { id, timer, armed });
+                    self.schedule(delay, ServerEventKind::ServerTimer { id, timer, armed });
                 }
                 TimerChange::Cancel(timer) => drop(self.server_mut(id).timers.remove(&timer)),
             }
@@ -409,14 +415,14 @@ impl World {
             self.release(id, batch.outputs);
             return;
         }
-        let sync_us = self.weather.sync_us;
+        let sync_us = self.fault_rates.sync_us;
         let delay = if batch.writes.is_empty() { 0 } else { 1 + self.random.below(sync_us) };
         let now = self.now;
         let server = self.server_mut(id);
         server.synced_at = server.synced_at.max(now + delay);
         server.pending.push_back(batch);
         let (wait, incarnation) = (server.synced_at - now, server.incarnation);
-        self.schedule(wait, Happening::Synced { id, incarnation });
+        self.schedule(wait, ServerEventKind::Synced { id, incarnation });
     }
 
     fn synced(&mut self, id: NodeId, incarnation: u64) {
@@ -426,7 +432,7 @@ impl World {
         }
         let batch = server.pending.pop_front().expect("each sync belongs to a batch");
         if batch.writes.iter().any(|write| matches!(write, Write::Replace(_))) {
-            self.weigh_server(id);
+            self.measure_server(id);
         }
         let server = self.server_mut(id);
         batch.writes.into_iter().for_each(|write| write.apply(&mut server.disk));
@@ -439,8 +445,8 @@ impl World {
                 Output::Send { to, message } => self.send(id, to, message),
                 Output::Answer(nothing) => match nothing {},
                 Output::Event(event) => {
-                    self.figures.count(event.kind());
-                    self.figures.digest = mix(self.figures.digest ^ self.now ^ u64::from(id.0));
+                    self.stats.count(event.kind());
+                    self.stats.digest = mix(self.stats.digest ^ self.now ^ u64::from(id.0));
                     if let Err(breach) = self.monitor.observe(id, &event)
                         && self.plan.monitored
                     {
@@ -452,19 +458,19 @@ impl World {
     }
 
     fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
-        self.weigh_message(from, to, &message);
+        self.measure_message(from, to, &message);
         if self.cuts.contains(&(from, to)) {
             return;
         }
-        if self.random.chance(self.weather.loss) {
+        if self.random.chance(self.fault_rates.loss) {
             return;
         }
-        let copies = 1 + u64::from(self.random.chance(self.weather.duplication));
+        let copies = 1 + u64::from(self.random.chance(self.fault_rates.duplication));
         for _ in 0..copies {
-            let tail = if self.random.chance(self.weather.tail) { 400_000 } else { 1 };
+            let tail = if self.random.chance(self.fault_rates.tail) { 400_000 } else { 1 };
             let late = if self.lagging == Some(to) && !from.is_client() { 400_000 } else { 0 };
-            let delay = late + 200 + self.random.below(self.weather.delay_us) + self.random.below(tail);
-            self.schedule(delay, Happening::Deliver { from, to, message: message.clone() });
+            let delay = late + 200 + self.random.below(self.fault_rates.delay_us) + self.random.below(tail);
+            self.schedule(delay, ServerEventKind::Deliver { from, to, message: message.clone() });
         }
     }
 
@@ -482,7 +488,7 @@ impl World {
                     self.order += 1;
                     let armed = self.order;
                     self.client_mut(id).timers.insert(timer, armed);
-                    self.schedule(delay, Happening::ClientTimer { id, timer, armed });
+                    self.schedule(delay, ServerEventKind::ClientTimer { id, timer, armed });
                 }
                 TimerChange::Cancel(timer) => drop(self.client_mut(id).timers.remove(&timer)),
             }
@@ -497,7 +503,7 @@ impl World {
     }
 
     fn answered(&mut self, id: NodeId, answer: &ClientAnswer) {
-        if let Err(complaint) = self.book.answer(id, answer, self.now) {
+        if let Err(complaint) = self.client_checker.answer(id, answer, self.now) {
             self.failure.get_or_insert(Failure::Client(complaint));
         }
         let (healed, bugs) = (self.healed, self.plan.bugs);
@@ -505,15 +511,15 @@ impl World {
         let client = self.client_mut(id);
         if let ClientAnswer::Reply(_) = answer {
             client.done_after_heal += u32::from(healed);
-            self.figures.answered += 1;
+            self.stats.answered += 1;
         } else {
             client.connection += 1;
             client.config.client = client_identity(bugs, slot, client.connection);
             client.node = ClientNode::boot(&client.config, 1, &[], &mut Effects::new());
             client.timers.clear();
-            self.figures.indeterminate += 1;
+            self.stats.indeterminate += 1;
         }
         let pause = 500 + self.random.below(15_000);
-        self.schedule(pause, Happening::Invoke { id });
+        self.schedule(pause, ServerEventKind::Invoke { id });
     }
 }

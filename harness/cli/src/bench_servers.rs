@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use squall_pipeline::experiment::Experiment;
-use squall_pipeline::soak::throughput::{Throughput, Yield, measure_throughput};
+use squall_pipeline::soak::throughput::{RunTotals, Throughput, measure_throughput};
 
 use super::console::table;
 use super::exit::Exit;
@@ -24,7 +24,8 @@ pub(super) fn execute(
 ) -> anyhow::Result<Exit> {
     let console = output.console();
     let mut progress = ProgressMeter::new(&console, "seeds", seeds.end - seeds.start);
-    let throughput = measure_throughput(experiment, seeds, &mut || progress.step(|| "with and without snapshots".into()));
+    let throughput =
+        measure_throughput(experiment, seeds, &mut || progress.step(|| "with and without snapshots".into()));
     progress.finish();
 
     let Throughput { all, lean, resumed, differing, .. } = &throughput;
@@ -49,7 +50,7 @@ pub(super) fn execute(
     Ok(Exit::Valid)
 }
 
-fn row((name, Yield { seeds, effective_faults, cpu_us, .. }): (&str, Yield)) -> Vec<String> {
+fn row((name, RunTotals { seeds, effective_faults, cpu_us, .. }): (&str, RunTotals)) -> Vec<String> {
     let seconds = cpu_us.max(1) as f64 / 1e6;
     let per_minute = |count: u64| format!("{:.1}", count as f64 * 60.0 / seconds);
     vec![

@@ -9,7 +9,7 @@ use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::duration;
 use squall_pipeline::shrink::ShrinkLimit;
-use squall_pipeline::soak::{KnownCauses, Seeds, SoakSummary, processors};
+use squall_pipeline::soak::{KnownCauses, Seeds, SoakSummary, cpus};
 use squall_pipeline::store::Store;
 
 use super::console::{Console, print_error};
@@ -74,7 +74,7 @@ fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
         seeds: Seeds::all(0..SEEDS),
         upload: None,
         anew: true,
-        jobs: processors(),
+        jobs: cpus(),
         budget: None,
         fails_fast: false,
         check_determinism: false,
@@ -98,7 +98,7 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
         if run.outcome.first_violation().is_none_or(|first| first.operations.is_empty()) {
             continue;
         }
-        let kept = with_shrink_budget(console, processors(), None, |budget| run.keep(store, budget))?;
+        let kept = with_shrink_budget(console, cpus(), None, |budget| run.keep(store, budget))?;
         print_kept_run(console, &run, &kept);
         return Ok(print_not_deterministic(&run).is_none());
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::story::difference;
+use squall_pipeline::explanation::difference;
 
 use super::exit::Exit;
 use super::flags::OutputFlags;

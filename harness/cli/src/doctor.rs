@@ -27,10 +27,8 @@ impl DoctorCommand {
     pub(super) fn execute(self) -> anyhow::Result<Exit> {
         let findings = examine_machine();
         // Snapshots are optional: without them, tests are just slower.
-        let snapshots = (
-            "snapshots, which skip server startup (optional): checkpoint and restore",
-            check_snapshots(),
-        );
+        let snapshots =
+            ("snapshots, which skip server startup (optional): checkpoint and restore", check_snapshots());
         let lines = findings.iter().chain([&snapshots]).map(|(ability, result)| match result {
             Ok(()) => format!("yes  {ability}\n"),
             Err(error) => format!("no   {ability}: {error}\n"),

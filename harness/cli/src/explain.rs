@@ -41,7 +41,7 @@ impl ExplainCommand {
         if let Some(exit) = differs.filter(|exit| !still_fails(exit)) {
             return Ok(exit);
         }
-        let Some(story) = run.story() else {
+        let Some(explanation) = run.explanation() else {
             print_error(&format!(
                 "there is nothing to explain in {}, because the run did not fail: the verdict is {}",
                 path.display(),
@@ -50,10 +50,10 @@ impl ExplainCommand {
             return Ok(Exit::Usage);
         };
         if self.output.json {
-            console.json(&serde_json::json!({ "schema": 1, "story": story }))?;
+            console.json(&serde_json::json!({ "schema": 1, "story": explanation }))?;
         } else {
-            let variations = story.variations.as_ref().map(ToString::to_string).unwrap_or_default();
-            console.text(&format!("{story}\n{variations}"))?;
+            let variations = explanation.variations.as_ref().map(ToString::to_string).unwrap_or_default();
+            console.text(&format!("{explanation}\n{variations}"))?;
         }
         Ok(differs.unwrap_or(Exit::Valid))
     }

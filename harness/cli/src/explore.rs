@@ -9,16 +9,16 @@ use serde::Serialize;
 use squall_checker::Verdict;
 use squall_cluster::event::Event;
 use squall_explore::{
-    ClusterSettings, End, FaultKinds, FaultLevel, Goal, Limits, OPEN_OPERATIONS_MAX, Story,
+    ClusterSettings, End, Explanation, FaultKinds, FaultLevel, Goal, Limits, OPEN_OPERATIONS_MAX,
 };
 use squall_model::node::NodeId;
 
-use squall_engine::trial::SwitchedBug;
+use squall_engine::trial::EnabledBug;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
 use squall_pipeline::experiment::{TestedSystem, UnknownName, parse_mode};
 use squall_pipeline::explore::{
-    Exploration, ExploreProgress, ExploreSettings, Origin, RecordedRun, RunMoment, SmallCluster, confirm,
+    Exploration, ExploreProgress, ExploreSettings, Origin, RecordedRun, SmallCluster, StartPoint, confirm,
     earliest_failing, explore,
 };
 use squall_pipeline::pipeline::FinishedRun;
@@ -71,8 +71,8 @@ pub(super) struct ExploreCommand {
     from: Option<PathBuf>,
     /// With --from, where in the run to start: a time such as 1.2s, or an event such as 'leader-elected of n2'
     /// [default: the earliest point near a fault that leads to a failure]
-    #[arg(long, value_name = "TIME|EVENT", requires = "from", value_parser = moment)]
-    at: Option<RunMoment>,
+    #[arg(long, value_name = "TIME|EVENT", requires = "from", value_parser = start_point)]
+    at: Option<StartPoint>,
     /// The maximum number of faults (crashes, timeouts, duplicated messages) per interleaving. Each additional fault
     /// multiplies the search time
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
@@ -139,8 +139,8 @@ impl ExploreCommand {
                 replay::read_for(&TestedSystem::built_in(), path)?.plan,
                 self.ops.as_deref(),
             )?;
-            if let Some(moment) = &self.at {
-                return Ok(run.at(moment)?);
+            if let Some(start_point) = &self.at {
+                return Ok(run.at(start_point)?);
             }
             run.add_faults_to(&mut settings.cluster.faults);
             return Ok(earliest_failing(run.around_faults()?, settings, &mut || {
@@ -205,7 +205,7 @@ impl ExploreCommand {
         // The search also stops when it runs out of state IDs.
         let limit =
             limit.or(result.search.as_ref().filter(|search| search.end == End::Bound).map(|_| Limit::Memory));
-        let is_goal = result.found.as_ref().is_some_and(|story| story.rule() == Goal::RULE);
+        let is_goal = result.found.as_ref().is_some_and(|explanation| explanation.rule() == Goal::RULE);
         let verdict = match (is_goal, verdict(&result, limit)) {
             (true, _) => Verdict::Valid,
             // An unreachable goal says nothing about the cluster's correctness, so the result is vacuous.
@@ -213,13 +213,13 @@ impl ExploreCommand {
             (false, verdict) => verdict,
         };
         let replay = match &result.found {
-            Some(story) if is_goal => {
-                print_way(&console, story);
+            Some(explanation) if is_goal => {
+                print_path_to_goal(&console, explanation);
                 None
             }
-            Some(story) => {
-                print_story(&console, story);
-                self.store_found(&console, &origin, story)?
+            Some(explanation) => {
+                print_explanation(&console, explanation);
+                self.store_found(&console, &origin, explanation)?
             }
             None => {
                 print_result(&console, &settings, &result, limit);
@@ -238,10 +238,10 @@ impl ExploreCommand {
         &self,
         console: &Console,
         origin: &Origin,
-        story: &Story,
+        explanation: &Explanation,
     ) -> anyhow::Result<Option<String>> {
         let stopwatch = Stopwatch::start();
-        let Some(confirmed) = confirm(origin, story) else {
+        let Some(confirmed) = confirm(origin, explanation) else {
             console.say(
                 "  unconfirmed: the model checker found a violation, but its interleaving does not reproduce it in the simulator. This is a bug in `squall explore`; please report it.",
             );
@@ -250,15 +250,15 @@ impl ExploreCommand {
         let store = self.results.store()?;
         let (system, outcome) = (TestedSystem::built_in(), (confirmed.outcome.into(), None));
         let run = FinishedRun::new(&system, confirmed.plan.into(), outcome, stopwatch.wall_ms());
-        let (folder, record) = run.store(RunPlace::Results(&store))?;
-        let folder = folder.display().to_string();
+        let (directory, record) = run.store(RunPlace::Results(&store))?;
+        let directory = directory.display().to_string();
         if !confirmed.impossible_timers.is_empty() {
             let timers = confirmed.impossible_timers.join(", ");
             console.say(format!("  this interleaving can only happen if a server is paused or its clock is wrong, because these timers fire earlier or later than they are set to: {timers}"));
         }
-        console.say(format!("  report:    {folder}/report.html"));
+        console.say(format!("  report:    {directory}/report.html"));
         console.say(format!("  replay:    {}", record.run.replay));
-        Ok(Some(folder))
+        Ok(Some(directory))
     }
 }
 
@@ -395,14 +395,14 @@ fn print_counts(console: &Console, result: &Exploration, levels: &[FaultLevel], 
 }
 
 /// Prints the steps that lead to the `--goal` event.
-fn print_way(console: &Console, story: &Story) {
-    let steps = pluralize(story.steps.len() as u64, "step");
+fn print_path_to_goal(console: &Console, explanation: &Explanation) {
+    let steps = pluralize(explanation.steps.len() as u64, "step");
     console.verdict(Verdict::Valid, &format!("valid: the event is possible after {steps}"));
-    print_steps(console, story);
+    print_steps(console, explanation);
 }
 
-fn print_steps(console: &Console, story: &Story) {
-    for (number, step) in (1..).zip(&story.steps) {
+fn print_steps(console: &Console, explanation: &Explanation) {
+    for (number, step) in (1..).zip(&explanation.steps) {
         console.say(format!("  {number:>3}. {step}"));
     }
 }
@@ -420,25 +420,29 @@ fn goal(text: &str) -> Result<Goal, String> {
 }
 
 /// Parses the `--at` argument: a time or an event.
-fn moment(text: &str) -> Result<RunMoment, String> {
+fn start_point(text: &str) -> Result<StartPoint, String> {
     if text.starts_with(|letter: char| letter.is_ascii_digit()) {
-        duration(text).map(RunMoment::Time)
+        duration(text).map(StartPoint::Time)
     } else {
-        goal(text).map(RunMoment::Event)
+        goal(text).map(StartPoint::Event)
     }
 }
 
 /// Prints the counterexample for an invariant violation.
-fn print_story(console: &Console, story: &Story) {
-    let when = match story.steps.len() {
+fn print_explanation(console: &Console, explanation: &Explanation) {
+    let when = match explanation.steps.len() {
         0 => "from the start".into(),
         steps => format!("after {}", pluralize(steps as u64, "step")),
     };
     console.verdict(
         Verdict::Invalid,
-        &format!("invalid: an invariant is broken {when}: {} ({})", story.explanation(), story.rule()),
+        &format!(
+            "invalid: an invariant is broken {when}: {} ({})",
+            explanation.explanation(),
+            explanation.rule()
+        ),
     );
-    print_steps(console, story);
+    print_steps(console, explanation);
 }
 
 /// The JSON output of `squall explore`. Keys are serialized in field order.
@@ -448,7 +452,7 @@ struct ExploreJson<'a> {
     verdict: Verdict,
     mode: &'a str,
     nodes: u32,
-    bugs: &'a [SwitchedBug],
+    bugs: &'a [EnabledBug],
     random_schedules: u64,
     random_steps: u64,
     levels: Vec<LevelJson>,
@@ -493,8 +497,13 @@ impl<'a> ExploreJson<'a> {
             bytes_seen: search.map_or(0, |search| search.bytes_seen),
             cpu_ms,
             reached: result.reached.iter().copied().collect(),
-            breach: result.found.as_ref().map(|story| &*story.breach),
-            steps: result.found.iter().flat_map(|story| &story.steps).map(ToString::to_string).collect(),
+            breach: result.found.as_ref().map(|explanation| &*explanation.breach),
+            steps: result
+                .found
+                .iter()
+                .flat_map(|explanation| &explanation.steps)
+                .map(ToString::to_string)
+                .collect(),
             replay: None,
         }
     }

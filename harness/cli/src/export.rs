@@ -46,7 +46,7 @@ impl ExportCommand {
         }
         let (console, events) = (Console::new(false, false), run.events());
         // The notes report whether the trace was truncated.
-        run.outcome.findings.remarks().iter().for_each(|remark| console.say(remark));
+        run.outcome.findings.notes_and_unmet_assertions().iter().for_each(|note| console.say(note));
         let text = match self.to {
             ExportFormat::Perfetto => perfetto(&events),
             ExportFormat::Jsonl => {

@@ -9,7 +9,7 @@ use clap::Args;
 use squall_engine::trial::Simulator;
 use squall_pipeline::experiment::{ExperimentConfig, PlanText, UnknownName, parse_simulator};
 use squall_pipeline::replay;
-use squall_pipeline::soak::{JOBS_MAX, parse_seed, parse_seeds, processors};
+use squall_pipeline::soak::{JOBS_MAX, cpus, parse_seed, parse_seeds};
 use squall_pipeline::store::Store;
 
 use super::console::Console;
@@ -154,7 +154,7 @@ pub(crate) struct JobsFlag {
 impl JobsFlag {
     /// Returns the number of worker threads.
     pub(crate) fn threads(&self) -> usize {
-        self.jobs.unwrap_or_else(processors)
+        self.jobs.unwrap_or_else(cpus)
     }
 }
 

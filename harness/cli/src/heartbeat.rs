@@ -6,7 +6,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use squall_pipeline::clocks::Stopwatch;
-use squall_pipeline::programs::{interrupt_programs, standings};
+use squall_pipeline::programs::{interrupt_programs, progress_of_runs};
 
 use super::console::{Console, print_line};
 use super::signals;
@@ -16,7 +16,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The interval at which to poll for a caught signal.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Prints progress lines until dropped. While it is active, a [caught](signals::catch) signal interrupts running
 /// programs.
@@ -38,12 +38,12 @@ impl Heartbeat {
         let (is_quiet, (sender, receiver)) = (console.is_quiet(), channel());
         let beat = move || {
             let (stopwatch, mut pause, mut due) = (Stopwatch::start(), FIRST_PAUSE, FIRST_PAUSE);
-            while receiver.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
+            while receiver.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 if interrupts && signals::caught().is_some() {
                     return interrupt_programs();
                 }
                 if !is_quiet && stopwatch.wall() >= due {
-                    if let Some(oldest) = standings().first() {
+                    if let Some(oldest) = progress_of_runs().first() {
                         print_line(&format!("after {} s, {oldest}", stopwatch.wall().as_secs()));
                     }
                     pause = PAUSE_MAX.min(2 * pause);

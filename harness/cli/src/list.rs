@@ -10,7 +10,7 @@ use squall_checker::judge::Model;
 use squall_checker::transactions::ConsistencyLevel;
 use squall_cluster::bugs::Bug;
 use squall_workloads::MaelstromWorkload;
-use squall_workloads::promises::Promise;
+use squall_workloads::guarantees::Guarantee;
 
 use squall_engine::built_in::built_in_workloads;
 use squall_engine::nemesis;
@@ -138,8 +138,8 @@ fn program_workloads() -> Vec<(&'static str, String)> {
         "health",
         "for roles and Compose files: no operations; nothing crashes, and health checks pass".to_owned(),
     );
-    let promises =
-        Promise::ALL.map(|promise| (promise.as_str(), format!("for a cluster file: {}", promise.summary())));
+    let promises = Guarantee::ALL
+        .map(|promise| (promise.as_str(), format!("for a cluster file: {}", promise.summary())));
     MaelstromWorkload::ALL.into_iter().map(of_maelstrom).chain([commands, health]).chain(promises).collect()
 }
 

@@ -156,7 +156,7 @@ pub(super) fn print_figures(console: &Console, plan: &RunSpec, outcome: &RunResu
     console.say(format!(
         "  available: {} of {operations} operations succeeded (an availability of {})",
         outcome.operations.ok,
-        figures.availability_in_words()
+        figures.format_availability()
     ));
 }
 

@@ -8,7 +8,7 @@ use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::clocks::Timestamp;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::soak::{KnownCauses, common_config, merge_for};
-use squall_pipeline::store::{DownloadedSoaks, MergedFolder, SoakSource};
+use squall_pipeline::store::{DownloadedSoaks, MergedDirectory, SoakSource};
 
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag};
@@ -20,7 +20,7 @@ use super::soak::{exit_code, guided, known_causes};
 pub(super) struct MergeCommand {
     /// Result directories of `squall soak` or `squall merge`, or URLs that `squall soak --upload` wrote to
     #[arg(value_name = "DIR", required = true)]
-    folders: Vec<PathBuf>,
+    directories: Vec<PathBuf>,
     /// The directory for the merged results; replaces any earlier soak or merge results in it [default: a new directory
     /// under --results]
     #[arg(long, value_name = "DIR")]
@@ -44,15 +44,15 @@ impl MergeCommand {
         // Downloaded soaks are deleted when this goes out of scope.
         let mut downloads = Vec::new();
         let mut sources = Vec::new();
-        for path in &self.folders {
+        for path in &self.directories {
             match path.to_str().filter(|text| text.contains("://")) {
                 None => sources.push(SoakSource::open(path)?),
                 Some(address) => {
                     let store = self.results.store()?;
-                    let (download, folders) = DownloadedSoaks::download(&store, address)?;
+                    let (download, directories) = DownloadedSoaks::download(&store, address)?;
                     downloads.push(download);
-                    for folder in folders {
-                        sources.push(SoakSource::open(&folder)?);
+                    for directory in directories {
+                        sources.push(SoakSource::open(&directory)?);
                     }
                 }
             }
@@ -60,17 +60,23 @@ impl MergeCommand {
         let config = common_config(&sources)?;
         let into = match self.into {
             Some(path) => path,
-            None => self.results.store()?.merged_folder(&Timestamp::now().stamp)?,
+            None => self.results.store()?.merged_directory(&Timestamp::now().stamp)?,
         };
-        let mut folder = MergedFolder::begin(&into, &config.text())?;
+        let mut directory = MergedDirectory::begin(&into, &config.text())?;
         if config.guided {
             anyhow::ensure!(
                 self.known.is_none() && !self.require_assertions,
                 "guided soaks support neither --known nor --require-assertions; remove the flag"
             );
-            return guided::merge((&console, self.output.json), system, &sources, &config, (folder, &into));
+            return guided::merge(
+                (&console, self.output.json),
+                system,
+                &sources,
+                &config,
+                (directory, &into),
+            );
         }
-        let merged = merge_for(system, &sources, &config, &mut folder)?;
+        let merged = merge_for(system, &sources, &config, &mut directory)?;
         for path in &merged.torn {
             console.say(format!("{}: the last line is incomplete and was left out", path.display()));
         }
@@ -80,7 +86,7 @@ impl MergeCommand {
         if self.require_assertions {
             summary.require_assertions();
         }
-        folder.finish(&pages(system.invocation(), &summary)?)?;
+        directory.finish(&pages(system.invocation(), &summary)?)?;
         print_summary(&console, &summary);
         known.warnings(&summary.groups).iter().for_each(|warning| console.say(warning));
         if merged.repeated > 0 {

@@ -7,7 +7,7 @@ use clap::Args;
 use squall_engine::trial::{RunSettings, SystemMode};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::model_program::ModelCommand;
-use squall_pipeline::programs::{Programs, gain_rights, tested_system};
+use squall_pipeline::programs::{Programs, acquire_privileges, tested_system};
 use squall_pipeline::replay;
 use squall_workloads::choice::WorkloadChoice;
 
@@ -105,7 +105,7 @@ impl ProgramFlag {
     /// threads.
     pub(super) fn prepare_process(&self) -> bool {
         if self.names_programs() && !self.real_time {
-            gain_rights();
+            acquire_privileges();
         }
         self.names_programs()
     }

@@ -75,8 +75,8 @@ impl ReplayCommand {
         if self.output.json {
             console.json(&GradedLine::new(&line, &run.plan, &run.outcome))?;
         }
-        if let Some(folder) = &self.save {
-            save(&console, folder, &stored, &run.outcome)?;
+        if let Some(directory) = &self.save {
+            save(&console, directory, &stored, &run.outcome)?;
         }
         if let Some(exit) = print_not_deterministic(&run) {
             return Ok(exit);
@@ -120,10 +120,10 @@ impl ReplayCommand {
 
     /// Returns the run's summary record. Creates a result directory if the plan has none.
     fn line(&self, stored: &LoadedPlan, run: &FinishedRun) -> anyhow::Result<RunLine> {
-        if let Some(folder) = &stored.folder {
-            let folder = folder.display().to_string();
-            let line = run.line(run.system.invocation().replay(&folder));
-            return Ok(RunLine { results: Some(folder), ..line });
+        if let Some(directory) = &stored.directory {
+            let directory = directory.display().to_string();
+            let line = run.line(run.system.invocation().replay(&directory));
+            return Ok(RunLine { results: Some(directory), ..line });
         }
         let (_, record) = run.store(RunPlace::Results(&self.results.store()?))?;
         Ok(record.run)
@@ -142,12 +142,12 @@ pub(super) fn print_difference(comparison: Comparison) -> Option<Exit> {
 }
 
 /// Saves the plan without its minimum operation and fault counts, which apply only to generated plans.
-fn save(console: &Console, folder: &Path, stored: &LoadedPlan, outcome: &RunResult) -> anyhow::Result<()> {
+fn save(console: &Console, directory: &Path, stored: &LoadedPlan, outcome: &RunResult) -> anyhow::Result<()> {
     let mut plan = stored.plan.clone();
     plan.minima = None;
     let check = outcome.first_violation().map_or(String::new(), |first| format!("-{}", first.check));
     let name = format!("{}{check}-{}-{:#x}", plan.config.workload, plan.config.mode, plan.seed);
-    let path = Store::save_plan(folder, &name, &spec_text(&plan))
+    let path = Store::save_plan(directory, &name, &spec_text(&plan))
         .context("cannot save the run's plan in the --save directory")?;
     console.say(format!("  saved as   {}", path.display()));
     Ok(())

@@ -37,23 +37,26 @@ impl ReportCommand {
         let console = self.output.console();
         let run = ShownRun::new(system, &self.program, &self.path)?;
 
-        let folder = run.path.parent().unwrap_or(Path::new(""));
+        let directory = run.path.parent().unwrap_or(Path::new(""));
         // Do not overwrite the original report, which has more detail than the partial stored files.
-        let name = if run.is_partial && below(folder, "report.html")?.exists() {
+        let name = if run.is_partial && below(directory, "report.html")?.exists() {
             "report-partial.html"
         } else {
             "report.html"
         };
-        let path = self.output_file.map_or_else(|| below(folder, name), Ok)?;
+        let path = self.output_file.map_or_else(|| below(directory, name), Ok)?;
         ensure_different(&path, &run.path)?;
         if let Some(exit) = run.print_difference() {
             print_line("the report was not written, because it would show another run");
             return Ok(exit);
         }
 
-        let has_shrunk_run = run.record.is_some() && below(folder, "shrunk")?.is_dir();
+        let has_shrunk_run = run.record.is_some() && below(directory, "shrunk")?.is_dir();
         let shrinking = if has_shrunk_run { Shrinking::Original } else { Shrinking::None };
-        write_file(&path, run_page(&run.plan, &run.outcome, run.story(), shrinking, &run.replay).as_bytes())?;
+        write_file(
+            &path,
+            run_page(&run.plan, &run.outcome, run.explanation(), shrinking, &run.replay).as_bytes(),
+        )?;
         self.open.show(&path);
         console.say(format!("report: {}", path.display()));
         if self.output.json {

@@ -9,7 +9,7 @@ use squall_engine::trial::RunSpec;
 use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText, TestedSystem};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::replay;
-use squall_pipeline::soak::processors;
+use squall_pipeline::soak::cpus;
 
 use super::console::{Console, error_text, print_error};
 use super::exit::Exit;
@@ -120,11 +120,10 @@ impl RunCommand {
         let store = self.results.store()?;
         let run = FinishedRun::execute(&experiment, plan, self.check_determinism);
         drop(heartbeat);
-        match with_shrink_budget(console, processors(), self.shrink.shrink, |budget| run.keep(&store, budget))
-        {
+        match with_shrink_budget(console, cpus(), self.shrink.shrink, |budget| run.keep(&store, budget)) {
             Ok(kept) => {
                 print_kept_run(console, &run, &kept);
-                kept.record.run.results.iter().for_each(|folder| self.open.show(folder));
+                kept.record.run.results.iter().for_each(|directory| self.open.show(directory));
                 if self.output.json {
                     console.json(&GradedLine::new(&kept.record.run, &run.plan, &run.outcome))?;
                 }

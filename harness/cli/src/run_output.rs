@@ -2,11 +2,11 @@
 
 use squall_checker::{Verdict, Violation};
 
-use squall_engine::facts::Happening;
+use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::run_summary::{pluralize, shell_quote};
 use squall_engine::trial::{RunResult, RunSpec};
+use squall_pipeline::explanation::{fault_in_words, run_log};
 use squall_pipeline::pipeline::{FinishedRun, KeptRun, ShrunkRun};
-use squall_pipeline::story::{fault_in_words, run_log};
 
 use super::console::Console;
 use super::maelstrom::{print_figures, print_log};
@@ -15,7 +15,7 @@ use super::shrunk_run::{print_not_stored, print_shrunk_run};
 /// Prints the result of a run that was saved to the results directory.
 pub(super) fn print_kept_run(console: &Console, run: &FinishedRun, kept: &KeptRun) {
     kept.shrunk.as_ref().err().into_iter().for_each(print_not_stored);
-    print_run(console, run, Some(kept.shown_folder()), kept.shrunk());
+    print_run(console, run, Some(kept.shown_directory()), kept.shrunk());
 }
 
 /// Prints the result of a run, and its shrunk run if any. `results` is the directory to point the user to.
@@ -27,10 +27,11 @@ pub(super) fn print_run(
 ) {
     let FinishedRun { system, plan, outcome, .. } = run;
     let mut text = run.summary(shrunk);
-    if let Some(folder) = results.filter(|_| outcome.verdict() != Verdict::Valid) {
-        let keep =
-            system.invocation().command(&format!("replay {} --save tests/regressions", shell_quote(folder)));
-        text += &format!("{}\n  keep it:   {keep}", system.invocation().links(folder));
+    if let Some(directory) = results.filter(|_| outcome.verdict() != Verdict::Valid) {
+        let keep = system
+            .invocation()
+            .command(&format!("replay {} --save tests/regressions", shell_quote(directory)));
+        text += &format!("{}\n  keep it:   {keep}", system.invocation().links(directory));
     }
     print_log(console, plan, outcome);
     console.verdict(outcome.verdict(), &text);
@@ -45,8 +46,8 @@ pub(super) fn print_run(
         if let Some(results) = results {
             console.say(format!("  report:    {results}/report.html"));
         }
-        for remark in outcome.findings.remarks() {
-            console.say(format!("  {remark}"));
+        for note in outcome.findings.notes_and_unmet_assertions() {
+            console.say(format!("  {note}"));
         }
     }
     if console.is_verbose() {
@@ -64,7 +65,7 @@ fn print_details(console: &Console, plan: &RunSpec, outcome: &RunResult) {
     if outcome
         .node_events
         .iter()
-        .any(|event| event.what.is_log() || matches!(event.what, Happening::Show { .. }))
+        .any(|event| event.what.is_log() || matches!(event.what, ServerEventKind::Show { .. }))
     {
         console.detail(run_log(&plan.config, outcome).trim_end());
     }

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use squall_checker::Verdict;
 use squall_engine::trial::record::RunRecord;
-use squall_engine::trial::{RunResult, RunSpec, Story};
+use squall_engine::trial::{Explanation, RunResult, RunSpec};
 use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::explanation::{RunEvent, find_explanation, run_events};
 use squall_pipeline::replay::{self, Comparison, Recording, read_recording};
-use squall_pipeline::story::{RunEvent, find_story, run_events};
 
 use super::console::print_line;
 use super::exit::Exit;
@@ -33,13 +33,14 @@ impl ShownRun {
     pub(super) fn new(default: &TestedSystem, program: &ProgramFlag, path: &Path) -> anyhow::Result<Self> {
         let (file, plan, record) = replay::read_files(path)?;
         program.check_fits(&plan.config, path)?;
-        let folder = file.parent().unwrap_or(Path::new("")).to_owned();
+        let directory = file.parent().unwrap_or(Path::new("")).to_owned();
         let Some(record) =
-            record.filter(|record| record.run.verdict == Verdict::Invalid || Recording::is_in(&folder))
+            record.filter(|record| record.run.verdict == Verdict::Invalid || Recording::is_in(&directory))
         else {
             return Self::run_again(default, program, path);
         };
-        if !Recording::is_in(&folder) && (program.names_programs() || !plan.config.mode.nodes().has_programs)
+        if !Recording::is_in(&directory)
+            && (program.names_programs() || !plan.config.mode.nodes().has_programs)
         {
             match Self::run_again(default, program, path) {
                 Ok(run) if run.comparison == Comparison::Same => return Ok(run),
@@ -52,7 +53,7 @@ impl ShownRun {
                 Err(error) => return Err(error),
             }
         }
-        let Recording { result, is_complete, lacking } = read_recording(&folder, &plan, &record)?;
+        let Recording { result, is_complete, lacking } = read_recording(&directory, &plan, &record)?;
         if !lacking.is_empty() {
             print_line(&format!(
                 "{}: the files of this run are missing {}",
@@ -96,9 +97,9 @@ impl ShownRun {
     }
 
     /// Returns the failure explanation. Prefers the stored one, which also lists the conditions needed for the failure.
-    pub(super) fn story(&self) -> Option<Story> {
+    pub(super) fn explanation(&self) -> Option<Explanation> {
         let recorded = self.record.as_ref().and_then(|record| record.story.clone());
-        recorded.or_else(|| find_story(&self.plan.config, &self.outcome))
+        recorded.or_else(|| find_explanation(&self.plan.config, &self.outcome))
     }
 
     /// Returns all events of the run.

@@ -58,15 +58,15 @@ impl ShrinkCommand {
             return Ok(Exit::Usage);
         }
         // The shrunk plan is stored below the original run, so a plan without stored results is stored first.
-        let folder = match &stored.folder {
-            Some(folder) => folder.clone(),
+        let directory = match &stored.directory {
+            Some(directory) => directory.clone(),
             None => run.store(RunPlace::Results(&self.results.store()?))?.0,
         };
         let line = run.line(String::new());
         let shrink =
-            |budget: ShrinkBudget<'_>| ShrunkRun::new(&run.system, &run.plan, &line, &folder, budget);
+            |budget: ShrinkBudget<'_>| ShrunkRun::new(&run.system, &run.plan, &line, &directory, budget);
         let shrunk = with_shrink_budget(&console, self.jobs.threads(), Some(self.budget), shrink)?;
-        let shown = shrunk.as_ref().map_or(&folder, |shrunk| &shrunk.folder).display().to_string();
+        let shown = shrunk.as_ref().map_or(&directory, |shrunk| &shrunk.directory).display().to_string();
         print_run(&console, &run, Some(&shown), shrunk.as_ref());
         if let Some(shrunk) = shrunk.filter(|_| self.output.json) {
             console.json(&shrunk.record.run)?;

@@ -33,8 +33,8 @@ pub(super) fn with_shrink_budget<T>(
         is_interrupted: &|| signals::caught().is_some(),
         on_progress: &|size, runs, percent| {
             let mut progress = progress.borrow_mut();
-            let progress = progress
-                .get_or_insert_with(|| ProgressMeter::new(console, "% of the shrinking budget", 100));
+            let progress =
+                progress.get_or_insert_with(|| ProgressMeter::new(console, "% of the shrinking budget", 100));
             progress.advance_to(percent, || format!("{size} after {runs} runs"));
         },
     });
@@ -56,7 +56,7 @@ pub(super) fn print_shrunk_run(console: &Console, run: &ShrunkRun) {
         ));
     }
     if run.has_test {
-        console.detail(format!("  as a test: {}/replay.rs", run.folder.display()));
+        console.detail(format!("  as a test: {}/replay.rs", run.directory.display()));
     }
     for fault in &run.shrunk.plan.faults {
         console.detail(format!("    {}", run.shrunk.plan.config.names.in_fault(&fault.to_string())));

@@ -16,7 +16,7 @@ use super::exit::Exit;
 static CAUGHT: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
 /// Signals within this window count as one, because `timeout` signals both its child and the process group.
-const ECHO: Duration = Duration::from_millis(50);
+const DEBOUNCE: Duration = Duration::from_millis(50);
 
 /// Installs handlers that catch the first SIGINT or SIGTERM, which would otherwise terminate the process.
 ///
@@ -31,9 +31,9 @@ pub(super) fn catch() -> io::Result<()> {
     }
     thread::Builder::new().spawn(move || {
         while caught().is_none() {
-            thread::sleep(ECHO);
+            thread::sleep(DEBOUNCE);
         }
-        thread::sleep(ECHO);
+        thread::sleep(DEBOUNCE);
         is_second.store(true, Ordering::Relaxed);
     })?;
     Ok(())

@@ -48,7 +48,7 @@ impl TestCommand {
         let paths = format!("paths={}", serde_json::to_string(&[project.patch()?])?);
         let mut tests = cargo();
         tests.args(["test", "--config", &paths]).args(arguments);
-        tests.env("CARGO_TARGET_DIR", project.build_folder()).env(PATCHED_VARIABLE, "1");
+        tests.env("CARGO_TARGET_DIR", project.build_directory()).env(PATCHED_VARIABLE, "1");
         Ok(if tests.status().context("cannot start cargo")?.success() { Exit::Valid } else { Exit::Invalid })
     }
 }

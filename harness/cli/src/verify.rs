@@ -67,7 +67,10 @@ impl VerifyCommand {
         let names_settings = fields.contains_key("format");
         if names_settings {
             let has_flags = self.level.is_some() || self.failed_cas.is_some();
-            anyhow::ensure!(!has_flags, "{certificate} records its own settings; remove --level and --failed-cas");
+            anyhow::ensure!(
+                !has_flags,
+                "{certificate} records its own settings; remove --level and --failed-cas"
+            );
         } else {
             self.add_settings(&mut fields, read(&name, &bytes, None, Limits::default())?.format());
         }

@@ -184,7 +184,7 @@ impl<S: Store> Change<S> {
 
     /// Returns the change's ordering domains. A change becomes durable only after all earlier changes that share a
     /// domain with it.
-    fn lanes(&self, rules: Rules) -> &[u64] {
+    fn domains(&self, rules: Rules) -> &[u64] {
         match (rules, self) {
             (Rules::Ext4, _) => &[0],
             (_, Self::Names { directories, .. }) => directories,
@@ -325,13 +325,13 @@ impl<S: Store> Journal<S> {
             self.fail_sync(ticket);
             return false;
         }
-        let own_lane = ticket.file.filter(|_| self.rules == Rules::Strict);
-        let (mut lanes, mut covered) = (BTreeSet::from_iter(own_lane), BTreeSet::new());
+        let own_domain = ticket.file.filter(|_| self.rules == Rules::Strict);
+        let (mut domains, mut covered) = (BTreeSet::from_iter(own_domain), BTreeSet::new());
         for (number, change) in self.changes.iter().rev().filter(|(number, _)| *number <= ticket.last) {
-            let own = change.lanes(self.rules);
-            let is_needed = own_lane.is_none() || own.iter().any(|lane| lanes.contains(lane));
+            let own = change.domains(self.rules);
+            let is_needed = own_domain.is_none() || own.iter().any(|domain| domains.contains(domain));
             if is_needed && (!ticket.is_alone || *number == ticket.last) {
-                lanes.extend(own);
+                domains.extend(own);
                 covered.insert(*number);
             }
         }
@@ -373,11 +373,11 @@ impl<S: Store> Journal<S> {
     fn take_data(&mut self, store: &mut S, file: u64, bytes: &Range<u64>) -> io::Result<Option<Data<S>>> {
         let Some(length) = store.length(file)? else { return Ok(None) };
         let range = pages_of(bytes);
-        let unnoted = store.unnoted_pages(file, range.clone(), !self.has_change_of(file))?;
+        let untracked = store.unnoted_pages(file, range.clone(), !self.has_change_of(file))?;
         let written = self.written.entry(file).or_default();
         let mut numbers = written.pages.split_off(&range.start);
         written.pages.append(&mut numbers.split_off(&range.end));
-        numbers.extend(unnoted);
+        numbers.extend(untracked);
         let mut pages = BTreeMap::new();
         for page in numbers.into_iter().take_while(|page| page * PAGE_BYTES < length) {
             pages.insert(page, store.read_page(file, page)?);
@@ -408,16 +408,21 @@ impl<S: Store> Journal<S> {
             unsynced.extend(self.take_data(store, file, &WHOLE)?);
         }
         let Self { rules, changes, .. } = std::mem::replace(self, Self::new(self.rules));
-        let mut cuts = draw_cuts(&changes, rules, pick);
+        let mut cuts = sample_cuts(&changes, rules, pick);
         let mut loss = PowerLoss { store, rules, tearing, pick };
         let mut cut_files = BTreeSet::new();
         for (number, change) in changes {
-            let cut = change.lanes(rules).iter().map(|lane| cuts[lane]).min().expect("every change has an ordering domain");
+            let cut = change
+                .domains(rules)
+                .iter()
+                .map(|domain| cuts[domain])
+                .min()
+                .expect("every change has an ordering domain");
             if number < cut {
                 change.keep(loss.store);
                 continue;
             }
-            cuts.extend(change.lanes(rules).iter().map(|lane| (*lane, cut)));
+            cuts.extend(change.domains(rules).iter().map(|domain| (*domain, cut)));
             if let Change::Length { file, .. } | Change::Data(Data { file, .. }) = &change {
                 cut_files.insert(*file);
             }
@@ -439,25 +444,25 @@ impl<S: Store> Journal<S> {
 }
 
 /// Picks the first lost change in each ordering domain, by sequence number. `u64::MAX` means that none is lost.
-fn draw_cuts<S: Store>(
+fn sample_cuts<S: Store>(
     changes: &VecDeque<(u64, Change<S>)>,
     rules: Rules,
     pick: &mut dyn FnMut(u64) -> u64,
 ) -> BTreeMap<u64, u64> {
-    let mut lanes = BTreeMap::<u64, Vec<_>>::new();
+    let mut domains = BTreeMap::<u64, Vec<_>>::new();
     for entry in changes {
-        entry.1.lanes(rules).iter().for_each(|lane| lanes.entry(*lane).or_default().push(entry));
+        entry.1.domains(rules).iter().for_each(|domain| domains.entry(*domain).or_default().push(entry));
     }
-    let cut = |(lane, own): (u64, Vec<&(u64, Change<S>)>)| {
+    let cut = |(domain, own): (u64, Vec<&(u64, Change<S>)>)| {
         // A third of the time, cut at the first data under writeback.
         let first_lost = match pick(3) {
             0 => own.first(),
             1 => own.iter().find(|(_, change)| matches!(change, Change::Data(_))).or(own.first()),
             _ => usize::try_from(pick(own.len() as u64 + 1)).ok().and_then(|index| own.get(index)),
         };
-        (lane, first_lost.map_or(u64::MAX, |(number, _)| *number))
+        (domain, first_lost.map_or(u64::MAX, |(number, _)| *number))
     };
-    lanes.into_iter().map(cut).collect()
+    domains.into_iter().map(cut).collect()
 }
 
 /// The context for deciding which file data survives a power loss.

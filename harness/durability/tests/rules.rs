@@ -147,7 +147,7 @@ fn states(rules: Rules, tearing: Tearing, history: &str) -> Vec<String> {
 const OLD: &str = "create a; write a 0 x; sync";
 
 #[test]
-fn ext4_promises_more_than_posix() {
+fn ext4_guarantees_more_than_posix() {
     let cases: [(&str, &[&str], &[&str]); 9] = [
         ("create b; write b 0 y; fsync b", &["a=x b=y"], &["a=x"]),
         ("create b; write b 0 y; fsync .", &["a=x b=", "a=x b=y"], &["a=x b=_"]),

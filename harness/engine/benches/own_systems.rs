@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::{ProcessId, Value};
-use squall_engine::driven::{DrivenNode, Io, RequestId, driven};
+use squall_engine::sans_io::{Io, RequestId, SansIoNode, sans_io};
 use squall_engine::system::{NodeContext, NodeName, System};
 use squall_engine::trial::{Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest};
 use squall_workloads::{Client, KeyValue, OpError, append};
@@ -121,7 +121,7 @@ struct Node {
     open: BTreeMap<RequestId, (KvRet, u32)>,
 }
 
-impl DrivenNode for Node {
+impl SansIoNode for Node {
     type Spec = KvSpec;
     /// A request to replicate an operation, or its acknowledgment if the operation is `None`.
     type Message = (RequestId, Option<KvOp>);
@@ -172,7 +172,7 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
 fn main() {
     // The server has no timers, so its sans-IO version needs no ticks.
     let nodes =
-        || driven(SERVERS, |boot| Node { is_first: boot.node == 1, ..Node::default() }).tick_ms(10_000);
+        || sans_io(SERVERS, |boot| Node { is_first: boot.node == 1, ..Node::default() }).tick_ms(10_000);
     let round = |seed| {
         [
             run(|| on_turmoil::Servers, Simulator::Turmoil, seed),

@@ -9,10 +9,10 @@
 pub mod built_in;
 #[doc(hidden)]
 pub mod compat;
-pub mod driven;
 #[doc(hidden)]
 pub mod facts;
 pub mod nemesis;
+pub mod sans_io;
 pub mod sim;
 pub mod system;
 pub mod trial;
@@ -21,3 +21,7 @@ pub mod trial;
 #[doc(hidden)]
 pub use built_in as node;
 pub use rand;
+
+// Former name, kept for compatibility.
+#[doc(hidden)]
+pub use sans_io as driven;

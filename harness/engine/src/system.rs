@@ -13,7 +13,7 @@ use rand::rngs::StdRng;
 use squall_checker::{ProcessId, Violation};
 use squall_workloads::{Decide, OpError};
 
-use crate::facts::Happening;
+use crate::facts::ServerEventKind;
 use crate::sim::NodeLog;
 
 /// The name of a node, which is also its host name in the simulation.
@@ -70,7 +70,7 @@ impl NodeContext {
     ///
     /// Nothing is recorded under turmoil.
     pub fn show(&self, name: &str, value: impl fmt::Display) {
-        NodeLog::add(Happening::Show { name: name.into(), value: value.to_string() });
+        NodeLog::add(ServerEventKind::Show { name: name.into(), value: value.to_string() });
     }
 }
 

@@ -31,24 +31,25 @@ impl StepTable {
         is_last_fault: bool,
         dead: &mut Vec<u32>,
     ) -> Result<u64, Missing> {
-        let (party, step) = (self.party(action), self.step(world, action)?);
+        let (participant, step) = (self.participant(action), self.step(world, action)?);
         let receiver = |message: u32| usize::from(self.receivers[message as usize]);
         let mut consumed = action.message().filter(|_| !action.keeps_copy());
-        let old = world[self.head()..].iter().filter(|message| is_last_fault || receiver(**message) == party);
+        let old =
+            world[self.head()..].iter().filter(|message| is_last_fault || receiver(**message) == participant);
         let old = old.filter(|message| consumed.take_if(|consumed| consumed == *message).is_none());
         old.chain(self.sent_by(step)).try_fold(0_u64, |sum, &message| {
-            let local = if receiver(message) == party { step.local } else { world[receiver(message)] };
+            let local = if receiver(message) == participant { step.local } else { world[receiver(message)] };
             if !*self.dead.get(&pair(local, message)).ok_or(Missing::Deadness { local, message })? {
                 return Ok(sum);
             }
             dead.push(message);
-            Ok(sum.wrapping_add(self.message_prints[message as usize]))
+            Ok(sum.wrapping_add(self.message_fingerprints[message as usize]))
         })
     }
 
     /// Returns, for each local state, the states reachable in one known fault-free step.
     fn successors(&self) -> Vec<Vec<u32>> {
-        let mut successors = vec![Vec::new(); self.local_prints.len()];
+        let mut successors = vec![Vec::new(); self.local_fingerprints.len()];
         for (key, step) in &self.steps {
             let (local, action) = unpair(*key);
             if step.local != local

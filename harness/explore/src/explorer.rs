@@ -57,13 +57,13 @@ impl<M: Model> Explorer<M> {
     pub fn forget(&mut self) {
         self.lasting_kinds.clear();
         let first = self.model.start();
-        let (parties, observers) = (first.locals.len(), first.observers.len());
-        self.table = StepTable { parties, observers, ..StepTable::default() };
+        let (participants, observers) = (first.locals.len(), first.observers.len());
+        self.table = StepTable { participants, observers, ..StepTable::default() };
         (self.locals, self.messages) = (Interner::new(), Interner::new());
         (self.observers, self.facts) = (Interner::new(), Interner::new());
         let mut start: Vec<u32> = Vec::new();
-        for (party, local) in first.locals.into_iter().enumerate() {
-            start.push(self.local(party, local));
+        for (participant, local) in first.locals.into_iter().enumerate() {
+            start.push(self.local(participant, local));
         }
         for (observer, state) in first.observers.into_iter().enumerate() {
             start.push(self.observer(observer, state));
@@ -86,37 +86,37 @@ impl<M: Model> Explorer<M> {
 
     /// Iterates over the distinct facts reported by all computed steps, each with the index of the reporting node.
     pub fn facts(&self) -> impl Iterator<Item = (usize, &M::Fact)> {
-        self.facts.iter().flat_map(|(party, facts)| facts.iter().map(|fact| (*party, fact)))
+        self.facts.iter().flat_map(|(participant, facts)| facts.iter().map(|fact| (*participant, fact)))
     }
 
-    fn local(&mut self, party: usize, local: M::Local) -> u32 {
-        let number = self.locals.insert(party as u64, local);
-        if number as usize == self.table.local_prints.len() {
-            let choices = self.model.choices(party, &self.locals[number]);
+    fn local(&mut self, participant: usize, local: M::Local) -> u32 {
+        let number = self.locals.insert(participant as u64, local);
+        if number as usize == self.table.local_fingerprints.len() {
+            let choices = self.model.choices(participant, &self.locals[number]);
             let first = u32::try_from(self.table.choices.len()).expect("bounded by the number of states");
             let count = u8::try_from(choices.len()).expect("a node has few timers");
             self.table.choice_places.push((first, count));
             self.table.choices.extend(choices);
-            self.table.local_prints.push(self.locals.print(number));
+            self.table.local_fingerprints.push(self.locals.fingerprint(number));
         }
         number
     }
 
     fn observer(&mut self, observer: usize, state: M::Observer) -> u32 {
         let number = self.observers.insert(OBSERVER_PLACE + observer as u64, state);
-        if number as usize == self.table.observer_prints.len() {
-            self.table.observer_prints.push(self.observers.print(number));
+        if number as usize == self.table.observer_fingerprints.len() {
+            self.table.observer_fingerprints.push(self.observers.fingerprint(number));
         }
         number
     }
 
     fn message(&mut self, message: M::Message) -> u32 {
         let number = self.messages.insert(MESSAGE_PLACE, message);
-        if number as usize == self.table.message_prints.len() {
+        if number as usize == self.table.message_fingerprints.len() {
             assert!(number < MESSAGES_MAX, "a small system has few different messages");
             let receiver = self.model.receiver(&self.messages[number]);
             self.table.receivers.push(u8::try_from(receiver).expect("a small system has few nodes"));
-            self.table.message_prints.push(self.messages.print(number));
+            self.table.message_fingerprints.push(self.messages.fingerprint(number));
         }
         number
     }
@@ -124,7 +124,7 @@ impl<M: Model> Explorer<M> {
     /// Computes a missing step table entry for the global state `world`.
     pub(crate) fn learn(&mut self, world: &[u32], missing: Missing) {
         match missing {
-            Missing::Step { party, local, action } => self.learn_step(party, local, action),
+            Missing::Step { participant, local, action } => self.learn_step(participant, local, action),
             Missing::Observation { observer, state, facts } => {
                 let mut next = self.observers[state].clone();
                 let next = match self.observe(&mut next, facts) {
@@ -137,15 +137,15 @@ impl<M: Model> Explorer<M> {
                 let is_dead = self.seems_dead(local, message);
                 self.table.dead.insert(pair(local, message), is_dead);
             }
-            Missing::Permission { key, party, choice } => {
-                let permitted = self.model.permits(&self.locals_of(world), party, choice);
+            Missing::Permission { key, participant, choice } => {
+                let permitted = self.model.permits(&self.locals_of(world), participant, choice);
                 self.table.permissions.insert(key, permitted);
             }
         }
     }
 
     pub(crate) fn locals_of(&self, world: &[u32]) -> Vec<&M::Local> {
-        world[..self.table.parties].iter().map(|local| &self.locals[*local]).collect()
+        world[..self.table.participants].iter().map(|local| &self.locals[*local]).collect()
     }
 
     /// Decodes a counterexample action into the node input that it represents.
@@ -156,16 +156,17 @@ impl<M: Model> Explorer<M> {
         }
     }
 
-    fn learn_step(&mut self, party: usize, local: u32, action: Action) {
+    fn learn_step(&mut self, participant: usize, local: u32, action: Action) {
         let before = &self.locals[local];
-        let step = self.model.step(party, before, self.input(action));
+        let step = self.model.step(participant, before, self.input(action));
         let is_idle = step.is_idle(before);
-        let after = self.local(party, step.local);
+        let after = self.local(participant, step.local);
         let mut sent: Vec<u32> = step.sent.into_iter().map(|message| self.message(message)).collect();
         sent.sort_unstable();
-        let prints = (self.table.local_prints[local as usize], self.table.local_prints[after as usize]);
-        let difference = sent.iter().fold(prints.1.wrapping_sub(prints.0), |sum, message| {
-            sum.wrapping_add(self.table.message_prints[*message as usize])
+        let fingerprints =
+            (self.table.local_fingerprints[local as usize], self.table.local_fingerprints[after as usize]);
+        let difference = sent.iter().fold(fingerprints.1.wrapping_sub(fingerprints.0), |sum, message| {
+            sum.wrapping_add(self.table.message_fingerprints[*message as usize])
         });
         let mut lists: Vec<Vec<M::Fact>> = vec![Vec::new(); self.table.observers];
         for fact in step.facts {
@@ -174,7 +175,7 @@ impl<M: Model> Explorer<M> {
         let place = |len: usize| u32::try_from(len).expect("bounded by the number of steps");
         let reported = place(self.table.reported.len());
         for (observer, facts) in lists.into_iter().enumerate().filter(|(_, facts)| !facts.is_empty()) {
-            let facts = self.facts.insert(FACT_PLACE + observer as u64, (party, facts));
+            let facts = self.facts.insert(FACT_PLACE + observer as u64, (participant, facts));
             let observer = u8::try_from(observer).expect("a model has few observers");
             self.table.reported.push(Report { observer, facts });
         }
@@ -206,8 +207,8 @@ impl<M: Model> Explorer<M> {
 
     /// Feeds the interned fact list with id `facts` to an observer.
     pub(crate) fn observe(&self, state: &mut M::Observer, facts: u32) -> Result<(), String> {
-        let (party, list) = &self.facts[facts];
-        list.iter().try_for_each(|fact| self.model.observe(state, *party, fact))
+        let (participant, list) = &self.facts[facts];
+        list.iter().try_for_each(|fact| self.model.observe(state, *participant, fact))
     }
 
     /// Returns true if a message has no effect on its receiver in state `local`. The step is not cached, because this
@@ -217,7 +218,7 @@ impl<M: Model> Explorer<M> {
             return step.is_idle;
         }
         let (before, action) = (&self.locals[local], Action::arrival(message));
-        self.model.step(self.table.party(action), before, self.input(action)).is_idle(before)
+        self.model.step(self.table.participant(action), before, self.input(action)).is_idle(before)
     }
 
     /// Guesses whether a receiver in state `local` will ignore a message forever. `dead_messages.rs` verifies the
@@ -243,7 +244,7 @@ impl<M: Model> Explorer<M> {
     /// Returns the violation, if any, that an already computed action causes in the global state `world`.
     pub(crate) fn breach(&self, world: &[u32], action: Action) -> Option<String> {
         self.table.reports(self.table.step(world, action).ok()?).iter().find_map(|report| {
-            let state = &self.observers[world[self.table.parties + usize::from(report.observer)]];
+            let state = &self.observers[world[self.table.participants + usize::from(report.observer)]];
             self.observe(&mut state.clone(), report.facts).err()
         })
     }

@@ -18,26 +18,26 @@ pub(crate) fn mix(word: u64) -> u64 {
 pub(crate) struct Interner<T> {
     numbers: FxHashMap<u64, u32>,
     items: Vec<T>,
-    prints: Vec<u64>,
+    fingerprints: Vec<u64>,
 }
 
 impl<T: Hash + Eq> Interner<T> {
     pub(crate) fn new() -> Self {
-        Self { numbers: FxHashMap::default(), items: Vec::new(), prints: Vec::new() }
+        Self { numbers: FxHashMap::default(), items: Vec::new(), fingerprints: Vec::new() }
     }
 
     /// Interns a value and returns its id. `place` is a namespace: equal values in different namespaces get different
     /// ids.
     pub(crate) fn insert(&mut self, place: u64, item: T) -> u32 {
-        let print = mix(FixedState::with_seed(place).hash_one(&item));
-        if let Some(number) = self.numbers.get(&print) {
+        let fingerprint = mix(FixedState::with_seed(place).hash_one(&item));
+        if let Some(number) = self.numbers.get(&fingerprint) {
             debug_assert!(self.items[*number as usize] == item, "two values share a fingerprint");
             return *number;
         }
         let number = u32::try_from(self.items.len()).expect("fewer than four thousand million values");
-        self.numbers.insert(print, number);
+        self.numbers.insert(fingerprint, number);
         self.items.push(item);
-        self.prints.push(print);
+        self.fingerprints.push(fingerprint);
         number
     }
 
@@ -45,8 +45,8 @@ impl<T: Hash + Eq> Interner<T> {
         self.items.len()
     }
 
-    pub(crate) fn print(&self, number: u32) -> u64 {
-        self.prints[number as usize]
+    pub(crate) fn fingerprint(&self, number: u32) -> u64 {
+        self.fingerprints[number as usize]
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {

@@ -41,10 +41,14 @@ pub use allowed::{Allowed, Object};
 pub use built_in::{ClusterExplorer, ClusterFact, ClusterSettings, ClusterStart, Goal, OPEN_OPERATIONS_MAX};
 pub use explorer::{Action, Counterexample, Explorer};
 pub use hosted::{
-    ArmedTimer, Cause, Disk, DiskAfterCrash, Fact, FactOf, FaultKinds, Hosted, Local, MessageOf, PartyTimer,
-    RecordOf, SentMessage, Story, StoryStep, System, TimerOf, TimerPurpose,
+    ArmedTimer, Cause, Disk, DiskAfterCrash, Explanation, ExplanationStep, Fact, FactOf, FaultKinds, Hosted,
+    Local, MessageOf, PartyTimer, RecordOf, SentMessage, System, TimerOf, TimerPurpose,
 };
 pub use model::{Choice, Input, Model, Start, Step};
 pub use own::{OperationOf, OwnExploration, Protocol, ReplyOf, check_all_schedules, explore};
 pub use search::{End, FaultLevel, Limits, Progress, Search};
 pub use walk::{Walk, WalkLimits};
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{Explanation as Story, ExplanationStep as StoryStep};

@@ -1,6 +1,6 @@
 //! The interface between a system and the model checker: nodes, messages, and observers that check properties.
 //!
-//! A node (`party` in the code) is a server or a client. Its step must be a pure function of its state and one input.
+//! A node (`participant` in the code) is a server or a client. Its step must be a pure function of its state and one input.
 //! Steps report facts to observers, which keep the state needed to decide whether a schedule is correct.
 
 use std::fmt::Debug;
@@ -34,10 +34,10 @@ pub trait Model {
     fn kind(&self, message: &Self::Message) -> String;
 
     /// Returns the non-message inputs, such as timers or crashes, that are enabled for a node in state `local`.
-    fn choices(&self, party: usize, local: &Self::Local) -> Vec<Choice>;
+    fn choices(&self, participant: usize, local: &Self::Local) -> Vec<Choice>;
 
     /// Returns the result of one atomic step.
-    fn step(&self, party: usize, local: &Self::Local, input: Input<'_, Self::Message>) -> Step<Self>;
+    fn step(&self, participant: usize, local: &Self::Local, input: Input<'_, Self::Message>) -> Step<Self>;
 
     /// Returns the index of the observer that checks a fact.
     fn observer(&self, _fact: &Self::Fact) -> usize {
@@ -49,11 +49,16 @@ pub trait Model {
     /// # Errors
     ///
     /// Returns a description of the violation if the fact violates a property.
-    fn observe(&self, state: &mut Self::Observer, party: usize, fact: &Self::Fact) -> Result<(), String>;
+    fn observe(
+        &self,
+        state: &mut Self::Observer,
+        participant: usize,
+        fact: &Self::Fact,
+    ) -> Result<(), String>;
 
     /// Returns true if the fault model allows a choice marked [`Choice::is_guarded`], given the current states of all
     /// nodes.
-    fn permits(&self, _locals: &[&Self::Local], _party: usize, _choice: u16) -> bool {
+    fn permits(&self, _locals: &[&Self::Local], _participant: usize, _choice: u16) -> bool {
         true
     }
 

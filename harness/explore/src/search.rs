@@ -154,24 +154,30 @@ struct Share {
 
 /// The read-only data needed to expand a global state.
 #[derive(Clone, Copy)]
-struct Knowledge<'a> {
+struct ExpansionContext<'a> {
     table: &'a StepTable,
     seen: &'a Seen,
     faults_left: u8,
     limits: Limits,
 }
 
-impl Knowledge<'_> {
+impl ExpansionContext<'_> {
     /// Adds the potentially new successors of `world` to `out`, starting at action index `from`. On a step table miss,
     /// returns early with `from` set to the index at which to resume.
-    fn expand(self, world: &[u32], print: u64, from: &mut usize, out: &mut Children) -> Result<(), Missing> {
+    fn expand(
+        self,
+        world: &[u32],
+        fingerprint: u64,
+        from: &mut usize,
+        out: &mut Children,
+    ) -> Result<(), Missing> {
         if *from == 0 {
             self.table.actions(world, self.faults_left, self.limits.duplicates, &mut out.actions)?;
             out.unbuilt.clear();
             out.dead.clear();
         }
         while let Some((action, faults)) = out.actions.get(*from).copied() {
-            let mut outcome = self.table.outcome(world, print, action)?;
+            let mut outcome = self.table.outcome(world, fingerprint, action)?;
             let drops = self.limits.drops_dead_messages && faults == self.faults_left;
             let begin = out.dead.len();
             if let (true, Outcome::World(next)) = (drops, &mut outcome) {
@@ -190,11 +196,14 @@ impl Knowledge<'_> {
 
     /// Builds the successors of `world` that have not been visited yet.
     fn build_new(self, world: &[u32], out: &mut Children) {
-        let print =
-            |child: &Child| if let Outcome::World(print) = child.outcome { Some(print) } else { None };
-        self.seen.prefetch(out.unbuilt.iter().filter_map(print));
-        for child in
-            out.unbuilt.iter().filter(|child| !print(child).is_some_and(|print| self.seen.contains(print)))
+        let fingerprint = |child: &Child| {
+            if let Outcome::World(fingerprint) = child.outcome { Some(fingerprint) } else { None }
+        };
+        self.seen.prefetch(out.unbuilt.iter().filter_map(fingerprint));
+        for child in out
+            .unbuilt
+            .iter()
+            .filter(|child| !fingerprint(child).is_some_and(|fingerprint| self.seen.contains(fingerprint)))
         {
             let begin = out.numbers.len();
             if child.outcome != Outcome::Breach {
@@ -227,7 +236,7 @@ impl Knowledge<'_> {
 }
 
 /// The state of a running search.
-struct Searching<'a, M: Model> {
+struct SearchState<'a, M: Model> {
     explorer: &'a mut Explorer<M>,
     limits: Limits,
     seen: Seen,
@@ -240,19 +249,19 @@ struct Searching<'a, M: Model> {
     levels: Vec<FaultLevel>,
     /// The first counterexample that needs one more fault. It is reported only if the current level has none.
     costlier_breach: Option<Counterexample>,
-    goes_on: &'a mut dyn FnMut(Progress) -> bool,
-    /// The number of calls into the model since `goes_on` was last polled.
+    should_continue: &'a mut dyn FnMut(Progress) -> bool,
+    /// The number of calls into the model since `should_continue` was last polled.
     calls: usize,
 }
 
 impl<M: Model> Explorer<M> {
-    /// Visits every reachable state in order of increasing fault count. `goes_on` is polled periodically, and can stop
+    /// Visits every reachable state in order of increasing fault count. `should_continue` is polled periodically, and can stop
     /// the search by returning false.
-    pub fn search(&mut self, limits: Limits, goes_on: &mut dyn FnMut(Progress) -> bool) -> Search {
+    pub fn search(&mut self, limits: Limits, should_continue: &mut dyn FnMut(Progress) -> bool) -> Search {
         loop {
             let mut later: Vec<(Frontier, Seen)> = (0..=limits.faults).map(|_| Default::default()).collect();
             later[0].0.push(NO_PARENT, 0, &self.start);
-            let mut searching = Searching {
+            let mut searching = SearchState {
                 explorer: self,
                 limits,
                 seen: Seen::default(),
@@ -261,7 +270,7 @@ impl<M: Model> Explorer<M> {
                 inspected: FxHashSet::default(),
                 levels: Vec::new(),
                 costlier_breach: None,
-                goes_on,
+                should_continue,
                 calls: 0,
             };
             let end = match searching.run() {
@@ -276,7 +285,7 @@ impl<M: Model> Explorer<M> {
     }
 }
 
-impl<M: Model> Searching<'_, M> {
+impl<M: Model> SearchState<'_, M> {
     /// Visits all reachable states. Returns false if a message was wrongly dropped as dead, so the search must restart.
     fn run(&mut self) -> Result<bool, End> {
         let mut checked_steps = 0;
@@ -317,7 +326,7 @@ impl<M: Model> Searching<'_, M> {
     fn check_bounds(&mut self) -> Result<(), End> {
         self.calls = 0;
         let progress = Progress { faults: self.level().faults, worlds: self.parents.len() };
-        if progress.worlds < self.limits.worlds && (self.goes_on)(progress) {
+        if progress.worlds < self.limits.worlds && (self.should_continue)(progress) {
             Ok(())
         } else {
             Err(End::Bound)
@@ -348,8 +357,8 @@ impl<M: Model> Searching<'_, M> {
         while block.worlds.len() < BLOCK
             && let Some((parent, action)) = frontier.next(position, &mut world)
         {
-            let print = self.explorer.table.fingerprint(&world);
-            if is_first && !self.seen.insert(print) {
+            let fingerprint = self.explorer.table.fingerprint(&world);
+            if is_first && !self.seen.insert(fingerprint) {
                 continue;
             }
             let number = u32::try_from(self.parents.len()).expect("the number of states is bounded");
@@ -359,7 +368,7 @@ impl<M: Model> Searching<'_, M> {
             }
             self.parents.push((parent, Action(action)));
             block.numbers.extend_from_slice(&world);
-            block.worlds.push((block.numbers.len(), print, number));
+            block.worlds.push((block.numbers.len(), fingerprint, number));
         }
         self.level().worlds += block.worlds.len();
         *self.level().widths.last_mut().expect("a visit has begun") += block.worlds.len();
@@ -373,7 +382,7 @@ impl<M: Model> Searching<'_, M> {
         }
         for (index, (_, _, number)) in block.worlds.iter().enumerate() {
             let world = block.world(index);
-            if !self.inspected.insert(self.explorer.table.locals_print(world)) {
+            if !self.inspected.insert(self.explorer.table.locals_fingerprint(world)) {
                 continue;
             }
             self.count_call()?;
@@ -396,7 +405,7 @@ impl<M: Model> Searching<'_, M> {
             Vec::new()
         };
         let mut own = Children::default();
-        for (index, (_, print, number)) in block.worlds.iter().enumerate() {
+        for (index, (_, fingerprint, number)) in block.worlds.iter().enumerate() {
             let share = shares.get(index / worlds_per_share);
             let done = share.and_then(|share| Some((share, share.worlds[index % worlds_per_share].clone()?)));
             let breach = if let Some((share, (range, transitions))) = done {
@@ -404,7 +413,7 @@ impl<M: Model> Searching<'_, M> {
                 let children = &share.children;
                 self.add(*number, &children.children[range], &children.numbers, next)
             } else {
-                self.expand_learning(block.world(index), *print, &mut own)?;
+                self.expand_learning(block.world(index), *fingerprint, &mut own)?;
                 self.level().transitions += own.transitions;
                 self.add(*number, &own.children, &own.numbers, next)
             };
@@ -423,9 +432,9 @@ impl<M: Model> Searching<'_, M> {
         Ok(())
     }
 
-    fn knowledge(&self) -> Knowledge<'_> {
+    fn expansion_context(&self) -> ExpansionContext<'_> {
         let faults = self.levels.last().map_or(0, |level| level.faults);
-        Knowledge {
+        ExpansionContext {
             table: &self.explorer.table,
             seen: &self.seen,
             faults_left: self.limits.faults - faults,
@@ -435,12 +444,12 @@ impl<M: Model> Searching<'_, M> {
 
     /// Expands a block in parallel. Worker threads only read interned ids; node code always runs on the calling thread.
     fn expand_shares(&self, block: &Block, worlds_per_share: usize) -> Vec<Share> {
-        let (knowledge, count) = (self.knowledge(), block.worlds.len());
+        let (expansion_context, count) = (self.expansion_context(), block.worlds.len());
         std::thread::scope(|scope| {
             let begins = (0..count).step_by(worlds_per_share);
             let workers = begins.map(|begin| {
                 let indices = begin..count.min(begin + worlds_per_share);
-                scope.spawn(move || knowledge.expand_share(block, indices))
+                scope.spawn(move || expansion_context.expand_share(block, indices))
             });
             let workers: Vec<_> = workers.collect();
             workers.into_iter().map(|worker| worker.join().expect("reading a table does not fail")).collect()
@@ -448,12 +457,12 @@ impl<M: Model> Searching<'_, M> {
     }
 
     /// Expands one global state, running node code to fill in missing step table entries.
-    fn expand_learning(&mut self, world: &[u32], print: u64, out: &mut Children) -> Result<(), End> {
+    fn expand_learning(&mut self, world: &[u32], fingerprint: u64, out: &mut Children) -> Result<(), End> {
         out.children.clear();
         out.numbers.clear();
         out.transitions = 0;
         let mut from = 0;
-        while let Err(missing) = self.knowledge().expand(world, print, &mut from, out) {
+        while let Err(missing) = self.expansion_context().expand(world, fingerprint, &mut from, out) {
             self.explorer.learn(world, missing);
             self.count_call()?;
         }
@@ -471,15 +480,15 @@ impl<M: Model> Searching<'_, M> {
     ) -> Option<(u8, Action)> {
         let faults = usize::from(self.level().faults);
         for child in children {
-            let Outcome::World(print) = child.outcome else { continue };
+            let Outcome::World(fingerprint) = child.outcome else { continue };
             let world = &numbers[child.place.clone()];
             if child.faults == 0 {
-                if self.seen.insert(print) {
+                if self.seen.insert(fingerprint) {
                     next.push(parent, child.action.0, world);
                 }
             } else {
                 let (later, known) = &mut self.later[faults + usize::from(child.faults)];
-                if !self.seen.contains(print) && known.insert(print) {
+                if !self.seen.contains(fingerprint) && known.insert(fingerprint) {
                     later.push(parent, child.action.0, world);
                 }
             }

@@ -23,37 +23,39 @@ impl Seen {
     }
 
     /// Returns the slot at which probing for a fingerprint starts.
-    fn home(&self, print: u64) -> usize {
-        let scaled = u128::from(print) * self.places.len() as u128;
+    fn home(&self, fingerprint: u64) -> usize {
+        let scaled = u128::from(fingerprint) * self.places.len() as u128;
         usize::try_from(scaled >> 64).expect("below the length of the table")
     }
 
     /// Prefetches the slots for several fingerprints, so that their cache misses overlap.
-    pub(crate) fn prefetch(&self, prints: impl Iterator<Item = u64>) {
-        std::hint::black_box(prints.fold(0, |all, print| all ^ self.places[self.home(print)]));
+    pub(crate) fn prefetch(&self, fingerprints: impl Iterator<Item = u64>) {
+        std::hint::black_box(
+            fingerprints.fold(0, |all, fingerprint| all ^ self.places[self.home(fingerprint)]),
+        );
     }
 
     /// Returns the slot that contains a fingerprint, or the empty slot where it belongs.
-    fn find(&self, print: u64) -> usize {
-        let mut index = self.home(print);
-        while self.places[index] != 0 && self.places[index] != print {
+    fn find(&self, fingerprint: u64) -> usize {
+        let mut index = self.home(fingerprint);
+        while self.places[index] != 0 && self.places[index] != fingerprint {
             index = if index + 1 == self.places.len() { 0 } else { index + 1 };
         }
         index
     }
 
-    pub(crate) fn contains(&self, print: u64) -> bool {
-        self.places[self.find(print.max(1))] != 0
+    pub(crate) fn contains(&self, fingerprint: u64) -> bool {
+        self.places[self.find(fingerprint.max(1))] != 0
     }
 
     /// Adds a fingerprint. Returns false if it was already present.
-    pub(crate) fn insert(&mut self, print: u64) -> bool {
-        let print = print.max(1);
-        let index = self.find(print);
+    pub(crate) fn insert(&mut self, fingerprint: u64) -> bool {
+        let fingerprint = fingerprint.max(1);
+        let index = self.find(fingerprint);
         if self.places[index] != 0 {
             return false;
         }
-        self.places[index] = print;
+        self.places[index] = fingerprint;
         self.len += 1;
         if self.len * 4 > self.places.len() * 3 {
             self.grow();
@@ -64,9 +66,9 @@ impl Seen {
     fn grow(&mut self) {
         let larger = vec![0; self.places.len() / 3 * 4];
         let old = std::mem::replace(&mut self.places, larger);
-        for print in old.into_iter().filter(|print| *print != 0) {
-            let index = self.find(print);
-            self.places[index] = print;
+        for fingerprint in old.into_iter().filter(|fingerprint| *fingerprint != 0) {
+            let index = self.find(fingerprint);
+            self.places[index] = fingerprint;
         }
     }
 }
@@ -82,8 +84,8 @@ mod tests {
     fn a_table_holds_what_was_inserted_and_nothing_else() {
         let (mut seen, mut model) = (Seen::default(), BTreeSet::new());
         for step in 0..50_000_u64 {
-            let print = mix(step % 30_000);
-            assert_eq!(seen.insert(print), model.insert(print));
+            let fingerprint = mix(step % 30_000);
+            assert_eq!(seen.insert(fingerprint), model.insert(fingerprint));
             assert_eq!(seen.contains(mix(step + 7)), model.contains(&mix(step + 7)));
         }
         assert!(seen.insert(0) && seen.contains(0) && !seen.insert(0));

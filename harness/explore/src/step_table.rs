@@ -19,9 +19,9 @@ const KEEPS_COPY: u32 = 1 << 30;
 pub(crate) const MESSAGES_MAX: u32 = KEEPS_COPY;
 
 impl Action {
-    pub(crate) fn choice(party: usize, number: u16) -> Self {
-        let party = u8::try_from(party).expect("a small system has few nodes");
-        Self(IS_CHOICE | u32::from(party) << 16 | u32::from(number))
+    pub(crate) fn choice(participant: usize, number: u16) -> Self {
+        let participant = u8::try_from(participant).expect("a small system has few nodes");
+        Self(IS_CHOICE | u32::from(participant) << 16 | u32::from(number))
     }
 
     pub(crate) fn arrival(message: u32) -> Self {
@@ -87,13 +87,13 @@ pub(crate) struct Report {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Missing {
     /// The result of applying `action` to a node in state `local`.
-    Step { party: usize, local: u32, action: Action },
+    Step { participant: usize, local: u32, action: Action },
     /// An observer's next state after it sees `facts` in `state`.
     Observation { observer: u8, state: u32, facts: u32 },
     /// Whether a receiver in state `local` will ignore `message` forever.
     Deadness { local: u32, message: u32 },
     /// Whether the fault model permits `choice`, given the current node states.
-    Permission { key: u64, party: usize, choice: u16 },
+    Permission { key: u64, participant: usize, choice: u16 },
 }
 
 /// The sentinel state id of an observer that has detected a violation.
@@ -113,11 +113,11 @@ pub(crate) enum Outcome {
 /// The memoized transitions of a model, expressed in interned ids.
 #[derive(Debug, Default)]
 pub(crate) struct StepTable {
-    pub(crate) parties: usize,
+    pub(crate) participants: usize,
     pub(crate) observers: usize,
-    pub(crate) local_prints: Vec<u64>,
-    pub(crate) observer_prints: Vec<u64>,
-    pub(crate) message_prints: Vec<u64>,
+    pub(crate) local_fingerprints: Vec<u64>,
+    pub(crate) observer_fingerprints: Vec<u64>,
+    pub(crate) message_fingerprints: Vec<u64>,
     /// The receiver of each message.
     pub(crate) receivers: Vec<u8>,
     /// The offset and count of each local state's choices in `choices`.
@@ -151,11 +151,11 @@ pub(crate) fn remove_message(world: &mut Vec<u32>, message: u32) {
 impl StepTable {
     /// Returns the number of nodes and observers, which is the index of the first message in a global state.
     pub(crate) fn head(&self) -> usize {
-        self.parties + self.observers
+        self.participants + self.observers
     }
 
     /// Returns the index of the node that handles `action`.
-    pub(crate) fn party(&self, action: Action) -> usize {
+    pub(crate) fn participant(&self, action: Action) -> usize {
         match action.message() {
             Some(message) => self.receivers[message as usize].into(),
             None => (action.0 >> 16 & 0xff) as usize,
@@ -164,16 +164,19 @@ impl StepTable {
 
     /// Returns the fingerprint of a global state, which is the sum of its components' fingerprints.
     pub(crate) fn fingerprint(&self, world: &[u32]) -> u64 {
-        let locals = self.locals_print(world);
-        let observers =
-            world[self.parties..self.head()].iter().map(|state| self.observer_prints[*state as usize]);
-        let messages = world[self.head()..].iter().map(|message| self.message_prints[*message as usize]);
+        let locals = self.locals_fingerprint(world);
+        let observers = world[self.participants..self.head()]
+            .iter()
+            .map(|state| self.observer_fingerprints[*state as usize]);
+        let messages =
+            world[self.head()..].iter().map(|message| self.message_fingerprints[*message as usize]);
         observers.chain(messages).fold(locals, u64::wrapping_add)
     }
 
-    pub(crate) fn locals_print(&self, world: &[u32]) -> u64 {
-        let prints = world[..self.parties].iter().map(|local| self.local_prints[*local as usize]);
-        prints.fold(0, u64::wrapping_add)
+    pub(crate) fn locals_fingerprint(&self, world: &[u32]) -> u64 {
+        let fingerprints =
+            world[..self.participants].iter().map(|local| self.local_fingerprints[*local as usize]);
+        fingerprints.fold(0, u64::wrapping_add)
     }
 
     /// Lists the enabled actions that cost at most `faults_max` faults, each with its fault cost.
@@ -197,21 +200,21 @@ impl StepTable {
                 actions.push((arrival.keeping_copy(), 1));
             }
         }
-        for party in 0..self.parties {
-            for choice in self.choices_of(world[party]) {
+        for participant in 0..self.participants {
+            for choice in self.choices_of(world[participant]) {
                 let is_possible = choice.faults <= faults_max
-                    && (!choice.is_guarded || self.is_permitted(world, party, choice.number)?);
+                    && (!choice.is_guarded || self.is_permitted(world, participant, choice.number)?);
                 if is_possible {
-                    actions.push((Action::choice(party, choice.number), choice.faults));
+                    actions.push((Action::choice(participant, choice.number), choice.faults));
                 }
             }
         }
         Ok(())
     }
 
-    fn is_permitted(&self, world: &[u32], party: usize, choice: u16) -> Result<bool, Missing> {
-        let key = mix(self.locals_print(world) ^ u64::from(Action::choice(party, choice).0));
-        self.permissions.get(&key).copied().ok_or(Missing::Permission { key, party, choice })
+    fn is_permitted(&self, world: &[u32], participant: usize, choice: u16) -> Result<bool, Missing> {
+        let key = mix(self.locals_fingerprint(world) ^ u64::from(Action::choice(participant, choice).0));
+        self.permissions.get(&key).copied().ok_or(Missing::Permission { key, participant, choice })
     }
 
     fn choices_of(&self, local: u32) -> &[Choice] {
@@ -235,9 +238,9 @@ impl StepTable {
     }
 
     pub(crate) fn step(&self, world: &[u32], action: Action) -> Result<&KnownStep, Missing> {
-        let party = self.party(action);
-        let local = world[party];
-        self.steps.get(&pair(local, action.input())).ok_or(Missing::Step { party, local, action })
+        let participant = self.participant(action);
+        let local = world[participant];
+        self.steps.get(&pair(local, action.input())).ok_or(Missing::Step { participant, local, action })
     }
 
     fn observation(&self, observer: u8, state: u32, facts: u32) -> Result<u32, Missing> {
@@ -248,24 +251,30 @@ impl StepTable {
         })
     }
 
-    /// Returns the outcome of `action` in `world`, whose fingerprint is `print`, without building the successor state.
-    pub(crate) fn outcome(&self, world: &[u32], print: u64, action: Action) -> Result<Outcome, Missing> {
+    /// Returns the outcome of `action` in `world`, whose fingerprint is `fingerprint`, without building the successor state.
+    pub(crate) fn outcome(
+        &self,
+        world: &[u32],
+        fingerprint: u64,
+        action: Action,
+    ) -> Result<Outcome, Missing> {
         let step = self.step(world, action)?;
         if step.is_idle {
             return Ok(Outcome::Idle);
         }
-        let mut next = print.wrapping_add(step.difference);
+        let mut next = fingerprint.wrapping_add(step.difference);
         if let Some(message) = action.message().filter(|_| !action.keeps_copy()) {
-            next = next.wrapping_sub(self.message_prints[message as usize]);
+            next = next.wrapping_sub(self.message_fingerprints[message as usize]);
         }
         for report in self.reports(step) {
-            let before = world[self.parties + usize::from(report.observer)];
+            let before = world[self.participants + usize::from(report.observer)];
             let after = self.observation(report.observer, before, report.facts)?;
             if after == BROKEN {
                 return Ok(Outcome::Breach);
             }
-            let prints = (self.observer_prints[before as usize], self.observer_prints[after as usize]);
-            next = next.wrapping_sub(prints.0).wrapping_add(prints.1);
+            let fingerprints =
+                (self.observer_fingerprints[before as usize], self.observer_fingerprints[after as usize]);
+            next = next.wrapping_sub(fingerprints.0).wrapping_add(fingerprints.1);
         }
         Ok(Outcome::World(next))
     }
@@ -276,7 +285,7 @@ impl StepTable {
         let step = self.step(world, action).expect("the outcome is known");
         self.apply(world, action, step, next);
         for report in self.reports(step) {
-            let state = &mut next[self.parties + usize::from(report.observer)];
+            let state = &mut next[self.participants + usize::from(report.observer)];
             *state = self.observation(report.observer, *state, report.facts).expect("the outcome is known");
         }
     }
@@ -285,7 +294,7 @@ impl StepTable {
     pub(crate) fn apply(&self, world: &[u32], action: Action, step: &KnownStep, next: &mut Vec<u32>) {
         next.clear();
         next.extend_from_slice(&world[..self.head()]);
-        next[self.party(action)] = step.local;
+        next[self.participant(action)] = step.local;
         let mut consumed = action.message().filter(|_| !action.keeps_copy());
         let mut sent = self.sent_by(step).iter().copied().peekable();
         for message in &world[self.head()..] {

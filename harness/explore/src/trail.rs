@@ -23,7 +23,7 @@ impl<'a, M: Model> Trail<'a, M> {
     /// Starts an empty schedule in the initial state.
     pub(crate) fn new(explorer: &'a mut Explorer<M>) -> Self {
         let world = explorer.start.clone();
-        let observers = &world[explorer.table.parties..explorer.table.head()];
+        let observers = &world[explorer.table.participants..explorer.table.head()];
         let observers = observers.iter().map(|state| explorer.observers[*state].clone()).collect();
         Self { explorer, world, spare: Vec::new(), observers, actions: Vec::new() }
     }

@@ -35,9 +35,9 @@ pub struct Walk {
 }
 
 /// A seeded pseudorandom number generator.
-struct Draw(u64);
+struct Rng(u64);
 
-impl Draw {
+impl Rng {
     fn below(&mut self, bound: usize) -> usize {
         assert!(bound > 0, "there is something to choose from");
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -56,7 +56,7 @@ impl Draw {
 }
 
 /// The event frequencies for one walk, each given as the mean number of steps between events. Zero means never.
-struct Style {
+struct WalkProfile {
     fault: usize,
     loss: usize,
     duplicate: usize,
@@ -70,8 +70,8 @@ struct Style {
 /// The sampling weight of an ordinary action.
 const WEIGHT: usize = 8;
 
-impl Style {
-    fn new(draw: &mut Draw) -> Self {
+impl WalkProfile {
+    fn new(draw: &mut Rng) -> Self {
         Self {
             fault: draw.pick(&[6, 12, 50]),
             loss: draw.pick(&[0, 24, 8]),
@@ -84,10 +84,10 @@ impl Style {
 }
 
 /// The state of a random walk in progress.
-struct Walking<'a, M: Model> {
+struct WalkState<'a, M: Model> {
     trail: Trail<'a, M>,
-    draw: Draw,
-    style: Style,
+    draw: Rng,
+    style: WalkProfile,
     /// The lowest-priority and highest-priority servers, or `None` before the first priority change.
     priorities: Option<(usize, usize)>,
     steps: usize,
@@ -96,15 +96,15 @@ struct Walking<'a, M: Model> {
 impl<M: Model> Explorer<M> {
     /// Runs the random walk for `seed`, then checks that every client gets a reply if no more faults occur.
     pub fn walk(&mut self, seed: u64, limits: WalkLimits) -> Walk {
-        let mut draw = Draw(mix(seed));
-        let style = Style::new(&mut draw);
-        let mut walking = Walking { trail: Trail::new(self), draw, style, priorities: None, steps: 0 };
+        let mut draw = Rng(mix(seed));
+        let style = WalkProfile::new(&mut draw);
+        let mut walking = WalkState { trail: Trail::new(self), draw, style, priorities: None, steps: 0 };
         let breach = walking.run(limits).err();
         Walk { steps: walking.steps, breach }
     }
 }
 
-impl<M: Model> Walking<'_, M> {
+impl<M: Model> WalkState<'_, M> {
     fn run(&mut self, limits: WalkLimits) -> Result<(), Counterexample> {
         let (mut faults_left, mut actions) = (limits.faults, Vec::new());
         let length = limits.length / self.draw.pick(&[1, 2, 4]);
@@ -120,11 +120,12 @@ impl<M: Model> Walking<'_, M> {
                 }
                 _ => self.trail.take(action)?,
             }
-            let (party, servers) =
-                (self.trail.explorer.table.party(action), self.trail.explorer.model.servers());
-            if party < servers && servers > 1 && self.draw.one_in(self.style.change_of_priority) {
+            let (participant, servers) =
+                (self.trail.explorer.table.participant(action), self.trail.explorer.model.servers());
+            if participant < servers && servers > 1 && self.draw.one_in(self.style.change_of_priority) {
                 self.lose_waiting();
-                self.priorities = Some((party, (party + 1 + self.draw.below(servers - 1)) % servers));
+                self.priorities =
+                    Some((participant, (participant + 1 + self.draw.below(servers - 1)) % servers));
             }
         }
         self.trail.check_recovery()
@@ -156,13 +157,14 @@ impl<M: Model> Walking<'_, M> {
             return if among_rare || self.waits(message) { 0 } else { WEIGHT };
         }
         let table = &self.trail.explorer.table;
-        let party = table.party(action);
-        let is_crash = table.choice(self.trail.world[party], action).is_some_and(|choice| choice.is_guarded);
+        let participant = table.participant(action);
+        let is_crash =
+            table.choice(self.trail.world[participant], action).is_some_and(|choice| choice.is_guarded);
         match self.priorities {
             _ if among_rare != (faults > 0 || self.style.has_slow_clients) => 0,
             _ if is_crash => self.style.crash_weight,
-            Some((lowest, _)) if party == lowest => 1,
-            Some((_, highest)) if party == highest => 2 * WEIGHT,
+            Some((lowest, _)) if participant == lowest => 1,
+            Some((_, highest)) if participant == highest => 2 * WEIGHT,
             _ => WEIGHT,
         }
     }

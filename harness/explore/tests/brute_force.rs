@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, Hash};
 use foldhash::quality::FixedState;
 use squall_explore::{Choice, End, Explorer, Input, Limits, Model, Start, Step};
 
-const PARTIES: u64 = 3;
+const PARTICIPANTS: u64 = 3;
 /// The terminal state, in which a node ignores all input.
 const LAST_STATE: u64 = 3;
 
@@ -56,24 +56,24 @@ impl Model for RandomProtocol {
         format!("{message:?}")
     }
 
-    fn choices(&self, party: usize, local: &u64) -> Vec<Choice> {
-        let exists = |faults: &u8| *local < LAST_STATE && self.draw((party, local, faults), 3) == 0;
+    fn choices(&self, participant: usize, local: &u64) -> Vec<Choice> {
+        let exists = |faults: &u8| *local < LAST_STATE && self.draw((participant, local, faults), 3) == 0;
         (0..2)
             .filter(exists)
             .map(|faults| Choice { number: faults.into(), faults, is_guarded: false })
             .collect()
     }
 
-    fn step(&self, party: usize, local: &u64, input: Input<'_, Message>) -> Step<Self> {
+    fn step(&self, participant: usize, local: &u64, input: Input<'_, Message>) -> Step<Self> {
         let (kind, choice) = match input {
             Input::Message((_, kind)) => (*kind, None),
             Input::Choice(number) => (0, Some(number)),
         };
-        let draw = |what: u64, bound| self.draw((party, local, kind, choice, what), bound);
+        let draw = |what: u64, bound| self.draw((participant, local, kind, choice, what), bound);
         if *local >= LAST_STATE || (choice.is_none() && draw(0, 2) == 0) {
             return Step { local: *local, sent: Vec::new(), facts: Vec::new() };
         }
-        let sent = (0..draw(1, 3)).map(|nth| (draw(10 + nth, PARTIES), kind + 1 + draw(20 + nth, 2)));
+        let sent = (0..draw(1, 3)).map(|nth| (draw(10 + nth, PARTICIPANTS), kind + 1 + draw(20 + nth, 2)));
         Step {
             local: local + draw(2, 2) + u64::from(choice.is_some()),
             sent: sent.filter(|(_, kind)| *kind < 3).collect(),
@@ -81,7 +81,7 @@ impl Model for RandomProtocol {
         }
     }
 
-    fn observe(&self, reports: &mut u8, _party: usize, (): &()) -> Result<(), String> {
+    fn observe(&self, reports: &mut u8, _participant: usize, (): &()) -> Result<(), String> {
         *reports += 1;
         if *reports < self.reports_max { Ok(()) } else { Err("too many reports".into()) }
     }
@@ -105,21 +105,23 @@ fn brute_force(protocol: &RandomProtocol, faults_max: u8) -> (BTreeSet<Vec<u64>>
             continue;
         }
         let (faults, locals, messages, reports) = world;
-        let mut take = |party: usize, input: Input<'_, Message>, cost: u8, mut messages: Vec<Message>| {
-            let (step, mut locals) = (protocol.step(party, &locals[party], input), locals.clone());
-            locals[party] = step.local;
-            messages.extend(step.sent);
-            messages.sort_unstable();
-            waiting.push((faults + cost, locals, messages, reports + step.facts.len()));
-        };
+        let mut take =
+            |participant: usize, input: Input<'_, Message>, cost: u8, mut messages: Vec<Message>| {
+                let (step, mut locals) =
+                    (protocol.step(participant, &locals[participant], input), locals.clone());
+                locals[participant] = step.local;
+                messages.extend(step.sent);
+                messages.sort_unstable();
+                waiting.push((faults + cost, locals, messages, reports + step.facts.len()));
+            };
         for (index, message) in messages.iter().enumerate() {
             let others = [&messages[..index], &messages[index + 1..]].concat();
             take(protocol.receiver(message), Input::Message(message), 0, others);
             take(protocol.receiver(message), Input::Message(message), 1, messages.clone());
         }
-        for (party, local) in locals.iter().enumerate() {
-            for choice in protocol.choices(party, local) {
-                take(party, Input::Choice(choice.number), choice.faults, messages.clone());
+        for (participant, local) in locals.iter().enumerate() {
+            for choice in protocol.choices(participant, local) {
+                take(participant, Input::Choice(choice.number), choice.faults, messages.clone());
             }
         }
     }

@@ -28,7 +28,7 @@ enum Content {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Letter {
+struct Envelope {
     from: usize,
     to: usize,
     content: Content,
@@ -130,7 +130,7 @@ impl Server {
 
 impl Model for Paxos {
     type Local = Local;
-    type Message = Letter;
+    type Message = Envelope;
     type Observer = History;
     type Fact = Fact;
 
@@ -138,7 +138,7 @@ impl Model for Paxos {
         let servers = (0..SERVERS).map(|_| Local::Server(Server::default()));
         let clients = SERVERS..SERVERS + self.clients;
         let value = |client: usize| ('A'..).nth(client - SERVERS).expect("few clients");
-        let put = |client| Letter {
+        let put = |client| Envelope {
             from: client,
             to: client % SERVERS,
             content: Content::Put(client, value(client)),
@@ -153,11 +153,11 @@ impl Model for Paxos {
         }
     }
 
-    fn receiver(&self, message: &Letter) -> usize {
+    fn receiver(&self, message: &Envelope) -> usize {
         message.to
     }
 
-    fn sender(&self, message: &Letter) -> usize {
+    fn sender(&self, message: &Envelope) -> usize {
         message.from
     }
 
@@ -165,25 +165,25 @@ impl Model for Paxos {
         SERVERS
     }
 
-    fn kind(&self, message: &Letter) -> String {
+    fn kind(&self, message: &Envelope) -> String {
         format!("{:?}", std::mem::discriminant(&message.content))
     }
 
-    fn choices(&self, _party: usize, _local: &Local) -> Vec<Choice> {
+    fn choices(&self, _participant: usize, _local: &Local) -> Vec<Choice> {
         Vec::new()
     }
 
-    fn step(&self, party: usize, local: &Local, input: Input<'_, Letter>) -> Step<Self> {
-        let Input::Message(Letter { from, content, .. }) = input else {
+    fn step(&self, participant: usize, local: &Local, input: Input<'_, Envelope>) -> Step<Self> {
+        let Input::Message(Envelope { from, content, .. }) = input else {
             unreachable!("there are no choices")
         };
         let mut local = local.clone();
         let (mut sent, mut facts) = (Vec::new(), Vec::new());
         match (&mut local, content) {
-            (Local::Server(server), _) => sent = server.on(party, *from, content),
+            (Local::Server(server), _) => sent = server.on(participant, *from, content),
             (Local::Client { awaited, requests }, Content::PutOk(request)) if *awaited == Some(*request) => {
-                let next = (*requests + 1) * party;
-                sent.push(((party + *requests) % SERVERS, Content::Get(next)));
+                let next = (*requests + 1) * participant;
+                sent.push(((participant + *requests) % SERVERS, Content::Get(next)));
                 (*awaited, *requests) = (Some(next), *requests + 1);
                 facts.extend([Fact::Returned(None), Fact::Invoked]);
             }
@@ -195,21 +195,22 @@ impl Model for Paxos {
             }
             (Local::Client { .. }, _) => {}
         }
-        let sent = sent.into_iter().map(|(to, content)| Letter { from: party, to, content }).collect();
+        let sent =
+            sent.into_iter().map(|(to, content)| Envelope { from: participant, to, content }).collect();
         Step { local, sent, facts }
     }
 
-    fn observe(&self, history: &mut History, party: usize, fact: &Fact) -> Result<(), String> {
+    fn observe(&self, history: &mut History, participant: usize, fact: &Fact) -> Result<(), String> {
         match fact {
             Fact::Invoked => {
                 let is_done = |(_, result): &&(BTreeMap<usize, usize>, Option<_>)| result.is_some();
                 let done = |(client, own): (&usize, &Vec<_>)| (*client, own.iter().filter(is_done).count());
-                let others = history.iter().filter(|(client, _)| **client != party).map(done);
+                let others = history.iter().filter(|(client, _)| **client != participant).map(done);
                 let before = others.filter(|(_, count)| *count > 0).collect();
-                history.entry(party).or_default().push((before, None));
+                history.entry(participant).or_default().push((before, None));
             }
             Fact::Returned(result) => {
-                let own = history.get_mut(&party).and_then(|own| own.last_mut());
+                let own = history.get_mut(&participant).and_then(|own| own.last_mut());
                 own.expect("a result has an operation").1 = Some(*result);
             }
         }

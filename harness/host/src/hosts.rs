@@ -17,6 +17,10 @@ use crate::links::Links;
 use crate::process::launch_here;
 pub use crate::process::{Ending, Launch, Process, Software};
 
+// Former name, kept for compatibility.
+#[doc(hidden)]
+pub use DiskCorruption as DiskDamage;
+
 /// The kind of crash to inject into a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
@@ -28,7 +32,7 @@ pub enum Crash {
 
 /// Corruption applied to a disk while its host is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskDamage {
+pub enum DiskCorruption {
     /// One bit of a file flips.
     BitFlip,
     /// The entire disk is erased.
@@ -200,7 +204,7 @@ impl Hosts {
 
     /// Returns the number of operations on a host that disk faults have affected since the last call.
     pub fn take_disk_strikes(&mut self, host: usize) -> u64 {
-        in_kernel(|kernel| kernel.disk_of(host).take_strikes())
+        in_kernel(|kernel| kernel.disk_of(host).take_fault_hits())
     }
 
     /// Returns true if the host's software has received an injected disk error, after which it is allowed to exit.
@@ -209,18 +213,34 @@ impl Hosts {
     }
 
     /// Corrupts the disk of a host that is down. Returns false if there was nothing to corrupt.
-    pub fn damage_disk(&mut self, host: usize, damage: DiskDamage, pick: impl FnMut(u64) -> u64) -> bool {
-        in_kernel(|kernel| match damage {
-            DiskDamage::BitFlip => kernel.disk_of(host).flip_bit(pick),
-            DiskDamage::Wipe => kernel.disk_of(host).wipe(),
+    pub fn corrupt_disk(
+        &mut self,
+        host: usize,
+        corruption: DiskCorruption,
+        pick: impl FnMut(u64) -> u64,
+    ) -> bool {
+        in_kernel(|kernel| match corruption {
+            DiskCorruption::BitFlip => kernel.disk_of(host).flip_bit(pick),
+            DiskCorruption::Wipe => kernel.disk_of(host).wipe(),
         })
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `corrupt_disk`")]
+    pub fn damage_disk(
+        &mut self,
+        host: usize,
+        corruption: DiskCorruption,
+        pick: impl FnMut(u64) -> u64,
+    ) -> bool {
+        self.corrupt_disk(host, corruption, pick)
     }
 }
 
 impl Drop for Hosts {
     fn drop(&mut self) {
         for host in 0..self.hosts.len() {
-            in_kernel(|kernel| kernel.disk_of(host).forget_places());
+            in_kernel(|kernel| kernel.disk_of(host).stop_recording_locations());
             self.stop(host, None);
         }
         kernel::stop();

@@ -28,7 +28,7 @@ impl Image {
     /// # Errors
     ///
     /// If a user or group name is not defined in the image.
-    pub fn log_in(&self, who: &str, further_groups: &[String]) -> Result<Login, String> {
+    pub fn log_in(&self, who: &str, supplementary_groups: &[String]) -> Result<Login, String> {
         let (users, groups) = (self.rows("/etc/passwd", HOME), self.rows("/etc/group", MEMBERS));
         let (user, named_group) = who.split_once(':').unwrap_or((who, ""));
         let user = if user.is_empty() { "0" } else { user };
@@ -39,7 +39,7 @@ impl Image {
             named_group.is_empty()
                 && row.is_some_and(|row| group[MEMBERS].split(',').any(|name| name == row[NAME]))
         };
-        let others = groups.iter().filter(is_member).map(|group| &group[NUMBER]).chain(further_groups);
+        let others = groups.iter().filter(is_member).map(|group| &group[NUMBER]).chain(supplementary_groups);
         let all = [group].into_iter().chain(others.map(String::as_str));
         Ok(Login {
             user: number(user, &users, "user")?,

@@ -84,7 +84,11 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
 
 /// Opens a regular file. Rejects pipes and devices, which may never reach EOF.
 fn open_regular(path: &Path) -> io::Result<File> {
-    if path.metadata()?.is_file() { File::open(path) } else { Err(io::Error::other("it is not a regular file")) }
+    if path.metadata()?.is_file() {
+        File::open(path)
+    } else {
+        Err(io::Error::other("it is not a regular file"))
+    }
 }
 
 fn list(file: &File) -> io::Result<BTreeMap<PathBuf, Range<u64>>> {

@@ -25,8 +25,11 @@ pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBu
     let bundle = Bundle::open(&archive, cache)?;
     let all = manifests::list(&bundle)?;
     let listed = all.iter().find(|one| one.has_name(name)).or(all.first());
-    let directory =
-        cache::unpack(cache, &bundle, listed.ok_or_else(|| io::Error::other("the saved archive contains no image"))?)?;
+    let directory = cache::unpack(
+        cache,
+        &bundle,
+        listed.ok_or_else(|| io::Error::other("the saved archive contains no image"))?,
+    )?;
     fs::write(note, directory.file_name().unwrap_or_default().as_encoded_bytes())?;
     Ok(directory)
 }

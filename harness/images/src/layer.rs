@@ -84,7 +84,9 @@ impl<'a> Layers<'a> {
             EntryType::Link => {
                 let other =
                     self.tree.get(&self.place(&target)?).filter(|other| other.kind != Kind::Directory);
-                other.cloned().ok_or_else(|| io::Error::other("it is a hard link whose target is not in the image"))?
+                other
+                    .cloned()
+                    .ok_or_else(|| io::Error::other("it is a hard link whose target is not in the image"))?
             }
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
                 described(self.store(entry)?)

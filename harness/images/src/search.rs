@@ -18,7 +18,7 @@ const ARCHIVES: [&str; 4] = [".tar", ".tar.gz", ".tgz", ".tar.zst"];
 /// Finds and caches the container images that a project uses.
 #[derive(Debug)]
 pub struct Images {
-    folder: PathBuf,
+    directory: PathBuf,
     /// The open bundles, keyed by path.
     bundles: BTreeMap<PathBuf, (Bundle, Vec<Listed>)>,
     found: BTreeMap<String, Arc<Image>>,
@@ -26,8 +26,8 @@ pub struct Images {
 
 impl Images {
     /// Creates an image resolver for the project in the given directory. Performs no I/O.
-    pub fn of_project(folder: &Path) -> Self {
-        Self { folder: folder.to_owned(), bundles: BTreeMap::new(), found: BTreeMap::new() }
+    pub fn of_project(directory: &Path) -> Self {
+        Self { directory: directory.to_owned(), bundles: BTreeMap::new(), found: BTreeMap::new() }
     }
 
     /// Returns an image, unpacking it on first use. `how_to_get` is the build or pull command to suggest if it is
@@ -47,14 +47,17 @@ impl Images {
     }
 
     fn find(&mut self, name: &str, how_to_get: &str) -> Result<PathBuf, String> {
-        let (cache, own) = (cache::directory()?, self.folder.join(name));
+        let (cache, own) = (cache::directory()?, self.directory.join(name));
         let is_path = is_bundle(&own) || own.is_file() && name.starts_with(['.', '/']);
         let mut seen = String::new();
         for path in if is_path { vec![own] } else { self.places() } {
             let unusable = |error: io::Error| {
                 // The error may quote untrusted text from the archive.
                 let error = error.to_string().replace(char::is_control, " ");
-                format!("cannot use {}: {error}; save the image again, for example with `docker save`", path.display())
+                format!(
+                    "cannot use {}: {error}; save the image again, for example with `docker save`",
+                    path.display()
+                )
             };
             let (bundle, all) = self.open(&path, &cache).map_err(unusable)?;
             if let Some(listed) = all.iter().find(|one| one.has_name(name) || is_path && all.len() == 1) {
@@ -90,7 +93,7 @@ impl Images {
         let named = std::env::var_os("SQUALL_IMAGES").unwrap_or_default();
         let named = std::env::split_paths(&named).filter(|path| !path.as_os_str().is_empty());
         let beside =
-            ARCHIVES.into_iter().chain([""]).map(|ending| self.folder.join(format!("images{ending}")));
+            ARCHIVES.into_iter().chain([""]).map(|ending| self.directory.join(format!("images{ending}")));
         let bundles = |path: PathBuf| match fs::read_dir(&path) {
             Ok(entries) if !is_bundle(&path) => {
                 let mut inner: Vec<_> =

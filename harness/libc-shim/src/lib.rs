@@ -96,7 +96,7 @@ pub use not_simulated::NotSimulated;
 pub use platform::COVERAGE;
 #[doc(hidden)]
 pub use platform::confined::{
-    Process, StaticVariables, beat, confine, escape, has_met_static_thread, interrupt_allocations,
+    Process, StaticVariables, confine, escape, has_met_static_thread, heartbeat, interrupt_allocations,
     is_confined, lock_waits, notice_thread_locals, place, watch,
 };
 pub use simulated::EPOCH_S;

@@ -4,9 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotSimulated {
     /// The crate does nothing on this platform.
-    #[error(
-        "system clocks and random numbers are simulated on Linux only (x86-64, aarch64)"
-    )]
+    #[error("system clocks and random numbers are simulated on Linux only (x86-64, aarch64)")]
     Platform,
     /// The program calls the original libc function instead of its replacement.
     #[error(

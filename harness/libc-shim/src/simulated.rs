@@ -9,11 +9,11 @@ use std::cell::Cell;
 pub const EPOCH_S: u64 = 1_700_000_000;
 
 /// How far each clock read advances the clocks, so that busy-wait loops terminate.
-pub(crate) const READING_NS: u64 = 50;
+pub(crate) const CLOCK_READ_NS: u64 = 50;
 
 /// The number of reads per step that do not advance a node's monotonic clock. Tokio rounds deadlines up, so its timers
 /// are exact only while the clock is on a whole millisecond.
-const STILL_READINGS_MAX: u64 = 10_000;
+const FREE_CLOCK_READS_MAX: u64 = 10_000;
 
 /// The monotonic clock's value at the start of a run. It is below any real uptime, so the kernel treats deadlines that
 /// C code derives from it as expired instead of waiting for days.
@@ -45,7 +45,7 @@ struct State {
     /// The monotonic clock of the currently running node, if any.
     node_ns: Cell<Option<u64>>,
     /// The number of times that the running node has read its monotonic clock in this step.
-    node_readings: Cell<u64>,
+    node_clock_reads: Cell<u64>,
 }
 
 thread_local! {
@@ -59,7 +59,7 @@ thread_local! {
             now_ns: Cell::new(0),
             wall_offset_ns: Cell::new(0),
             node_ns: Cell::new(None),
-            node_readings: Cell::new(0),
+            node_clock_reads: Cell::new(0),
         }
     };
     /// The state of the thread that drives the run, if the current thread belongs to one of its nodes.
@@ -85,11 +85,11 @@ pub(crate) fn unshare() {
     SHARED.set(std::ptr::null());
 }
 
-/// Switches to a node's monotonic clock. `readings` is how often the node has read it in this step.
-pub(crate) fn enter_node(now_ns: u64, readings: u64) {
+/// Switches to a node's monotonic clock. `clock_reads` is how often the node has read it in this step.
+pub(crate) fn enter_node(now_ns: u64, clock_reads: u64) {
     with_state(|state| {
         state.node_ns.set(Some(now_ns));
-        state.node_readings.set(readings);
+        state.node_clock_reads.set(clock_reads);
     });
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn enter_node(now_ns: u64, readings: u64) {
 pub(crate) fn leave_node() -> u64 {
     with_state(|state| {
         state.node_ns.set(None);
-        state.node_readings.get()
+        state.node_clock_reads.get()
     })
 }
 
@@ -156,12 +156,12 @@ pub(crate) fn next_word() -> u64 {
 pub(crate) fn read(clock: Clock) -> i64 {
     with_state(|state| match state.node_ns.get().filter(|_| clock == Clock::Monotonic) {
         Some(now_ns) => {
-            state.node_readings.set(state.node_readings.get() + 1);
-            if state.node_readings.get() > STILL_READINGS_MAX {
-                state.node_ns.set(Some(now_ns + READING_NS));
+            state.node_clock_reads.set(state.node_clock_reads.get() + 1);
+            if state.node_clock_reads.get() > FREE_CLOCK_READS_MAX {
+                state.node_ns.set(Some(now_ns + CLOCK_READ_NS));
             }
         }
-        None => pass(READING_NS),
+        None => pass(CLOCK_READ_NS),
     });
     peek(clock)
 }

@@ -19,7 +19,10 @@ pub fn confine<T: Send>(
 ) -> Result<T, Stall> {
     thread::scope(|scope| {
         let thread = thread::Builder::new().stack_size(stack_bytes).spawn_scoped(scope, act);
-        Ok(thread.expect("failed to spawn the simulation thread").join().unwrap_or_else(|panic| resume_unwind(panic)))
+        Ok(thread
+            .expect("failed to spawn the simulation thread")
+            .join()
+            .unwrap_or_else(|panic| resume_unwind(panic)))
     })
 }
 
@@ -29,7 +32,7 @@ pub fn is_confined() -> bool {
 }
 
 /// Does nothing, because this platform has no watchdog.
-pub fn beat() {}
+pub fn heartbeat() {}
 
 /// Does nothing, because this platform does not detect escapes.
 pub fn watch(_: bool) {}

@@ -57,7 +57,7 @@ fn run_in_node(library: &Path, name: &str) {
         for now_ms in
             (0..CASE_MS_MAX).take_while(|_| !has_ended.get() && squall_libc_shim::escape().is_none())
         {
-            squall_libc_shim::beat();
+            squall_libc_shim::heartbeat();
             squall_libc_shim::set_time(Duration::from_millis(now_ms), 0);
             hosts.begin_step(now_ms);
             process.run(now_ms);

@@ -21,10 +21,10 @@ use squall_libc_shim::{Confinement, Process, Run, Stall, confine};
 use common::{STACK_BYTES, one_host};
 
 /// An allocator that hangs on demand and detects reentrant calls.
-struct Watchful;
+struct HangingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Watchful = Watchful;
+static ALLOCATOR: HangingAllocator = HangingAllocator;
 static WAS_ENTERED_TWICE: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
@@ -34,7 +34,7 @@ thread_local! {
 }
 
 // SAFETY: all memory comes from the system allocator.
-unsafe impl GlobalAlloc for Watchful {
+unsafe impl GlobalAlloc for HangingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         WAS_ENTERED_TWICE.fetch_or(IS_STUCK.get(), Relaxed);
@@ -61,7 +61,7 @@ fn in_node<T: Send + 'static>(software: fn() -> T) -> Result<Option<T>, Stall> {
         let reported = Rc::clone(&result);
         let mut process = Process::start(0, 0, Box::new(move || reported.set(Some(software()))));
         for now_ms in 0..100 {
-            squall_libc_shim::beat();
+            squall_libc_shim::heartbeat();
             hosts.begin_step(now_ms);
             process.run(now_ms);
         }

@@ -65,9 +65,9 @@ pub enum StallPlace {
 
 /// A crash point: a syscall that modifies the disk in a way that has so far been infrequent on this machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RareCall {
+pub struct CrashPoint {
     /// The file operation that the syscall performs.
-    pub act: DiskAct,
+    pub act: FileOperation,
     /// The affected path: relative to the data directory if inside it, otherwise absolute. Empty for the data directory
     /// itself.
     pub file: String,
@@ -77,7 +77,7 @@ pub struct RareCall {
     pub stack: Vec<String>,
 }
 
-impl RareCall {
+impl CrashPoint {
     /// How many occurrences of each kind of file operation count as crash points. Log fsyncs exceed this limit soon
     /// after the first boot, while recovery steps stay below it for several restarts.
     pub const REPEATS_MAX: u32 = 8;
@@ -106,7 +106,7 @@ impl RareCall {
 /// An operation that modifies a file or directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum DiskAct {
+pub enum FileOperation {
     /// Creates the file or directory.
     Create,
     /// Changes the file size.
@@ -122,7 +122,7 @@ pub enum DiskAct {
     Remove,
 }
 
-impl DiskAct {
+impl FileOperation {
     /// Returns the operation's name, such as `create`.
     pub fn verb(&self) -> &'static str {
         match self {
@@ -252,12 +252,12 @@ impl Loss {
     }
 }
 
-impl fmt::Display for RareCall {
+impl fmt::Display for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let moment = if self.has_returned { "ends" } else { "begins" };
         let file = if self.file.is_empty() { "its directory" } else { &self.file };
         write!(f, "{moment} a call to {} {file}", self.act.verb())?;
-        if let DiskAct::Rename { to } = &self.act {
+        if let FileOperation::Rename { to } = &self.act {
             write!(f, " to {to}")?;
         }
         if !self.stack.is_empty() {

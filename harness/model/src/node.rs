@@ -106,8 +106,14 @@ impl<R> Stored<R> {
     }
 
     /// Returns true if the record was corrupted on disk.
-    pub fn is_damaged(&self) -> bool {
+    pub fn is_corrupt(&self) -> bool {
         !self.intact || self.record.is_none()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `is_corrupt`")]
+    pub fn is_damaged(&self) -> bool {
+        self.is_corrupt()
     }
 }
 

@@ -40,7 +40,8 @@ pub struct NotDeterministic {
 fn usual_suspects(difference: &Difference) -> String {
     if matches!(difference, Difference::At(event) if event.is_call()) {
         return "a system call result that depends on the host, a host file that changes, the RDRAND \
-         instruction in JIT-compiled code".into();
+         instruction in JIT-compiled code"
+            .into();
     }
     let suspects = "an unbiased select! (deterministic with `squall test`), another thread, a static \
                     variable";

@@ -55,7 +55,7 @@ impl Figures {
     }
 
     /// Formats availability as a percentage, rounded down so that only full availability prints as 100 %.
-    pub fn availability_in_words(&self) -> String {
+    pub fn format_availability(&self) -> String {
         format!("{} %", (self.availability * 1_000.0).floor() / 10.0)
     }
 

@@ -38,8 +38,8 @@ impl Invocation {
     }
 
     /// Formats the footer of a message about a stored run: the report path and the replay command.
-    pub fn links(&self, folder: &str) -> String {
-        format!("\n  report:    {folder}/report.html\n  replay:    {}", self.replay(folder))
+    pub fn links(&self, directory: &str) -> String {
+        format!("\n  report:    {directory}/report.html\n  replay:    {}", self.replay(directory))
     }
 }
 

@@ -11,6 +11,8 @@ mod compat;
 pub mod determinism;
 #[doc(hidden)]
 pub mod experiment;
+#[doc(hidden)]
+pub mod explanation;
 pub mod explore;
 #[cfg(feature = "programs")]
 #[doc(hidden)]
@@ -43,9 +45,7 @@ pub mod soak;
 #[doc(hidden)]
 pub mod store;
 #[doc(hidden)]
-pub mod story;
-#[doc(hidden)]
-pub mod thin_seeds;
+pub mod vacuous_seeds;
 
 #[doc(hidden)]
 pub mod workers;

@@ -11,13 +11,13 @@ use squall_checker::Verdict;
 use crate::clocks::{Stopwatch, Timestamp};
 use crate::determinism::{ConfirmedRun, NotDeterministic};
 use crate::experiment::{Experiment, TestedSystem};
+use crate::explanation::{PROOF_FILE, counterfactual_plan, find_explanation};
 use crate::report::{Shrinking, link_to_shrunk_run, run_page};
 use crate::shrink::{
     Effort, PlanSize, RUNS_MAX, ShrinkLimit, ShrinkOptions, ShrunkPlan, regression, shrink_plan,
 };
 use crate::store::{RunFiles, RunPlace, Store, StoreError, spec_text};
-use crate::story::{PROOF_FILE, find_story, undone};
-use squall_engine::trial::Story;
+use squall_engine::trial::Explanation;
 use squall_engine::trial::record::{RunLine, RunRecord};
 use squall_engine::trial::run_summary::{ResultSummary, pluralize};
 use squall_engine::trial::{RunResult, RunSpec};
@@ -29,7 +29,7 @@ const EXPLAINING_RUNS_MIN: u64 = 4;
 /// the result.
 const PROGRAMS_SHRINKING_PERCENT: u64 = 60;
 /// The percentage of the budget after which no more alternative continuations of a failing run are tried.
-const FUTURES_PERCENT: u64 = 92;
+const CONTINUATIONS_PERCENT: u64 = 92;
 
 /// The directory and the record of a stored run, or the reason why it could not be stored.
 type Stored = Result<(PathBuf, RunRecord), StoreError>;
@@ -69,7 +69,7 @@ pub struct KeptRun {
 #[derive(Debug)]
 pub struct ShrunkRun {
     pub shrunk: ShrunkPlan,
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     pub record: RunRecord,
     /// True if the directory contains a regression test that replays the plan.
     pub has_test: bool,
@@ -77,8 +77,8 @@ pub struct ShrunkRun {
 
 /// The extra artifacts stored with a shrunk run.
 #[derive(Default)]
-struct Explanation {
-    story: Option<Story>,
+struct Diagnosis {
+    explanation: Option<Explanation>,
     shrunk_from: Option<PlanSize>,
     rust_test: Option<String>,
     changed_plans: Vec<(String, String)>,
@@ -101,32 +101,36 @@ impl FinishedRun {
     /// Stores the run in the results directory, and shrinks it if it fails reproducibly.
     pub fn keep(&self, store: &Store, budget: ShrinkBudget<'_>) -> Result<KeptRun, StoreError> {
         // The run is stored first, so that nothing is lost if shrinking is killed.
-        let (folder, record) = self.store(RunPlace::Results(store))?;
+        let (directory, record) = self.store(RunPlace::Results(store))?;
         let can_shrink = self.outcome.verdict() == Verdict::Invalid;
-        let shrink = || ShrunkRun::new(&self.system, &self.plan, &record.run, &folder, budget);
+        let shrink = || ShrunkRun::new(&self.system, &self.plan, &record.run, &directory, budget);
         let shrunk = if can_shrink { shrink() } else { Ok(None) };
         Ok(KeptRun { record, shrunk })
     }
 
     /// Stores the run with its explanation.
     pub fn store(&self, place: RunPlace<'_>) -> Stored {
-        let story = find_story(&self.plan.config, &self.outcome);
-        self.store_explained(place, Explanation { story, ..Explanation::default() })
+        let explanation = find_explanation(&self.plan.config, &self.outcome);
+        self.store_explained(place, Diagnosis { explanation, ..Diagnosis::default() })
     }
 
-    fn store_explained(&self, place: RunPlace<'_>, explanation: Explanation) -> Stored {
+    fn store_explained(&self, place: RunPlace<'_>, diagnosis: Diagnosis) -> Stored {
         let Self { system, plan, outcome, began, .. } = self;
-        let Explanation { story, shrunk_from, rust_test, mut changed_plans } = explanation;
-        changed_plans
-            .extend(outcome.proof.as_ref().map(|proof| (PROOF_FILE.into(), spec_text(&undone(plan, proof)))));
+        let Diagnosis { explanation, shrunk_from, rust_test, mut changed_plans } = diagnosis;
+        changed_plans.extend(
+            outcome
+                .proof
+                .as_ref()
+                .map(|proof| (PROOF_FILE.into(), spec_text(&counterfactual_plan(plan, proof)))),
+        );
         let line = self.line(String::new());
         let record = RunRecord::from_result(system.build(), began.text.clone(), line, &plan.config, outcome);
         let shrinking = shrunk_from.map_or(Shrinking::None, Shrinking::Result);
         let run = RunFiles {
-            record: &RunRecord { story: story.clone(), ..record },
+            record: &RunRecord { story: explanation.clone(), ..record },
             plan: &spec_text(plan),
             outcome,
-            report: &|replay| run_page(plan, outcome, story.clone(), shrinking, replay),
+            report: &|replay| run_page(plan, outcome, explanation.clone(), shrinking, replay),
             rust_test: rust_test.as_deref(),
             changed_plans: &changed_plans,
         };
@@ -142,9 +146,10 @@ impl FinishedRun {
     pub fn summary(&self, shrunk: Option<&ShrunkRun>) -> String {
         let (config, outcome) = (&self.plan.config, &self.outcome);
         let size = shrunk.map(ShrunkRun::size);
-        let story = shrunk.and_then(|run| run.record.story.clone()).or_else(|| find_story(config, outcome));
-        let (seed, shrunk, story) = (self.plan.seed, size.as_deref(), story.as_ref());
-        ResultSummary { config, seed, outcome, results: None, shrunk, story }.to_string()
+        let explanation =
+            shrunk.and_then(|run| run.record.story.clone()).or_else(|| find_explanation(config, outcome));
+        let (seed, shrunk, explanation) = (self.plan.seed, size.as_deref(), explanation.as_ref());
+        ResultSummary { config, seed, outcome, results: None, shrunk, explanation }.to_string()
     }
 }
 
@@ -155,7 +160,7 @@ impl KeptRun {
     }
 
     /// Returns the directory to show the user: the shrunk run's, if there is one. Its report links to the original.
-    pub fn shown_folder(&self) -> &str {
+    pub fn shown_directory(&self) -> &str {
         let record = self.shrunk().map_or(&self.record, |shrunk| &shrunk.record);
         record.run.results.as_deref().expect("a stored record names its directory")
     }
@@ -168,7 +173,7 @@ impl ShrunkRun {
         system: &TestedSystem,
         plan: &RunSpec,
         original: &RunLine,
-        folder: &Path,
+        directory: &Path,
         budget: ShrinkBudget<'_>,
     ) -> Result<Option<Self>, StoreError> {
         let ShrinkBudget { jobs, limit, is_interrupted, on_progress } = budget;
@@ -191,8 +196,9 @@ impl ShrunkRun {
         let options = ShrinkOptions { jobs, runs_max, should_stop: should_stop_shrinking, on_progress };
         let Some(mut shrunk) = shrink_plan(&experiment, plan, &options) else { return Ok(None) };
         let shrinking = effort();
-        shrunk.outcome.futures = shrunk
-            .try_futures(&experiment, &|| limit.percent(effort()) >= FUTURES_PERCENT || is_interrupted());
+        shrunk.outcome.futures = shrunk.try_continuations(&experiment, &|| {
+            limit.percent(effort()) >= CONTINUATIONS_PERCENT || is_interrupted()
+        });
         let should_stop = || {
             let Effort { wall, runs, .. } = effort();
             let has_had_enough =
@@ -201,10 +207,10 @@ impl ShrunkRun {
             let is_strict = system.has_programs() && !matches!(limit, ShrinkLimit::Runs(_));
             should_stop() && (has_had_enough || is_strict) || is_interrupted()
         };
-        let (story, changed) = shrunk.explain(&experiment, &should_stop).unzip();
+        let (explanation, changed) = shrunk.explain(&experiment, &should_stop).unzip();
         let has_test = system.traits().is_in_squall;
-        let explanation = Explanation {
-            story,
+        let diagnosis = Diagnosis {
+            explanation,
             shrunk_from: Some(PlanSize::from_run(&plan.config, original)),
             rust_test: has_test.then(|| regression::replay_test(&shrunk.plan, &shrunk.cause)),
             changed_plans: changed
@@ -219,9 +225,9 @@ impl ShrunkRun {
             (shrunk.outcome.clone(), None),
             stopwatch.wall_ms(),
         );
-        let (shrunk_folder, record) = run.store_explained(RunPlace::Shrunk(folder), explanation)?;
-        Store::change_report(folder, &link_to_shrunk_run)?;
-        Ok(Some(Self { shrunk, folder: shrunk_folder, record, has_test }).filter(|_| !is_interrupted()))
+        let (shrunk_directory, record) = run.store_explained(RunPlace::Shrunk(directory), diagnosis)?;
+        Store::change_report(directory, &link_to_shrunk_run)?;
+        Ok(Some(Self { shrunk, directory: shrunk_directory, record, has_test }).filter(|_| !is_interrupted()))
     }
 
     /// Describes the size of the shrunk run, counted as in the report, including how many operations come from the

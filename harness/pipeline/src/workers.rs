@@ -10,7 +10,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 /// How often a waiting thread checks for interruption.
-const PATIENCE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs `work` on every task from `next` using `threads` threads, and passes each task and its result to `take`. If
 /// `work` panics, the result is an `Err` with the panic message.
@@ -59,7 +59,7 @@ pub fn in_parallel_until<T: Send + 'static, R: Send + 'static, E>(
     // A send error means that the caller wants no more results, so the workers exit after their current tasks.
     std::thread::spawn(move || in_parallel(threads, &next, &work, &mut |task, done| send.send((task, done))));
     while !is_interrupted() {
-        match receive.recv_timeout(PATIENCE) {
+        match receive.recv_timeout(POLL_INTERVAL) {
             Ok((task, result)) => take(task, result)?,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => break,
@@ -93,7 +93,7 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
 pub const JOBS_MAX: usize = 256;
 
 /// Returns the number of threads that this machine can run at the same time.
-pub fn processors() -> usize {
+pub fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get).min(JOBS_MAX)
 }
 

@@ -19,12 +19,12 @@ use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use squall_engine::driven::{Boot, Driven, driven};
+use squall_engine::sans_io::{Boot, SansIo, sans_io};
 use squall_engine::trial::{
     RunContext, RunOptions, RunResult, RunSpec, Simulator, SystemMode, SystemUnderTest,
 };
 use squall_tracer::{Command, check_own_addresses, self_check};
-use squall_workloads::promises::Promise;
+use squall_workloads::guarantees::Guarantee;
 use squall_workloads::test_commands::TestCommands;
 use squall_workloads::{
     BankWorkload, CounterWorkload, KeyValue, LogWorkload, MaelstromTest, MaelstromWorkload, SetWorkload,
@@ -42,13 +42,13 @@ pub use maelstrom::maelstrom_tests::MaelstromTestSystem;
 use running::activity::Activity;
 use running::hardware::Hardware;
 use running::program_run::ProgramRun;
+use running::progress::Stage;
+use running::progress::lock;
+#[doc(hidden)]
+pub use running::progress::{RunProgress, progress_of_runs};
 #[doc(hidden)]
 pub use running::search_path::{find_program, search_path};
-use running::standing::Stage;
-use running::standing::lock;
-#[doc(hidden)]
-pub use running::standing::{Standing, standings};
-use servers::packed::{AnyClients, NewClients, Packed};
+use servers::erased::{AnyClients, Erased, NewClients};
 use servers::readiness::Readiness;
 #[doc(hidden)]
 pub use servers::rust_system::{ProcessSystem, WITHOUT_CHECKS};
@@ -66,8 +66,8 @@ use squall_engine::released_run_functions;
 pub use squall_images::cache_directory;
 
 use crate::servers::class_archive::ClassArchive;
+use crate::snapshots::cache::SnapshotCache;
 use crate::snapshots::session::Session;
-use crate::snapshots::shelf::Shelf;
 #[doc(hidden)]
 pub use squall_engine::trial::RecordedCall;
 
@@ -134,9 +134,7 @@ fn program_context(context: &RunContext, is_in_real_time: bool) -> RunContext {
     static IS_ABLE: OnceLock<Result<(), String>> = OnceLock::new();
     if !is_in_real_time {
         let is_able = IS_ABLE.get_or_init(|| self_check().map_err(|error| error.to_string()));
-        is_able
-            .as_ref()
-            .unwrap_or_else(|error| panic!("{error}; `in_real_time` has no such requirements"));
+        is_able.as_ref().unwrap_or_else(|error| panic!("{error}; `in_real_time` has no such requirements"));
     }
     // Stop when a program fails, since later client errors would only be consequences. Real-time runs cannot be
     // replayed, so trace them up front.
@@ -154,7 +152,7 @@ pub struct ServerSystem {
     cluster: Arc<ClusterFile>,
     setup: Arc<Setup>,
     classes: Arc<ClassArchive>,
-    shelf: Arc<Shelf>,
+    cache: Arc<SnapshotCache>,
     is_in_real_time: bool,
 }
 
@@ -162,7 +160,7 @@ impl ServerSystem {
     /// Creates the cluster that a file describes.
     pub fn new(cluster: ClusterFile) -> Self {
         Self {
-            shelf: Shelf::new(cluster.limits.snapshots_bytes()).into(),
+            cache: SnapshotCache::new(cluster.limits.snapshots_bytes()).into(),
             cluster: Arc::new(cluster),
             setup: Arc::default(),
             classes: Arc::default(),
@@ -177,7 +175,7 @@ impl ServerSystem {
     }
 
     /// Returns the kinds of disk corruption that the servers claim to survive.
-    pub fn survives(&self) -> squall_engine::nemesis::SurvivedDamage {
+    pub fn survives(&self) -> squall_engine::nemesis::ToleratedCorruption {
         self.cluster.survives
     }
 
@@ -214,7 +212,7 @@ impl ServerSystem {
     /// Returns the operator actions configured in the cluster file, and the number of nodes that serve clients.
     #[doc(hidden)]
     pub fn actions(&self) -> (Vec<squall_engine::nemesis::Action>, u32) {
-        let actions = self.cluster.life_cycle.operator.actions();
+        let actions = self.cluster.lifecycle.operator.actions();
         (actions.into_iter().filter(|_| !self.is_in_real_time).collect(), self.cluster.servers)
     }
 
@@ -222,14 +220,14 @@ impl ServerSystem {
     /// `after_start`.
     #[doc(hidden)]
     pub fn boot_targets(&self) -> std::ops::Range<u32> {
-        let first = u32::from(self.cluster.life_cycle.after_start.is_some());
+        let first = u32::from(self.cluster.lifecycle.after_start.is_some());
         if self.cluster.has_boot_faults { first..self.cluster.servers } else { 0..0 }
     }
 
     /// Returns the maintenance tasks defined in the cluster file.
     #[doc(hidden)]
     pub fn maintenance(&self) -> Vec<String> {
-        if self.is_in_real_time { Vec::new() } else { self.cluster.life_cycle.maintenance.tasks() }
+        if self.is_in_real_time { Vec::new() } else { self.cluster.lifecycle.maintenance.tasks() }
     }
 
     /// Runs the cluster's setup now instead of during the first run.
@@ -273,7 +271,7 @@ impl ServerSystem {
     /// Disables snapshots and records `reason`. All later runs boot the servers from scratch.
     #[doc(hidden)]
     pub fn give_up_snapshots(&self, reason: &str) {
-        self.shelf.close(reason.into());
+        self.cache.close(reason.into());
     }
 
     /// Runs a plan, using snapshots if the context allows them. This may take more than one attempt.
@@ -283,7 +281,7 @@ impl ServerSystem {
         context: &RunContext,
         attempt: impl Fn(&Arc<ProgramRun>) -> RunResult,
     ) -> RunResult {
-        let new = || Session::new(&self.shelf, plan, context.snapshots, self.cluster.servers);
+        let new = || Session::new(&self.cache, plan, context.snapshots, self.cluster.servers);
         let session =
             self.can_have_snapshots().then(new).flatten().map(|session| Arc::new(Mutex::new(session)));
         let mut outcome = ProgramRun::make_with(session.as_ref(), self.is_in_real_time, context, attempt);
@@ -304,9 +302,10 @@ impl ServerSystem {
             move |programs: &Arc<ProgramRun>| -> Box<dyn AnyClients> { Box::new(clients(programs)) };
         // A plan's node count excludes machines that are exempt from faults.
         let mut plan = plan.clone();
-        (plan.config.nodes, plan.config.names) = (plan.config.nodes.max(self.cluster.seats()), self.names());
+        (plan.config.nodes, plan.config.names) =
+            (plan.config.nodes.max(self.cluster.placements()), self.names());
         self.run_servers(programs, &plan.without_script(), context, Box::new(clients), &|system, context| {
-            system.run_translated(workload, &plan, context, Packed::new, Packed::into_inner)
+            system.run_translated(workload, &plan, context, Erased::new, Erased::into_inner)
         })
     }
 
@@ -318,7 +317,7 @@ impl ServerSystem {
         plan: &RunSpec<()>,
         context: &RunContext,
         clients: NewClients,
-        simulate: &dyn Fn(&Driven<ServerNode>, &RunContext) -> RunResult,
+        simulate: &dyn Fn(&SansIo<ServerNode>, &RunContext) -> RunResult,
     ) -> RunResult {
         let data = self
             .is_in_real_time
@@ -334,12 +333,12 @@ impl ServerSystem {
             if self.is_in_real_time { Ports::free(nodes) } else { Ok(self.cluster.simulated_ports()) };
         let ports = ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}"));
         let readiness = Arc::new(Readiness::new(&self.cluster, &ports, &plan.config));
-        self.cluster.remarks.iter().cloned().for_each(|remark| programs.gaps.remark(remark));
-        programs.standing().names = self.names();
-        programs.standing().stage = Stage::Boot;
+        self.cluster.notes.iter().cloned().for_each(|note| programs.gaps.add_note(note));
+        programs.progress().names = self.names();
+        programs.progress().stage = Stage::Boot;
         let context = program_context(context, self.is_in_real_time);
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
-        let shows_leader = self.cluster.servers > 1 && self.cluster.life_cycle.leader.is_some();
+        let shows_leader = self.cluster.servers > 1 && self.cluster.lifecycle.leader.is_some();
         let activity = Arc::new(Mutex::new(Activity::new(shows_leader)));
         let run = Arc::new(ServerRun {
             activity: Arc::clone(&activity),
@@ -351,13 +350,13 @@ impl ServerSystem {
             ports,
             readiness: Arc::clone(&readiness),
             elections: 0.into(),
-            folder: data.as_ref().map(|data| data.path().to_owned()),
+            directory: data.as_ref().map(|data| data.path().to_owned()),
             hardware: Arc::clone(&hardware),
         });
         let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs));
         let system =
-            driven(nodes, start).ordered_links().with_machines(hardware).sparing(plan.config.nodes - nodes);
-        let system = system.serving(self.cluster.servers, self.cluster.life_cycle.ready_timeout);
+            sans_io(nodes, start).ordered_links().with_machines(hardware).sparing(plan.config.nodes - nodes);
+        let system = system.serving(self.cluster.servers, self.cluster.lifecycle.ready_timeout);
         let session = programs.session.clone();
         let system = system.guarded(move || Attempt::begin(session.clone()));
         let mut outcome = programs.complete(simulate(&system, &context));
@@ -443,6 +442,6 @@ test_servers!(
     SetWorkload: run_calls,
     CounterWorkload: run_calls,
     LogWorkload: run_calls,
-    Promise: run_calls,
+    Guarantee: run_calls,
     TestCommands: run_commands
 );

@@ -3,6 +3,8 @@
 
 #![expect(missing_docs, reason = "each item is documented under today's name")]
 
+pub use crate::{SansIoNode as DrivenNode, explanation as story, sans_io as driven};
+
 pub mod nemesis {
     pub use squall_engine::nemesis::*;
     #[deprecated(note = "renamed to `ParsedPlan`")]

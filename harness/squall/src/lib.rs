@@ -94,7 +94,7 @@
 //! # Sans-IO nodes
 //!
 //! Most consensus libraries are *sans-IO*: they have no tasks or sockets, and react to ticks, messages and requests.
-//! Such a node implements a single trait, [`DrivenNode`]. It then runs in the same simulator as the built-in cluster,
+//! Such a node implements a single trait, [`SansIoNode`]. It then runs in the same simulator as the built-in cluster,
 //! several times faster than a server with sockets, and supports every fault: dropped and duplicated messages, pauses,
 //! clock skew and loss of unsynced writes.
 //!
@@ -122,7 +122,7 @@
 //!     }
 //! }
 //!
-//! impl DrivenNode for Store {
+//! impl SansIoNode for Store {
 //!     type Spec = KvSpec;
 //!     type Message = (); // These nodes do not talk to each other.
 //!     type Record = KvOp;
@@ -146,7 +146,7 @@
 //!     }
 //! }
 //!
-//! squall::trial(squall::driven(3, Store::new), squall::workloads::append(3))
+//! squall::trial(squall::sans_io(3, Store::new), squall::workloads::append(3))
 //!     .seeds(0..4)
 //!     .duration_ms(4_000)
 //!     .assert_valid();
@@ -196,7 +196,7 @@ pub use squall_cli as cli;
 #[cfg(feature = "programs")]
 pub use squall_pipeline::programs;
 #[doc(hidden)]
-pub use squall_pipeline::{determinism, experiment, report, shrink, store, story};
+pub use squall_pipeline::{determinism, experiment, explanation, report, shrink, store};
 pub use squall_pipeline::{explore, replay};
 #[cfg(feature = "cli")]
 #[doc(hidden)]
@@ -208,8 +208,8 @@ pub use squall_workloads as workloads;
 
 #[cfg(feature = "built-in")]
 pub use squall_engine::built_in::{paxos, primary_backup, sharded, single};
-pub use squall_engine::driven;
-pub use squall_engine::driven::{DrivenNode, driven};
+pub use squall_engine::sans_io;
+pub use squall_engine::sans_io::{SansIoNode, sans_io};
 pub use squall_engine::system::{NodeContext, NodeName, System};
 pub use squall_engine::trial::{Outcome, Plan, Simulator, SystemUnderTest, has_bug};
 pub use squall_explore::explore;

@@ -5,7 +5,7 @@ pub use squall_checker::kv::{KvOp, KvRet, KvSpec};
 #[doc(no_inline)]
 pub use squall_checker::{ProcessId, Spec, Value, Violation};
 #[doc(no_inline)]
-pub use squall_engine::driven::{Boot, DrivenNode, Io, RequestId, driven};
+pub use squall_engine::sans_io::{Boot, Io, RequestId, SansIoNode, sans_io};
 #[doc(no_inline)]
 pub use squall_engine::system::{NodeContext, NodeName, System};
 #[doc(no_inline)]
@@ -15,3 +15,7 @@ pub use squall_workloads::{self as workloads, Client, OpError, decide::Draw};
 
 #[doc(no_inline)]
 pub use crate::testing::{Trial, trial};
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{SansIoNode as DrivenNode, sans_io as driven};

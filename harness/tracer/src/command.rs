@@ -20,7 +20,7 @@ pub struct Command {
     pub(crate) program: OsString,
     pub(crate) arguments: Vec<OsString>,
     pub(crate) environment: Vec<(OsString, OsString)>,
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
     pub(crate) memory_bytes_max: u64,
     pub(crate) account: Account,
     pub(crate) stalls_anywhere: bool,
@@ -33,13 +33,13 @@ impl Command {
     /// Creates a command for `program`, which is either a path or a name to look up in `PATH`.
     pub fn new(program: impl Into<OsString>) -> Self {
         let (arguments, environment) = (Vec::new(), Vec::new());
-        let folder = PathBuf::from(".");
+        let directory = PathBuf::from(".");
         let memory_bytes_max = MEMORY_BYTES_MAX;
         Self {
             program: program.into(),
             arguments,
             environment,
-            folder,
+            directory,
             memory_bytes_max,
             account: Account::default(),
             stalls_anywhere: false,
@@ -73,9 +73,15 @@ impl Command {
 
     /// Sets the working directory. Defaults to the current directory.
     #[must_use]
-    pub fn folder(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.folder = folder.into();
+    pub fn directory(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.directory = directory.into();
         self
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `directory`")]
+    pub fn folder(self, directory: impl Into<PathBuf>) -> Self {
+        self.directory(directory)
     }
 
     /// Sets the combined memory limit for the program and its children (4 GiB by default). A program that exceeds it is
@@ -103,7 +109,7 @@ impl Command {
     /// Converts this to a standard library command, which runs the program outside the simulation.
     pub fn to_process(&self) -> Process {
         let mut process = Process::new(&self.program);
-        process.args(&self.arguments).env_clear().current_dir(&self.folder);
+        process.args(&self.arguments).env_clear().current_dir(&self.directory);
         process.envs(self.environment.iter().map(|(name, value)| (name, value)));
         process
     }

@@ -58,23 +58,30 @@ pub use command::{Command, EPOCH_S, End, LaunchError};
 pub use container::{Account, ContainerFiles, Mount};
 #[doc(hidden)]
 pub use limits::{
-    Cutoff, DISK_BYTES, Preemption, THREADS_MAX, WaitingLoop, are_programs_interrupted, interrupt_programs,
+    Cutoff, DISK_BYTES, Preemption, SpinLoop, THREADS_MAX, are_programs_interrupted, interrupt_programs,
 };
 #[doc(hidden)]
 pub use machine_faults::{
-    DiskConditions, FailingSyncs, FileDamage, Fullness, MachineActivity, Span, SpanKind, StallChoice, Stalls,
+    DiskConditions, FailingSyncs, FileCorruption, Fullness, MachineActivity, Span, SpanKind, StallChoice,
+    Stalls,
 };
 #[doc(hidden)]
 pub use platform::{
-    DATA_DIRECTORY, Equipment, HostFiles, NetworkCard, Routes, SealedMachine, Snapshot, settle_network,
+    DATA_DIRECTORY, HostFiles, MachineConfig, NetworkInterface, Routes, Sandbox, Snapshot, settle_network,
 };
-pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
+pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_cpu_time, widen};
 #[doc(hidden)]
 pub use squall_durability::{Rules as DiskRules, Tearing};
 #[doc(hidden)]
-pub use squall_model::machine::{DiskAct, DiskError, Loss, RareCall, Spared, StallPlace, Wait, WaitReason};
+pub use squall_model::machine::{
+    CrashPoint, DiskError, FileOperation, Loss, Spared, StallPlace, Wait, WaitReason,
+};
 #[doc(hidden)]
 pub use writers::WriterFiles;
+
+// Former name, kept for compatibility.
+#[doc(hidden)]
+pub use take_cpu_time as take_processor_time;
 
 /// Checks that the host supports giving each node its own IP address.
 ///
@@ -83,7 +90,7 @@ pub use writers::WriterFiles;
 /// Returns the reason if the host does not support this.
 #[doc(hidden)]
 pub fn check_own_addresses() -> Result<(), LaunchError> {
-    let check = std::thread::spawn(|| NetworkCard::new([10, 0, 0, 1].into()).map(drop));
+    let check = std::thread::spawn(|| NetworkInterface::new([10, 0, 0, 1].into()).map(drop));
     check.join().expect("the check does not panic")
 }
 
@@ -96,16 +103,16 @@ pub fn check_own_addresses() -> Result<(), LaunchError> {
 pub fn check_snapshots() -> Result<(), LaunchError> {
     let check = std::thread::spawn(|| {
         let command =
-            Command::new("/bin/sh").arg("-c").arg("(read code; exit $code); exit").folder(DATA_DIRECTORY);
-        let (card, routes) = (NetworkCard::new([10, 0, 0, 1].into())?, Routes::default());
-        let machine = SealedMachine::in_current_network("check", &HostFiles::new(&[]), DISK_BYTES)?;
-        let mut program = card.enter(|| Program::launch_on(&machine, &command, 0, 0))?;
-        program.join_own_network(&routes, 1, &card);
+            Command::new("/bin/sh").arg("-c").arg("(read code; exit $code); exit").directory(DATA_DIRECTORY);
+        let (nic, routes) = (NetworkInterface::new([10, 0, 0, 1].into())?, Routes::default());
+        let machine = Sandbox::in_current_network("check", &HostFiles::new(&[]), DISK_BYTES)?;
+        let mut program = nic.enter(|| Program::launch_on(&machine, &command, 0, 0))?;
+        program.join_own_network(&routes, 1, &nic);
         program.run(0);
-        let equipment = Equipment { machines: vec![machine], cards: vec![card], routes: vec![routes] };
+        let machine_config = MachineConfig { machines: vec![machine], nics: vec![nic], routes: vec![routes] };
         let resumed =
-            Snapshot::take(&equipment, &[&program], 64 << 20).and_then(|snapshot| snapshot.resume());
-        let (_equipment, mut copies) =
+            Snapshot::take(&machine_config, &[&program], 64 << 20).and_then(|snapshot| snapshot.resume());
+        let (_machine_config, mut copies) =
             resumed.map_err(|error| LaunchError::Untraceable(error.to_string()))?;
         copies[0].write_input(b"7\n");
         copies[0].run(1_000_000_000);
@@ -123,11 +130,13 @@ pub fn check_snapshots() -> Result<(), LaunchError> {
 ///
 /// Returns the reason if the host does not support this.
 pub fn self_check() -> Result<(), LaunchError> {
-    let command =
-        Command::new("/bin/sh").arg("-c").arg("echo >/tmp/file && test -d /proc/$$").folder(DATA_DIRECTORY);
+    let command = Command::new("/bin/sh")
+        .arg("-c")
+        .arg("echo >/tmp/file && test -d /proc/$$")
+        .directory(DATA_DIRECTORY);
     // Use a separate thread, because a tracer thread is pinned to the same CPU as its programs.
     let check = std::thread::spawn(move || {
-        let machine = SealedMachine::new("check", &HostFiles::new(&[]))?;
+        let machine = Sandbox::new("check", &HostFiles::new(&[]))?;
         let mut program = Program::launch_on(&machine, &command, 0, 0)?;
         program.run(0);
         match program.end() {

@@ -21,12 +21,12 @@ pub enum Cutoff {
     Interrupt,
     /// A thread was found spinning in this loop. Restarting the run with the loop registered in advance makes it
     /// deterministic.
-    Loop(WaitingLoop),
+    Loop(SpinLoop),
 }
 
 /// A spin loop, in which a thread waits for another thread without making a system call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct WaitingLoop {
+pub struct SpinLoop {
     /// The executable of the process.
     pub executable: std::path::PathBuf,
     /// The address of an instruction inside the loop.

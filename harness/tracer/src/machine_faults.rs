@@ -33,7 +33,7 @@ pub enum Fullness {
 
 /// Corruption of data that was already fsynced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum FileDamage {
+pub enum FileCorruption {
     /// Flips one bit in a file.
     BitFlip,
     /// The most recently fsynced file loses this many of its latest writes, which are truncated or zeroed.
@@ -79,7 +79,7 @@ pub enum SpanKind {
     /// An injected fault stalled the thread.
     Stall,
     /// The thread hit one of the short stalls that occur in every run.
-    UsualStall,
+    BaselineStall,
     /// The thread is waiting for an fsync.
     Sync,
 }
@@ -88,7 +88,7 @@ pub enum SpanKind {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MachineActivity {
     /// True if a [disk fault](DiskConditions) affected a syscall.
-    pub is_disk_disturbed: bool,
+    pub is_disk_fault_hit: bool,
     /// A description of the first error that a disk fault caused.
     pub disk_error: Option<String>,
     /// The stalls caused by faults. With full wait reporting enabled, this also includes all other stalls and fsyncs.

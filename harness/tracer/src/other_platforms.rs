@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::{
-    Command, Cutoff, DiskConditions, DiskError, DiskRules, End, FileDamage, LaunchError, Loss,
-    MachineActivity, Preemption, RareCall, Spared, Stalls, Tearing, Traffic, Wait, WaitingLoop,
+    Command, CrashPoint, Cutoff, DiskConditions, DiskError, DiskRules, End, FileCorruption, LaunchError,
+    Loss, MachineActivity, Preemption, Spared, SpinLoop, Stalls, Tearing, Traffic, Wait,
 };
 
 /// Copies of a program's fsynced files. Cannot be constructed on this platform.
@@ -21,7 +21,7 @@ impl SyncedFiles {
     /// # Errors
     ///
     /// Always, because this platform is not supported.
-    pub fn new(_folder: &Path) -> io::Result<Self> {
+    pub fn new(_directory: &Path) -> io::Result<Self> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -85,9 +85,9 @@ impl Routes {
 
 /// A machine's network interface. Cannot be constructed on this platform.
 #[derive(Clone, Debug)]
-pub struct NetworkCard(Infallible);
+pub struct NetworkInterface(Infallible);
 
-impl NetworkCard {
+impl NetworkInterface {
     /// A stub that always fails on this platform.
     ///
     /// # Errors
@@ -123,9 +123,9 @@ impl NetworkCard {
 
 /// A sandbox. Cannot be constructed on this platform.
 #[derive(Clone, Debug)]
-pub struct SealedMachine(Infallible);
+pub struct Sandbox(Infallible);
 
-impl SealedMachine {
+impl Sandbox {
     /// A stub that always fails on this platform.
     ///
     /// # Errors
@@ -182,7 +182,7 @@ impl SealedMachine {
     }
 
     /// Returns the crash points reached since the last call.
-    pub fn take_rare_calls(&self) -> Vec<RareCall> {
+    pub fn take_crash_points(&self) -> Vec<CrashPoint> {
         match self.0 {}
     }
 
@@ -220,7 +220,7 @@ impl SealedMachine {
     /// # Errors
     ///
     /// Never, because there is no such machine on this platform.
-    pub fn damage_disk(&self, _seed: u64, _damage: FileDamage) -> io::Result<Option<String>> {
+    pub fn corrupt_disk(&self, _seed: u64, _corruption: FileCorruption) -> io::Result<Option<String>> {
         match self.0 {}
     }
 
@@ -249,7 +249,7 @@ impl SealedMachine {
     /// # Errors
     ///
     /// Never, because there is no such machine on this platform.
-    pub fn describe_card(&self, _address: Ipv4Addr) -> io::Result<()> {
+    pub fn describe_nic(&self, _address: Ipv4Addr) -> io::Result<()> {
         match self.0 {}
     }
 
@@ -299,7 +299,7 @@ impl Program {
 
     /// Registers known spin loops, in which threads will yield.
     #[doc(hidden)]
-    pub fn expect_loops(&mut self, _loops: &[WaitingLoop]) {
+    pub fn expect_loops(&mut self, _loops: &[SpinLoop]) {
         match self.0 {}
     }
 
@@ -329,7 +329,7 @@ impl Program {
 
     /// Starts reporting the program's crash points to its machine.
     #[doc(hidden)]
-    pub fn report_rare_calls(&mut self, _halts: bool) {
+    pub fn report_crash_points(&mut self, _halts: bool) {
         match self.0 {}
     }
 
@@ -365,12 +365,7 @@ impl Program {
     /// # Errors
     ///
     /// Never, because there is no such machine on this platform.
-    pub fn launch_on(
-        machine: &SealedMachine,
-        _: &Command,
-        _seed: u64,
-        _now_ns: u64,
-    ) -> Result<Self, LaunchError> {
+    pub fn launch_on(machine: &Sandbox, _: &Command, _seed: u64, _now_ns: u64) -> Result<Self, LaunchError> {
         match machine.0 {}
     }
 
@@ -415,7 +410,7 @@ impl Program {
     }
 
     /// Attaches the program to a node that has its own network namespace.
-    pub fn join_own_network(&mut self, _routes: &Routes, _node: u32, _card: &NetworkCard) {
+    pub fn join_own_network(&mut self, _routes: &Routes, _node: u32, _nic: &NetworkInterface) {
         match self.0 {}
     }
 
@@ -430,7 +425,7 @@ impl Program {
     }
 
     /// Starts tracking the program's writes on its machine's simulated disk.
-    pub fn follow_disk(&mut self, _sync_ns: std::ops::RangeInclusive<u64>) {
+    pub fn track_disk(&mut self, _sync_ns: std::ops::RangeInclusive<u64>) {
         match self.0 {}
     }
 
@@ -481,7 +476,7 @@ impl Program {
 
     /// Stops reporting crash points.
     #[doc(hidden)]
-    pub fn ignore_rare_calls(&mut self) {
+    pub fn ignore_crash_points(&mut self) {
         match self.0 {}
     }
 
@@ -502,7 +497,7 @@ pub fn isolate_network() -> Result<(), LaunchError> {
 }
 
 /// Returns zero, because no programs are traced on this platform.
-pub fn take_processor_time() -> Duration {
+pub fn take_cpu_time() -> Duration {
     Duration::ZERO
 }
 
@@ -517,11 +512,11 @@ pub fn settle_network() {}
 
 /// A run's machines, network interfaces and routes.
 #[derive(Debug)]
-pub struct Equipment {
+pub struct MachineConfig {
     /// All machines, including those with no running programs.
-    pub machines: Vec<SealedMachine>,
+    pub machines: Vec<Sandbox>,
     /// The network interfaces that the programs use.
-    pub cards: Vec<NetworkCard>,
+    pub nics: Vec<NetworkInterface>,
     /// The routing tables for the programs' networks.
     pub routes: Vec<Routes>,
 }
@@ -532,7 +527,7 @@ pub struct Snapshot(Infallible);
 
 impl Snapshot {
     /// A stub that always fails on this platform.
-    pub fn take(_: &Equipment, _: &[&Program], _bytes_max: u64) -> io::Result<Self> {
+    pub fn take(_: &MachineConfig, _: &[&Program], _bytes_max: u64) -> io::Result<Self> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -542,7 +537,7 @@ impl Snapshot {
     }
 
     /// Restores the machines and programs.
-    pub fn resume(&self) -> io::Result<(Equipment, Vec<Program>)> {
+    pub fn resume(&self) -> io::Result<(MachineConfig, Vec<Program>)> {
         match self.0 {}
     }
 }

@@ -38,7 +38,7 @@ impl State {
     fn offer(&self, number: u64) -> io::Result<Option<File>> {
         let (file, link) = (self.file(number), self.path.with_extension("next"));
         drop(File::create(&file)?);
-        let leased = Some(File::open(&file)?).filter(lease::take_patiently);
+        let leased = Some(File::open(&file)?).filter(lease::take_with_retries);
         fs::hard_link(&file, &link)?;
         fs::rename(&link, &self.path)?;
         self.current.store(number, Ordering::SeqCst);
@@ -79,7 +79,7 @@ impl WriterFiles {
     ///
     /// If the thread cannot be created.
     pub fn resume(path: &Path, current: u64) -> io::Result<Self> {
-        Self::watch(path, current, |state| Ok(File::open(&state.path).ok().filter(lease::take_patiently)))
+        Self::watch(path, current, |state| Ok(File::open(&state.path).ok().filter(lease::take_with_retries)))
     }
 
     /// Returns the index of the file currently at the path.
@@ -164,7 +164,7 @@ mod lease {
 
     /// Leases a new file, with retries. A process forked by another thread may briefly hold the descriptor that created
     /// the file.
-    pub(super) fn take_patiently(file: &File) -> bool {
+    pub(super) fn take_with_retries(file: &File) -> bool {
         for _ in 0..ATTEMPTS_MAX {
             if take(file) {
                 return true;
@@ -218,7 +218,7 @@ mod lease {
 mod lease {
     use std::fs::File;
 
-    pub(super) use self::{take as is_unbroken, take as take_patiently};
+    pub(super) use self::{take as is_unbroken, take as take_with_retries};
 
     pub(super) fn take(_: &File) -> bool {
         false

@@ -45,7 +45,7 @@ fn calls_return_what_they_return_natively() {
     for name in names.lines() {
         let directories = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
         let [native, first, second] =
-            directories.each_ref().map(|own| Command::new(&calls).arg(name).folder(own.path()));
+            directories.each_ref().map(|own| Command::new(&calls).arg(name).directory(own.path()));
         let native = native.to_process().output().expect("it runs");
         assert!(native.status.success() && !native.stdout.is_empty(), "{name}: {native:?}");
         let [mut first, second] = [first, second].map(|command| simulate(&command));
@@ -90,7 +90,7 @@ fn a_loop_that_counts_makes_the_same_rounds_once_it_is_expected() {
 }
 
 #[test]
-fn random_numbers_of_the_processor_follow_from_the_seed() {
+fn random_numbers_of_the_cpu_follow_from_the_seed() {
     let directory = tempfile::tempdir().expect("a directory");
     let Some(calls) = compile(directory.path()) else { return };
     let [first, again, other] = [1, 1, 2].map(|seed| {

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::Path;
 
 use squall_tracer::{
-    Command, DATA_DIRECTORY, DiskConditions, EPOCH_S, End, Fullness, HostFiles, Program, SealedMachine,
-    Tearing, WaitReason,
+    Command, DATA_DIRECTORY, DiskConditions, EPOCH_S, End, Fullness, HostFiles, Program, Sandbox, Tearing,
+    WaitReason,
 };
 
 use common::can_run;
@@ -18,13 +18,13 @@ const MS: u64 = 1_000_000;
 const LOSSES: u64 = 40;
 
 fn shell(script: &str) -> Command {
-    Command::new("/bin/sh").arg("-ec").arg(script).env("PATH", "/usr/bin:/bin").folder(DATA_DIRECTORY)
+    Command::new("/bin/sh").arg("-ec").arg(script).env("PATH", "/usr/bin:/bin").directory(DATA_DIRECTORY)
 }
 
 /// Runs a command until it exits successfully, and returns its output and the final simulated time.
-fn run(machine: &SealedMachine, command: &Command) -> (String, u64) {
+fn run(machine: &Sandbox, command: &Command) -> (String, u64) {
     let mut program = Program::launch_on(machine, command, 1, 0).expect("a program that can run");
-    program.follow_disk(5 * MS..=5 * MS);
+    program.track_disk(5 * MS..=5 * MS);
     let mut now_ns = 0;
     program.run(now_ns);
     while let Some(next_ns) = program.next_deadline_ns() {
@@ -40,8 +40,8 @@ fn run(machine: &SealedMachine, command: &Command) -> (String, u64) {
     (String::from_utf8(program.take_output()).expect("a text"), now_ns)
 }
 
-fn machine_for(command: &Command) -> SealedMachine {
-    SealedMachine::new("n7", &HostFiles::new(std::slice::from_ref(command))).expect("a machine")
+fn machine_for(command: &Command) -> Sandbox {
+    Sandbox::new("n7", &HostFiles::new(std::slice::from_ref(command))).expect("a machine")
 }
 
 #[test]
@@ -70,7 +70,8 @@ fn named_files_of_the_host_can_be_read_and_are_never_changed() {
     fs::write(library.path().join("text"), "from the host\n").expect("a file");
     let script = format!("cd {}; cat text; echo changed >text", library.path().display());
     fs::write(scripts.path().join("script"), script).expect("a file");
-    let command = Command::new("/bin/sh").arg("script").env("PATH", "/usr/bin:/bin").folder(scripts.path());
+    let command =
+        Command::new("/bin/sh").arg("script").env("PATH", "/usr/bin:/bin").directory(scripts.path());
     let machine = machine_for(&command);
     assert!(run(&machine, &command).0.starts_with("from the host\n"));
     assert!(run(&machine, &command).0.starts_with("changed\n"), "a machine keeps its changes");
@@ -84,7 +85,7 @@ fn after_losses(script: &str, names: &[&'static str]) -> BTreeMap<&'static str, 
     let (command, files) = (shell(script), HostFiles::new(&[]));
     let mut contents: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
     for seed in 0..LOSSES {
-        let machine = SealedMachine::new("n1", &files).expect("a machine");
+        let machine = Sandbox::new("n1", &files).expect("a machine");
         run(&machine, &command);
         machine.lose_power(seed, Tearing::Sectors).expect("files in memory");
         for name in names {
@@ -142,7 +143,7 @@ fn a_sync_takes_time_and_large_files_lose_data_too() {
 }
 
 #[test]
-fn a_power_loss_names_what_it_takes() {
+fn a_power_loss_reports_the_lost_changes() {
     if !can_run() {
         return;
     }
@@ -166,11 +167,11 @@ fn a_power_loss_during_a_sync_may_leave_a_rewritten_file_incomplete() {
         return;
     }
     let is_incomplete = |seed| {
-        let machine = SealedMachine::new("n1", &HostFiles::new(&[])).expect("a machine");
+        let machine = Sandbox::new("n1", &HostFiles::new(&[])).expect("a machine");
         run(&machine, &shell("printf old >file; sync"));
         let mut program =
             Program::launch_on(&machine, &shell("printf new >file; sync file"), 1, 0).expect("it starts");
-        program.follow_disk(100 * MS..=100 * MS);
+        program.track_disk(100 * MS..=100 * MS);
         (0..10).for_each(|now_ms| program.run(now_ms * MS));
         assert_eq!(program.end(), None, "the sync has not ended");
         drop(program);
@@ -181,7 +182,7 @@ fn a_power_loss_during_a_sync_may_leave_a_rewritten_file_incomplete() {
 }
 
 #[test]
-fn a_wait_is_taken_once_as_data_or_in_words() {
+fn a_wait_is_reported_once_as_data_or_as_text() {
     if !can_run() {
         return;
     }
@@ -189,7 +190,7 @@ fn a_wait_is_taken_once_as_data_or_in_words() {
     let synced = || {
         let machine = machine_for(&command);
         let mut program = Program::launch_on(&machine, &command, 1, 0).expect("it starts");
-        program.follow_disk(2 * MS..=2 * MS);
+        program.track_disk(2 * MS..=2 * MS);
         program.describe_spans();
         (0..100).for_each(|now_ms| program.run(now_ms * MS));
         machine
@@ -226,10 +227,10 @@ fn a_power_loss_reaches_every_directory_that_can_be_written() {
         printf + >>d/unsynced; printf + >/tmp/unsynced",
     );
     let look =
-        shell("grep -r . . /tmp/*synced /synced /run /dev/shm | sort | tr '\\n' ' '").folder(host.path());
+        shell("grep -r . . /tmp/*synced /synced /run /dev/shm | sort | tr '\\n' ' '").directory(host.path());
     let after_loss = |seed| {
         let machine = machine_for(&look);
-        run(&machine, &change.clone().folder(host.path()));
+        run(&machine, &change.clone().directory(host.path()));
         machine.lose_power(seed, Tearing::None).expect("files in memory");
         run(&machine, &look).0
     };
@@ -258,7 +259,7 @@ fn a_boot_has_new_numbers_and_a_new_uptime_but_the_old_identity_and_inodes() {
         |one: &str, other: &str| one.lines().zip(other.lines()).map(|(a, b)| a == b).collect::<Vec<_>>();
     assert_eq!(equal(&first, &second), [false, true, true, true, true, true], "{first}{second}");
     assert_eq!(equal(&first, &third), [false, false, false, true, true, true], "{first}{third}");
-    let other = SealedMachine::new("n8", &HostFiles::new(&[])).expect("a machine");
+    let other = Sandbox::new("n8", &HostFiles::new(&[])).expect("a machine");
     assert!(!first.contains(&run(&other, &shell("cat /etc/machine-id")).0));
 }
 

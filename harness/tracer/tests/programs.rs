@@ -199,7 +199,7 @@ fn a_program_that_cannot_start_is_an_error() {
         "cannot start /no/such/program: No such file or directory (os error 2)"
     );
     assert_eq!(
-        error(Command::new("true").folder("/no/such/folder")),
+        error(Command::new("true").directory("/no/such/folder")),
         "cannot start true: its directory /no/such/folder: No such file or directory (os error 2)"
     );
     assert!(matches!(Program::launch(&Command::new("a\0b"), 1, 0), Err(LaunchError::ZeroByte { .. })));
@@ -230,11 +230,11 @@ fn a_loss_of_power_leaves_what_was_synced_and_may_leave_more() {
     if !can_run() {
         return;
     }
-    let folder = tempfile::tempdir().expect("a directory");
-    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).expect("space");
+    let directory = tempfile::tempdir().expect("a directory");
+    let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).expect("space");
     write("appended", "synced");
     write("changed", "synced");
-    let files = SyncedFiles::new(folder.path()).expect("copies");
+    let files = SyncedFiles::new(directory.path()).expect("copies");
     write("appended", "synced, not synced");
     write("changed", "other bytes");
     write("new", "not synced");
@@ -243,7 +243,7 @@ fn a_loss_of_power_leaves_what_was_synced_and_may_leave_more() {
         5
     };
     files.restore(&surviving).expect("files");
-    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("a file");
+    let read = |name: &str| std::fs::read_to_string(directory.path().join(name)).expect("a file");
     assert_eq!([read("appended"), read("changed"), read("new")], ["synced, not", "synced", "not s"]);
 }
 

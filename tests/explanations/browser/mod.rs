@@ -16,14 +16,14 @@ use squall::report::ReportData;
 use squall::report::render;
 
 /// Returns the output directory for pages and screenshots.
-fn folder() -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report");
-    std::fs::create_dir_all(&folder).expect("a directory for pages and pictures");
-    folder
+fn directory() -> PathBuf {
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report");
+    std::fs::create_dir_all(&directory).expect("a directory for pages and pictures");
+    directory
 }
 
 fn page_file(name: &str, data: &ReportData) -> PathBuf {
-    let file = folder().join(format!("{name}.html"));
+    let file = directory().join(format!("{name}.html"));
     std::fs::write(&file, render(data)).expect("the page is written");
     file
 }
@@ -53,7 +53,7 @@ fn a_failure_is_drawn_in_light_dark_and_narrow_windows() {
         [("light", 1400, 900, false), ("dark", 1400, 900, true), ("phone", 390, 844, false)]
     {
         let page = browser.open(&file, width, height, dark);
-        page.screenshot(&folder().join(format!("{name}.png")));
+        page.screenshot(&directory().join(format!("{name}.png")));
         assert_harmless(&page);
         for canvas in ["minimap", "lanes", "latency-chart", "throughput-chart"] {
             assert!(drawn_pixels(&page, canvas) > 2_000, "{canvas} is empty in {name}");
@@ -189,7 +189,7 @@ fn markup_in_values_stays_text() {
     let page = browser.open(&page_file("hostile", &hostile()), 1400, 900, false);
     page.press("0");
     page.press("j");
-    page.screenshot(&folder().join("hostile.png"));
+    page.screenshot(&directory().join("hostile.png"));
     assert_eq!(page.evaluate("document.querySelectorAll('img, main script, svg[onload]').length"), 0);
     assert_eq!(
         page.text("document.getElementById('headline').textContent"),
@@ -217,7 +217,7 @@ fn annotations_are_drawn_and_stay_text() {
     let mut operations = bindings::stale_read();
     operations[0]["description"] = markup.as_str().into();
     let answer = bindings::exchange(1, &task, &operations, &mut |_| None);
-    let file = folder().join("annotated.html");
+    let file = directory().join("annotated.html");
     std::fs::write(&file, answer["answer"]["page"].as_str().expect("a page")).expect("the page is written");
     let page = browser.open(&file, 1400, 900, false);
     assert_eq!(page.evaluate("document.querySelectorAll('img, main script, svg[onload]').length"), 0);
@@ -233,7 +233,7 @@ fn a_recorded_history_is_shown_without_a_cluster() {
     let browser = Browser::start();
     let data = recorded();
     let page = browser.open(&page_file("recorded", &data), 1400, 900, false);
-    page.screenshot(&folder().join("recorded.png"));
+    page.screenshot(&directory().join("recorded.png"));
     assert_eq!(page.text("document.getElementById('verdict-words').textContent"), "valid: append, 6 keys");
     assert_eq!(page.evaluate("document.getElementById('replay').hidden"), true);
     assert_eq!(page.evaluate("document.getElementById('message-table')"), serde_json::Value::Null);
@@ -264,7 +264,7 @@ fn ten_thousand_operations_are_drawn_quickly() {
             data.operations.len(),
             render(&data).len()
         );
-        page.screenshot(&folder().join(format!("whole-{operations}.png")));
+        page.screenshot(&directory().join(format!("whole-{operations}.png")));
         assert!(ready < 8_000.0, "ready only after {ready} ms");
         assert_harmless(&page);
     }
@@ -274,12 +274,12 @@ fn ten_thousand_operations_are_drawn_quickly() {
 fn the_printed_page_is_light_and_keeps_its_proportions() {
     let browser = Browser::start();
     let page = browser.open(&page_file("print", &stale_read(700)), 1400, 900, true);
-    page.print(&folder().join("print.pdf"));
-    let printed = std::fs::metadata(folder().join("print.pdf")).expect("the document").len();
+    page.print(&directory().join("print.pdf"));
+    let printed = std::fs::metadata(directory().join("print.pdf")).expect("the document").len();
     assert!(printed > 20_000, "{printed} bytes of print");
     page.resize(760, 1000);
     page.as_paper();
-    page.screenshot(&folder().join("print.png"));
+    page.screenshot(&directory().join("print.png"));
     assert_eq!(page.text("getComputedStyle(document.body).backgroundColor"), "rgb(255, 255, 255)");
     let squeezed = "[...document.querySelectorAll('canvas')].filter((canvas) => \
          Math.abs(canvas.clientWidth / canvas.clientHeight / (canvas.width / canvas.height) - 1) > 0.02).length";

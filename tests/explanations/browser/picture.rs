@@ -1,13 +1,13 @@
 //! Tests the failure diagram in a real browser: its contents, time cursor, cause and effect highlighting, and escaping.
 
 use squall::experiment::Experiment;
+use squall::explanation::tell;
 use squall::mutants::planted_failures;
 use squall::report::{Shrinking, report_page};
-use squall::story::tell;
 use squall::trial::Simulator;
 
 use super::client::{Browser, Page};
-use super::{assert_harmless, folder};
+use super::{assert_harmless, directory};
 use crate::explanations::commands::stale_read;
 use crate::explanations::report_sample::HOSTILE;
 
@@ -26,7 +26,7 @@ fn the_whole_picture_fits_wide_and_narrow_windows() {
     let (browser, results) = (Browser::start(), stale_read());
     for (width, dark) in [(1280, false), (390, true)] {
         let page = browser.open(&results.path().join(REPORT), width, 1100, dark);
-        page.screenshot(&folder().join(format!("picture-{width}.png")));
+        page.screenshot(&directory().join(format!("picture-{width}.png")));
         for part in [
             ".message.wrong",
             ".message.involved",
@@ -47,7 +47,7 @@ fn the_whole_picture_fits_wide_and_narrow_windows() {
 }
 
 #[test]
-fn the_keyboard_moves_the_moment_and_shows_causes_and_effects() {
+fn the_keyboard_moves_the_time_cursor_and_shows_causes_and_effects() {
     let (browser, results) = (Browser::start(), stale_read());
     let page = browser.open(&results.path().join(REPORT), 1280, 1100, false);
     let answer = text(&page, "moment-event");
@@ -92,7 +92,7 @@ fn failures_of_every_mode_are_drawn_and_their_texts_stay_text() {
             entry.detail += HOSTILE[3];
             entry.shows.iter_mut().for_each(|(_, value)| *value += HOSTILE[0]);
         }
-        let file = folder().join(format!("{}.html", plan.config.bugs[0]));
+        let file = directory().join(format!("{}.html", plan.config.bugs[0]));
         std::fs::write(&file, report_page(plan, &outcome, tell(&plan.config, &outcome), Shrinking::None, ""))
             .expect("a page");
         let page = browser.open(&file, 1280, 1100, false);

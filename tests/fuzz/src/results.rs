@@ -8,7 +8,7 @@ use std::fs;
 
 use libfuzzer_sys::fuzz_target;
 use squall::soak::{merge, merged_config};
-use squall::store::{MergedFolder, SoakSource};
+use squall::store::{MergedDirectory, SoakSource};
 
 fuzz_target!(|input: &[u8]| {
     let mut files = input.split(|byte| *byte == 0);
@@ -23,8 +23,8 @@ fuzz_target!(|input: &[u8]| {
     let sources = [source];
     let Ok(config) = merged_config(&sources) else { return };
     let into = parent.path().join("merged");
-    let mut folder = MergedFolder::begin(&into, &config.text()).expect("a new directory");
-    if let Ok(merged) = merge(&sources, &config, &mut folder) {
+    let mut directory = MergedDirectory::begin(&into, &config.text()).expect("a new directory");
+    if let Ok(merged) = merge(&sources, &config, &mut directory) {
         merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
     }
 });

@@ -50,16 +50,16 @@ impl Copy {
         let root = from.join("target/mutation/copy");
         let mut copy = Self { root, mutants: Vec::new() };
         let checker = copy.root.join("checker");
-        copy.folder(&from.join("checker"), &checker, &chosen);
+        copy.directory(&from.join("checker"), &checker, &chosen);
         // Tests compare the manual with the code.
-        copy.folder(&from.join("docs"), &copy.root.join("docs"), &chosen);
+        copy.directory(&from.join("docs"), &copy.root.join("docs"), &chosen);
         let manifest = fs::read_to_string(from.join("Cargo.toml")).expect("the manifest is there");
         write_changed(&copy.root.join("Cargo.toml"), &workspace(&manifest));
         fs::copy(from.join("Cargo.lock"), copy.root.join("Cargo.lock")).expect("the lock is copied");
         copy
     }
 
-    fn folder(&mut self, from: &Path, to: &Path, chosen: &impl Fn(&str) -> bool) {
+    fn directory(&mut self, from: &Path, to: &Path, chosen: &impl Fn(&str) -> bool) {
         fs::create_dir_all(to).expect("a directory for the copy");
         let mut entries: Vec<_> =
             fs::read_dir(from).expect("the checker is there").map(|entry| entry.unwrap().path()).collect();
@@ -76,7 +76,7 @@ impl Copy {
             let target = to.join(name);
             if path.is_dir() {
                 if !matches!(name.to_str(), Some("target" | "benches" | "examples")) {
-                    self.folder(&path, &target, chosen);
+                    self.directory(&path, &target, chosen);
                 }
                 continue;
             }

@@ -14,7 +14,7 @@ mod schemata;
 use std::collections::{BTreeMap, BTreeSet};
 
 use copy::Copy;
-use run::{Fate, Suite};
+use run::{MutantOutcome, Suite};
 
 /// The sources below `checker/src` that decide verdicts.
 const DECIDING: [&str; 8] = [
@@ -39,16 +39,16 @@ fn known_survivors() -> BTreeMap<&'static str, &'static str> {
 }
 
 /// The minimum fraction of mutants that the tests must kill, excluding known equivalent mutants.
-const NOTICED_SHARE: f64 = 0.8;
+const KILL_RATE_MIN: f64 = 0.8;
 
-/// Returns false if a sample contradicts [`NOTICED_SHARE`], meaning that the probability of killing so few of the
+/// Returns false if a sample contradicts [`KILL_RATE_MIN`], meaning that the probability of killing so few of the
 /// `tried` mutants is below 0.001.
 fn is_plausible(noticed: usize, tried: usize) -> bool {
     // The terms of the binomial distribution, starting at zero kills.
-    let mut term = (1.0 - NOTICED_SHARE).powi(i32::try_from(tried).expect("few mutants"));
+    let mut term = (1.0 - KILL_RATE_MIN).powi(i32::try_from(tried).expect("few mutants"));
     let mut sum = term;
     for (done, left) in (1..=noticed).zip((1..=tried).rev()) {
-        term *= left as f64 / done as f64 * NOTICED_SHARE / (1.0 - NOTICED_SHARE);
+        term *= left as f64 / done as f64 * KILL_RATE_MIN / (1.0 - KILL_RATE_MIN);
         sum += term;
     }
     sum >= 0.001
@@ -77,8 +77,8 @@ fn main() {
     for (mutant, fate) in chosen.iter().zip(&fates) {
         let (made, noticed) = counts.entry(&mutant.file).or_default();
         *made += 1;
-        *noticed += usize::from(*fate != Fate::Survived);
-        if *fate == Fate::Survived {
+        *noticed += usize::from(*fate != MutantOutcome::Survived);
+        if *fate == MutantOutcome::Survived {
             survivors.insert(mutant.name.as_str());
         }
     }
@@ -100,7 +100,7 @@ fn main() {
         copy.mutants.len()
     );
     let plausible = is_plausible(noticed, chosen.len() - harmless);
-    assert!(plausible, "tests miss {} mutants, too many for a share of {NOTICED_SHARE}", unknown.len());
+    assert!(plausible, "tests miss {} mutants, too many for a share of {KILL_RATE_MIN}", unknown.len());
     assert!(stale.is_empty(), "these mutants do fail a test; remove them from survivors.txt: {stale:#?}");
 }
 

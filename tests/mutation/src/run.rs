@@ -42,7 +42,7 @@ const UNIT_TEST_CASES: u64 = 2_000;
 
 /// The result of running the tests with a mutant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum MutantOutcome {
     /// A test failed, or crashed.
     Failed,
     /// A test hung.
@@ -54,7 +54,7 @@ pub(crate) enum Fate {
 /// The test suite of the instrumented checker.
 pub(crate) struct Suite {
     runs: Vec<TestRun>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 /// The tests of one module.
@@ -112,28 +112,28 @@ impl Suite {
         };
         let mut runs = vec![TestRun { program: unit_tests, module: String::new(), cases: UNIT_TEST_CASES }];
         runs.extend(MODULES.iter().map(run));
-        Self { runs, folder: copy.root.join("checker") }
+        Self { runs, directory: copy.root.join("checker") }
     }
 
     /// Runs the tests with each mutant, several at a time. First checks that they pass without one.
-    pub(crate) fn try_all(&self, mutants: &[&Mutant]) -> Vec<Fate> {
-        let baselines = side_by_side(&self.runs, |run| self.baseline(run));
+    pub(crate) fn try_all(&self, mutants: &[&Mutant]) -> Vec<MutantOutcome> {
+        let baselines = parallel_map(&self.runs, |run| self.baseline(run));
         let fate = |mutant: &&Mutant| {
             let runs = self.runs.iter().zip(&baselines);
             let reaching = runs.filter(|(_, baseline)| baseline.reached.contains(&mutant.number));
             let mut fates = reaching.map(|(run, baseline)| {
-                self.fate_in(run, mutant.number, baseline.time * SLOWER_MAX + SLOWER_BY_MAX)
+                self.outcome_in(run, mutant.number, baseline.time * SLOWER_MAX + SLOWER_BY_MAX)
             });
-            fates.find(|fate| *fate != Fate::Survived).unwrap_or(Fate::Survived)
+            fates.find(|fate| *fate != MutantOutcome::Survived).unwrap_or(MutantOutcome::Survived)
         };
-        side_by_side(mutants, fate)
+        parallel_map(mutants, fate)
     }
 
     fn baseline(&self, run: &TestRun) -> Baseline {
         fs::write(self.reached_file(run), "").expect("the copy is written");
         let began = Instant::now();
-        let fate = self.fate_in(run, 0, TIME_MAX);
-        assert_eq!(fate, Fate::Survived, "a test of {:?} fails without a mutant", run.module);
+        let fate = self.outcome_in(run, 0, TIME_MAX);
+        assert_eq!(fate, MutantOutcome::Survived, "a test of {:?} fails without a mutant", run.module);
         let time = began.elapsed();
         let numbers = fs::read_to_string(self.reached_file(run)).expect("it was written");
         Baseline { time, reached: numbers.lines().map(|number| number.parse().expect("a number")).collect() }
@@ -141,13 +141,13 @@ impl Suite {
 
     /// Returns the file in which the tests of a module list the mutants that they reach.
     fn reached_file(&self, run: &TestRun) -> PathBuf {
-        self.folder.join(format!("reached-by-{}", run.module.trim_end_matches(':')))
+        self.directory.join(format!("reached-by-{}", run.module.trim_end_matches(':')))
     }
 
-    fn fate_in(&self, run: &TestRun, mutant: usize, time_max: Duration) -> Fate {
+    fn outcome_in(&self, run: &TestRun, mutant: usize, time_max: Duration) -> MutantOutcome {
         let mut child = Command::new(&run.program)
             .arg(&run.module)
-            .current_dir(&self.folder)
+            .current_dir(&self.directory)
             .env("SQUALL_MUTANT", mutant.to_string())
             .env("SQUALL_REACHED", self.reached_file(run))
             .env("SQUALL_ORACLE_CASES", run.cases.to_string())
@@ -166,14 +166,14 @@ impl Suite {
         let status = child.wait().expect("it ended");
         match fate {
             Some(fate) => fate,
-            None if status.success() => Fate::Survived,
-            None => Fate::Failed,
+            None if status.success() => MutantOutcome::Survived,
+            None => MutantOutcome::Failed,
         }
     }
 }
 
 /// Calls a function for each item, on all CPUs, and returns the results in order.
-fn side_by_side<T: Sync, R: Send>(items: &[T], call: impl Fn(&T) -> R + Sync) -> Vec<R> {
+fn parallel_map<T: Sync, R: Send>(items: &[T], call: impl Fn(&T) -> R + Sync) -> Vec<R> {
     let (next, results) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
     let workers = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
@@ -192,7 +192,7 @@ fn side_by_side<T: Sync, R: Send>(items: &[T], call: impl Fn(&T) -> R + Sync) ->
 }
 
 /// Reads test output until a test fails or hangs. Returns `None` if the output ends first.
-fn watch(child: &mut Child, end: Instant) -> Option<Fate> {
+fn watch(child: &mut Child, end: Instant) -> Option<MutantOutcome> {
     let stdout = child.stdout.take().expect("it is piped");
     let (sender, receiver) = channel();
     thread::spawn(move || {
@@ -204,9 +204,9 @@ fn watch(child: &mut Child, end: Instant) -> Option<Fate> {
     });
     loop {
         match receiver.recv_timeout(end.saturating_duration_since(Instant::now())) {
-            Ok(line) if line.ends_with(b"FAILED") => return Some(Fate::Failed),
+            Ok(line) if line.ends_with(b"FAILED") => return Some(MutantOutcome::Failed),
             Ok(_) => {}
-            Err(RecvTimeoutError::Timeout) => return Some(Fate::Hung),
+            Err(RecvTimeoutError::Timeout) => return Some(MutantOutcome::Hung),
             Err(RecvTimeoutError::Disconnected) => return None,
         }
     }

@@ -11,7 +11,7 @@ use squall::prelude::*;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Served, Servers, assert_valid, doubt, is_alone, servers, shown};
+use super::{Served, Servers, assert_valid, is_alone, servers, shown, unknown_reason};
 
 #[test]
 fn a_file_that_was_opened_outside_the_node_is_an_escape() {
@@ -20,8 +20,10 @@ fn a_file_that_was_opened_outside_the_node_is_an_escape() {
     let trial = servers(1, async move |_| Ok(log.as_file().write_all(b"x")?));
     let outcome = trial.run();
     let expected = format!("n1 leaves the simulation: it writes to the real file {}, in ", path.display());
-    assert!(doubt(&outcome).starts_with(&expected), "{:?}", outcome.remarks);
-    assert!(doubt(&outcome).contains("escapes") && doubt(&outcome).contains(".allow_escape("));
+    assert!(unknown_reason(&outcome).starts_with(&expected), "{:?}", outcome.remarks);
+    assert!(
+        unknown_reason(&outcome).contains("escapes") && unknown_reason(&outcome).contains(".allow_escape(")
+    );
     assert_eq!(std::fs::read(&path).expect("the file"), b"");
     let trial = trial.allow_escape(&path);
     assert_valid(&trial.run());
@@ -30,8 +32,8 @@ fn a_file_that_was_opened_outside_the_node_is_an_escape() {
 
 #[test]
 fn real_files_can_be_read_and_only_allowed_ones_change() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let (prepared, log) = (folder.path().join("prepared"), folder.path().join("log"));
+    let directory = tempfile::tempdir().expect("a directory");
+    let (prepared, log) = (directory.path().join("prepared"), directory.path().join("log"));
     std::fs::write(&prepared, "old").expect("a file");
     let paths = [prepared.clone(), log.clone()];
     let trial = servers(1, async move |context: NodeContext| {
@@ -51,7 +53,7 @@ fn a_data_file_from_a_real_run_is_an_escape() {
     let outcome =
         servers(1, async |_| Ok(std::fs::OpenOptions::new().append(true).open("Cargo.toml").map(drop)?))
             .run();
-    assert!(doubt(&outcome).contains("changes Cargo.toml, which also exists on the real disk"));
+    assert!(unknown_reason(&outcome).contains("changes Cargo.toml, which also exists on the real disk"));
 }
 
 #[test]
@@ -77,7 +79,7 @@ fn nodes_share_the_thread_of_checks_that_may_read_their_thread_local_variables()
     let outcome = probed(true).run();
     assert_eq!(outcome.violations[0].message, "two leaders");
     assert!(
-        outcome.remarks.iter().any(|remark| remark.contains("so they run on one thread")),
+        outcome.remarks.iter().any(|note| note.contains("so they run on one thread")),
         "{:?}",
         outcome.remarks
     );
@@ -95,7 +97,7 @@ fn a_program_is_an_escape() {
         );
         Ok(())
     });
-    assert!(doubt(&trial.run()).starts_with("n1 leaves the simulation: it starts a program"));
+    assert!(unknown_reason(&trial.run()).starts_with("n1 leaves the simulation: it starts a program"));
     assert_eq!(shown(&trial.allow_escape("process").run()), ["output = x"]);
 }
 
@@ -103,20 +105,20 @@ fn a_program_is_an_escape() {
 fn a_node_cannot_replace_the_program_of_the_test() {
     use std::os::unix::process::CommandExt;
     let outcome = servers(1, async |_| Err(std::process::Command::new("false").exec().into())).run();
-    assert!(doubt(&outcome).starts_with("n1 leaves the simulation: it starts a program"));
+    assert!(unknown_reason(&outcome).starts_with("n1 leaves the simulation: it starts a program"));
 }
 
 #[test]
 fn a_socket_that_was_opened_outside_the_node_is_an_escape() {
     let pair = Arc::new(std::os::unix::net::UnixStream::pair().expect("sockets"));
     let outcome = servers(1, async move |_| Ok((&pair.0).write_all(b"x")?)).run();
-    assert!(doubt(&outcome).contains("it uses a real socket"));
+    assert!(unknown_reason(&outcome).contains("it uses a real socket"));
 }
 
 #[test]
 fn a_call_that_is_not_simulated_is_named() {
     let outcome = servers(1, async |_| Ok(std::os::unix::fs::symlink("a", "b")?)).run();
-    assert!(doubt(&outcome).contains("creates a symbolic link or a device, which is not simulated"));
+    assert!(unknown_reason(&outcome).contains("creates a symbolic link or a device, which is not simulated"));
 }
 
 #[test]
@@ -126,7 +128,7 @@ fn a_thread_of_the_constructor_is_an_escape() {
         Servers(1, async |_| Ok(()))
     };
     let trial = trial(system, workloads::none()).nemesis("none").duration_ms(100);
-    assert!(doubt(&trial.run()).contains("starts a thread that Squall does not control"));
+    assert!(unknown_reason(&trial.run()).contains("starts a thread that Squall does not control"));
     assert_valid(&trial.allow_escape("thread").run());
 }
 
@@ -145,13 +147,13 @@ fn a_pool_in_a_static_variable_is_named() {
         Ok(POOL.lock().expect("no panic").get_or_insert_with(start).send(())?)
     });
     assert_valid(&trial.run());
-    assert!(doubt(&trial.run()).contains("hands work to a thread from an earlier run"));
+    assert!(unknown_reason(&trial.run()).contains("hands work to a thread from an earlier run"));
 }
 
 /// A sans-IO node that calls a function on every tick.
 struct Ticking(fn());
 
-impl DrivenNode for Ticking {
+impl SansIoNode for Ticking {
     type Spec = workloads::NoWorkload;
     type Message = ();
     type Record = ();
@@ -170,9 +172,9 @@ impl DrivenNode for Ticking {
 }
 
 #[test]
-fn a_driven_node_has_no_files_sockets_and_threads() {
+fn a_sans_io_node_has_no_files_sockets_and_threads() {
     let run = |act: fn()| {
-        trial(driven(1, move |_| Ticking(act)), workloads::none()).nemesis("none").duration_ms(100).run()
+        trial(sans_io(1, move |_| Ticking(act)), workloads::none()).nemesis("none").duration_ms(100).run()
     };
     assert_valid(&run(|| assert!(std::fs::read("Cargo.toml").is_ok())));
     let cases: [(fn(), &str); 3] = [
@@ -181,14 +183,17 @@ fn a_driven_node_has_no_files_sockets_and_threads() {
         (|| drop(std::thread::spawn(|| {})), "starts a thread"),
     ];
     for (act, words) in cases {
-        assert!(doubt(&run(act)).starts_with(&format!("n1 leaves the simulation: it {words}")), "{words}");
+        assert!(
+            unknown_reason(&run(act)).starts_with(&format!("n1 leaves the simulation: it {words}")),
+            "{words}"
+        );
     }
 }
 
 #[test]
 fn an_error_before_the_first_operation_is_a_mistake_in_the_setup() {
     let outcome = servers(1, async |_| Ok(tokio::fs::write("/no/such/folder", "x").await?)).run();
-    assert!(doubt(&outcome).starts_with("error in the setup: at "), "{:?}", outcome.remarks);
+    assert!(unknown_reason(&outcome).starts_with("error in the setup: at "), "{:?}", outcome.remarks);
 }
 
 /// A server that listens only on the loopback address.
@@ -220,7 +225,7 @@ impl Client<KvSpec> for Hidden {
 #[test]
 fn a_listener_on_the_loopback_address_is_a_mistake_in_the_setup() {
     let outcome = trial(|| Hidden, workloads::get_put(1)).clients(2).start_ms(300).run();
-    assert!(doubt(&outcome).ends_with("Bind 0.0.0.0:7000") && outcome.simulated_us < 400_000);
+    assert!(unknown_reason(&outcome).ends_with("Bind 0.0.0.0:7000") && outcome.simulated_us < 400_000);
 }
 
 #[test]
@@ -231,6 +236,11 @@ fn software_that_keeps_time_from_passing_is_named() {
         Ok(())
     });
     let outcome = spinning.stall_s(1).run();
-    assert!(doubt(&outcome).starts_with("n2 has kept simulated time from passing for 1 s of wall time, in "));
-    assert!(doubt(&outcome).contains("escapes") && doubt(&outcome).ends_with(".stall_s(…)"));
+    assert!(
+        unknown_reason(&outcome)
+            .starts_with("n2 has kept simulated time from passing for 1 s of wall time, in ")
+    );
+    assert!(
+        unknown_reason(&outcome).contains("escapes") && unknown_reason(&outcome).ends_with(".stall_s(…)")
+    );
 }

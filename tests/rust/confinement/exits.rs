@@ -12,7 +12,7 @@ use crate::common::command::{self, run_test, stderr, stdout};
 pub(super) fn failure<S: SystemUnderTest<W>, W: squall::workloads::Workload + Clone + Send>(
     trial: Trial<S, W>,
 ) -> String {
-    let results = command::folder();
+    let results = command::directory();
     let trial = trial.results(results.path()).shrink_s(0);
     let panic = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| trial.assert_valid()))
         .expect_err("the trial fails");
@@ -67,7 +67,7 @@ fn a_node_may_exit_after_an_error_of_its_disk_and_starts_again() {
 #[test]
 fn an_exit_on_the_thread_of_the_run_gives_no_verdict() {
     let outcome = servers(1, async |_| process::exit(0)).simulator(squall::Simulator::Turmoil).run();
-    assert!(doubt(&outcome).contains("has called exit"), "{:?}", outcome.remarks);
+    assert!(unknown_reason(&outcome).contains("has called exit"), "{:?}", outcome.remarks);
 }
 
 /// The standard library lets only one thread call `exit`. The test binary must still be able to exit after nodes have
@@ -75,7 +75,7 @@ fn an_exit_on_the_thread_of_the_run_gives_no_verdict() {
 #[test]
 fn the_program_of_the_tests_reports_a_failure_after_nodes_have_exited() {
     if std::env::var_os("SQUALL_TEST_EXITS").is_some() {
-        let results = command::folder();
+        let results = command::directory();
         let late = async |_| {
             tokio::time::sleep(Duration::from_millis(10)).await;
             process::exit(0)

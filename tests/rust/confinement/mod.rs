@@ -68,7 +68,7 @@ fn is_alone() -> bool {
 
 /// Returns the reason for a run's unknown verdict.
 #[track_caller]
-fn doubt(outcome: &Outcome) -> &str {
+fn unknown_reason(outcome: &Outcome) -> &str {
     assert_eq!(
         (outcome.verdict, &outcome.violations[..]),
         (Verdict::Unknown, &[][..]),

@@ -24,9 +24,9 @@ impl Seen {
 
 macro_rules! common_calls {
     ($name:ident, $($module:ident)::+) => {
-        async fn $name(folder: &Path, seen: &mut Seen) -> io::Result<()> {
+        async fn $name(directory: &Path, seen: &mut Seen) -> io::Result<()> {
             use $($module)::+::{fs, net};
-            let at = |path: &str| folder.join(path);
+            let at = |path: &str| directory.join(path);
             fs::create_dir_all(at("d/empty")).await?;
             fs::write(at("a"), "abc").await?;
             seen.note("a path with ..", fs::read_to_string(at("d/empty/../../a")).await);
@@ -72,9 +72,9 @@ common_calls!(with_tokio, tokio);
 common_calls!(with_host, squall::host);
 
 /// Also exercises the APIs that tokio and std provide but `squall::host` does not.
-async fn further_calls(folder: &Path, seen: &mut Seen) -> io::Result<()> {
-    with_tokio(folder, seen).await?;
-    let at = |path: &str| folder.join(path);
+async fn further_calls(directory: &Path, seen: &mut Seen) -> io::Result<()> {
+    with_tokio(directory, seen).await?;
+    let at = |path: &str| directory.join(path);
     let mut file = std::fs::OpenOptions::new().read(true).write(true).create_new(true).open(at("holes"))?;
     file.write_all_at(b"end", 5_000).and_then(|()| file.write_all(b"start")).and_then(|()| file.lock())?;
     std::fs::hard_link(at("holes"), at("twin")).and_then(|()| std::fs::remove_file(at("holes")))?;
@@ -87,12 +87,15 @@ async fn further_calls(folder: &Path, seen: &mut Seen) -> io::Result<()> {
     seen.note("before the start", file.seek(io::SeekFrom::Current(-9)));
     seen.note("behind the end", file.seek(io::SeekFrom::End(9)).and(file.read(&mut [0])));
     let mut names =
-        std::fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+        std::fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
     names.sort();
     seen.note("names", Ok(names));
     seen.note(
         "temporary",
-        tempfile::NamedTempFile::new_in(folder)?.persist(at("kept"))?.metadata().map(|kept| kept.is_file()),
+        tempfile::NamedTempFile::new_in(directory)?
+            .persist(at("kept"))?
+            .metadata()
+            .map(|kept| kept.is_file()),
     );
 
     let listener = tokio::net::UnixListener::bind(at("socket"))?;
@@ -122,9 +125,9 @@ fn compare(
     real: impl AsyncFn(&Path, &mut Seen) -> io::Result<()>,
     simulated: impl AsyncFn(&Path, &mut Seen) -> io::Result<()> + Clone + Send + Sync + 'static,
 ) {
-    let (folder, mut expected) = (tempfile::tempdir().expect("a directory"), Seen::default());
+    let (directory, mut expected) = (tempfile::tempdir().expect("a directory"), Seen::default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(real(folder.path(), &mut expected)).expect("the real system has these calls");
+    runtime.block_on(real(directory.path(), &mut expected)).expect("the real system has these calls");
     let trial = servers(1, async move |context: NodeContext| {
         let mut seen = Seen::default();
         simulated(Path::new("/data"), &mut seen).await?;

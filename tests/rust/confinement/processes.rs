@@ -29,7 +29,7 @@ fn pool() -> mpsc::Sender<Job> {
 
 /// A list store whose log is written by a thread held in a static variable. Its node has a custom name.
 struct Lists {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     pool: &'static LazyLock<mpsc::Sender<Job>>,
 }
 
@@ -43,7 +43,7 @@ impl System for Lists {
     }
 
     async fn serve(self: Rc<Self>, _: NodeContext) -> Served {
-        let (path, listener) = (self.folder.path().join("log"), TcpListener::bind("0.0.0.0:7000").await?);
+        let (path, listener) = (self.directory.path().join("log"), TcpListener::bind("0.0.0.0:7000").await?);
         let file = fs::File::options().create(true).append(true).open(&path)?;
         file.sync_all()?;
         loop {
@@ -89,7 +89,7 @@ impl Client<KvSpec> for Session {
 }
 
 fn lists(pool: &'static LazyLock<mpsc::Sender<Job>>) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
-    let system = move || Lists { folder: tempfile::tempdir().expect("a directory"), pool };
+    let system = move || Lists { directory: tempfile::tempdir().expect("a directory"), pool };
     trial(system, workloads::append(2))
         .mutants(&["no-sync"])
         .nemesis("lose-unsynced")
@@ -129,7 +129,7 @@ fn a_static_variable_that_a_second_node_sets_again_names_the_remedy() {
     let outcome =
         servers(2, async |context: NodeContext| Ok(INDEX.set(context.index).expect("it is set once"))).run();
     assert!(
-        doubt(&outcome).contains("n2 panicked at 0 ms") && doubt(&outcome).contains(REMEDY),
+        unknown_reason(&outcome).contains("n2 panicked at 0 ms") && unknown_reason(&outcome).contains(REMEDY),
         "{:?}",
         outcome.remarks
     );
@@ -147,7 +147,7 @@ fn a_failure_names_the_static_variables_that_have_changed() {
 }
 
 #[test]
-fn the_story_of_a_deadlock_names_both_places() {
+fn the_explanation_of_a_deadlock_names_both_places() {
     struct Blocked;
     fn forwards(locks: &[Mutex<()>; 2]) {
         let _first = locks[0].lock();

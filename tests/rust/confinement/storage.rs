@@ -98,8 +98,8 @@ fn counter(way: Way) -> Trial<impl SystemUnderTest<NoWorkload>, NoWorkload> {
 
 /// Runs a trial and returns its failure message.
 fn failure(trial: Trial<impl SystemUnderTest<NoWorkload>, NoWorkload>) -> String {
-    let folder = command::folder();
-    let trial = trial.results(folder.path());
+    let directory = command::directory();
+    let trial = trial.results(directory.path());
     *catch_unwind(AssertUnwindSafe(|| trial.assert_valid()))
         .expect_err("a loss")
         .downcast()
@@ -120,7 +120,7 @@ fn a_destructor_saves_nothing_in_a_crash() {
 }
 
 #[test]
-fn the_story_names_the_lost_write_and_its_place() {
+fn the_explanation_names_the_lost_write_and_its_place() {
     for way in [Way::Unsynced, Way::UnsyncedInTokio] {
         let message = failure(counter(way));
         let line = message.lines().find(|line| line.contains("n1 loses the write of 1 byte at offset "));

@@ -59,7 +59,7 @@ fn timers_fire_while_blocking_work_never_ends_and_a_task_spins() {
 }
 
 #[test]
-fn threads_take_turns_in_an_order_that_the_seed_decides() {
+fn the_seed_determines_the_thread_schedule() {
     let trial = || {
         servers(1, async |context: NodeContext| {
             let (order, is_done) =

@@ -17,7 +17,7 @@ use squall::{NodeContext, NodeName, System};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::checksums::{sealed, unsealed};
+use super::checksums::{verified, with_checksum};
 
 /// How long `n2` may use its copy, measured from when it requested the lease.
 const LEASE: Duration = Duration::from_millis(200);
@@ -95,7 +95,7 @@ impl Server {
             let copy = |(key, list): (&String, &Vec<i64>)| format!(" {key}={}", show(list));
             let text: String = self.lists.borrow().iter().map(copy).collect();
             let text = format!("{request} {}{text}", time_of_day_ms() + LEASE.as_millis());
-            socket.send_to(sealed(&text).as_bytes(), peer).await?;
+            socket.send_to(with_checksum(&text).as_bytes(), peer).await?;
         }
     }
 
@@ -110,7 +110,7 @@ impl Server {
             sleep(Duration::from_millis(15)).await;
             let Ok(Ok((length, _))) = answer else { continue };
             let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
-            let Some(text) = unsealed(&text, false) else { continue };
+            let Some(text) = verified(&text, false) else { continue };
             let words: Vec<&str> = text.split(' ').collect();
             if words[0] != number.to_string() {
                 continue;

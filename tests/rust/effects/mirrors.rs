@@ -18,10 +18,10 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::checksums::{sealed, unsealed};
+use super::checksums::{verified, with_checksum};
 
 /// The connection timeout.
-const PATIENCE: Duration = Duration::from_millis(600);
+const TIMEOUT: Duration = Duration::from_millis(600);
 
 /// A planted bug in `n1`'s recovery. A correct server queries its mirrors on every start and adopts the longest log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub(crate) struct Mirrors {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Found {
     Missing,
-    Damaged,
+    Corrupt,
     Intact,
 }
 
@@ -53,9 +53,9 @@ async fn read_log(is_trusted: bool) -> (Vec<String>, Found) {
     let Ok(bytes) = fs::read("/data/log").await else { return (Vec::new(), Found::Missing) };
     let mut records = Vec::new();
     for line in String::from_utf8_lossy(&bytes).split_inclusive('\n') {
-        match line.strip_suffix('\n').and_then(|line| unsealed(line, is_trusted)) {
+        match line.strip_suffix('\n').and_then(|line| verified(line, is_trusted)) {
             Some(record) => records.push(record.into()),
-            None => return (records, Found::Damaged),
+            None => return (records, Found::Corrupt),
         }
     }
     (records, Found::Intact)
@@ -72,7 +72,7 @@ async fn write_log(records: &[impl AsRef<str>]) -> File {
 
 /// Appends records to the log and fsyncs it. Panics on a disk error.
 async fn append(log: &mut File, records: &[impl AsRef<str>]) {
-    let lines: String = records.iter().map(|record| sealed(record.as_ref()) + "\n").collect();
+    let lines: String = records.iter().map(|record| with_checksum(record.as_ref()) + "\n").collect();
     log.write_all(lines.as_bytes()).await.expect("the disk works");
     log.sync_all().await.expect("the disk works");
 }
@@ -83,7 +83,7 @@ struct Connection(BufReader<TcpStream>);
 
 impl Connection {
     async fn open(address: &str) -> io::Result<Self> {
-        Ok(Self(BufReader::new(timeout(PATIENCE, TcpStream::connect(address)).await??)))
+        Ok(Self(BufReader::new(timeout(TIMEOUT, TcpStream::connect(address)).await??)))
     }
 
     async fn accept(listener: &TcpListener) -> io::Result<Self> {
@@ -101,7 +101,7 @@ impl Connection {
     }
 
     async fn receive_soon(&mut self) -> io::Result<String> {
-        timeout(PATIENCE, self.receive()).await?
+        timeout(TIMEOUT, self.receive()).await?
     }
 }
 

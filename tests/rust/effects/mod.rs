@@ -190,7 +190,7 @@ fn datagrams_overtake_each_other() {
 }
 
 #[test]
-fn a_datagram_is_damaged() {
+fn a_datagram_is_corrupted() {
     check_store(Mistake::NoChecksum, false, "corruption", |fault| {
         unless(fault.name() == "corruption", fault)
     });

@@ -17,10 +17,10 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::checksums::{sealed, unsealed};
+use super::checksums::{verified, with_checksum};
 
 /// The timeout after which a client retries its request.
-const PATIENCE: Duration = Duration::from_millis(60);
+const TIMEOUT: Duration = Duration::from_millis(60);
 
 /// The maximum message latency on a fault-free link.
 const TRANSIT: Duration = Duration::from_millis(30);
@@ -90,7 +90,7 @@ impl State {
         let text = String::from_utf8_lossy(&bytes);
         for line in text.split_inclusive('\n') {
             let is_trusted = mistake == Some(Mistake::TrustsTornTail);
-            let Some(record) = unsealed(line.trim_end_matches('\n'), is_trusted) else { break };
+            let Some(record) = verified(line.trim_end_matches('\n'), is_trusted) else { break };
             records.push(record.to_owned());
             kept += line.trim_end_matches('\n');
             kept += "\n";
@@ -143,7 +143,7 @@ impl State {
                 let (id, number) = (client.parse()?, sequence.parse()?);
                 if !self.is_known(id, number, attempt.parse()?) {
                     let record = format!("{client} {sequence} {attempt} {key} {element}");
-                    self.write(&(sealed(&record) + "\n")).await?;
+                    self.write(&(with_checksum(&record) + "\n")).await?;
                     self.apply(&record);
                 }
                 Ok(format!("{sequence} done"))
@@ -175,7 +175,7 @@ async fn serve_datagrams(mut state: State) -> Result<(), Box<dyn Error>> {
     loop {
         let (length, client) = socket.recv_from(&mut buffer).await?;
         let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
-        let reply = match unsealed(&text, state.has(Mistake::NoChecksum)) {
+        let reply = match verified(&text, state.has(Mistake::NoChecksum)) {
             Some(request) => {
                 state.handle(request).await.unwrap_or_else(|error| match error.downcast::<io::Error>() {
                     // The log's contents are unknown until the server restarts.
@@ -185,7 +185,7 @@ async fn serve_datagrams(mut state: State) -> Result<(), Box<dyn Error>> {
             }
             None => "? damaged".into(),
         };
-        socket.send_to(sealed(&reply).as_bytes(), client).await?;
+        socket.send_to(with_checksum(&reply).as_bytes(), client).await?;
     }
 }
 
@@ -240,7 +240,7 @@ impl System for Store {
 
     async fn connect(self: Rc<Self>, _: NodeName, process: ProcessId) -> Result<StoreClient, OpError> {
         let socket = UdpSocket::bind("0.0.0.0:0").await?;
-        Ok(StoreClient { store: *self, id: process.0, sequence: 0, damaged: 0, socket, stream: None })
+        Ok(StoreClient { store: *self, id: process.0, sequence: 0, corrupt: 0, socket, stream: None })
     }
 }
 
@@ -251,7 +251,7 @@ pub(crate) struct StoreClient {
     id: u64,
     sequence: u64,
     /// The number of corrupt datagrams that the client has detected.
-    damaged: u64,
+    corrupt: u64,
     socket: UdpSocket,
     stream: Option<BufReader<TcpStream>>,
 }
@@ -267,7 +267,7 @@ impl StoreClient {
         for attempt in 0.. {
             let request = format!("{} {} {}", self.id, self.sequence, request(attempt));
             let reply = if self.store.tcp {
-                timeout(PATIENCE * 2, self.ask_by_stream(&request)).await
+                timeout(TIMEOUT * 2, self.ask_by_stream(&request)).await
             } else {
                 Ok(self.ask_by_datagram(&request).await)
             };
@@ -307,44 +307,44 @@ impl StoreClient {
     async fn ask_by_datagram(&mut self, request: &str) -> io::Result<Option<String>> {
         let sequence = self.sequence.to_string();
         if !self.has(Mistake::TrustsHeartbeats) || !request.contains("append") {
-            return self.send_datagram(request, &sequence, PATIENCE).await;
+            return self.send_datagram(request, &sequence, TIMEOUT).await;
         }
         let mut boots = BTreeSet::new();
-        let damaged = self.damaged;
+        let corrupt = self.corrupt;
         for step in 0..3 {
             let beat = format!("beat-{sequence}-{step}");
-            boots.insert(self.send_datagram(&beat, &beat, PATIENCE).await?);
+            boots.insert(self.send_datagram(&beat, &beat, TIMEOUT).await?);
             // The request follows the first heartbeat. After the second, the client waits for a late response.
             let reply = match step {
                 0 => self.send_datagram(request, &sequence, TRANSIT).await?,
-                1 => self.receive_datagram(&sequence, PATIENCE * 12).await?,
+                1 => self.receive_datagram(&sequence, TIMEOUT * 12).await?,
                 _ => None,
             };
             if reply.is_some() {
                 return Ok(reply);
             }
         }
-        Ok((boots.len() == 1 && !boots.contains(&None) && self.damaged == damaged).then(|| "done".into()))
+        Ok((boots.len() == 1 && !boots.contains(&None) && self.corrupt == corrupt).then(|| "done".into()))
     }
 
     async fn send_datagram(
         &mut self,
         text: &str,
         tag: &str,
-        patience: Duration,
+        wait_max: Duration,
     ) -> io::Result<Option<String>> {
-        self.socket.send_to(sealed(text).as_bytes(), "n1:7000").await?;
-        self.receive_datagram(tag, patience).await
+        self.socket.send_to(with_checksum(text).as_bytes(), "n1:7000").await?;
+        self.receive_datagram(tag, wait_max).await
     }
 
     /// Waits for the response that starts with `tag`, and returns the rest of it.
-    async fn receive_datagram(&mut self, tag: &str, patience: Duration) -> io::Result<Option<String>> {
+    async fn receive_datagram(&mut self, tag: &str, wait_max: Duration) -> io::Result<Option<String>> {
         let mut buffer = [0; 1_000];
-        while let Ok(received) = timeout(patience, self.socket.recv_from(&mut buffer)).await {
+        while let Ok(received) = timeout(wait_max, self.socket.recv_from(&mut buffer)).await {
             let text = String::from_utf8_lossy(&buffer[..received?.0]).into_owned();
-            match unsealed(&text, self.has(Mistake::NoChecksum)).and_then(|text| text.split_once(' ')) {
+            match verified(&text, self.has(Mistake::NoChecksum)).and_then(|text| text.split_once(' ')) {
                 Some((first, reply)) if first == tag => return Ok(Some(reply.into())),
-                Some(("?", "damaged")) | None => self.damaged += 1,
+                Some(("?", "damaged")) | None => self.corrupt += 1,
                 Some(_) => {}
             }
         }

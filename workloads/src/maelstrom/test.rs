@@ -16,7 +16,7 @@ use super::{
 };
 use crate::choice::{WorkloadChoice, WorkloadSettings};
 use crate::decide::Decide;
-use crate::script::drawn_scripts;
+use crate::script::generate_scripts;
 use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
 /// The current revision of the request format.
@@ -159,7 +159,7 @@ impl Workload for MaelstromTest {
                 let steps = shape.clients * shape.steps_per_client;
                 pace.scripts(self.workload, (shape.clients, u64::MAX), steps, decide)
             }
-            None if self.has_consumers() => drawn_scripts(shape, decide, kafka::draw),
+            None if self.has_consumers() => generate_scripts(shape, decide, kafka::draw),
             None => self.workload.script(shape, decide),
         }
     }

@@ -3,9 +3,9 @@
 use super::event_survey::{EventForm, EventSurvey};
 use super::events::Events;
 use super::pairing::{Matching, Pairing};
-use super::parts::{self, EventSink, PartReader, Piece};
+use super::parts::{self, ChunkOutput, EventSink, PartReader};
+use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
-use crate::format::doubt::Refusal;
 use crate::format::error::FormatError;
 use crate::format::recording::Recording;
 use crate::format::source::Source;
@@ -25,7 +25,7 @@ enum StreamState<'a> {
     Empty,
     Pairing(Box<Pairing<'a>>),
     /// Events of this form cannot be paired.
-    Refused(EventForm, Refusal),
+    Rejected(EventForm, Rejection),
     /// Later events contradict the form inferred from the first events.
     Contradicted,
 }
@@ -41,8 +41,8 @@ impl<'a> EventSink<'a> for EventStream<'a> {
         if let StreamState::Pairing(pairing) = &mut self.state {
             if !self.knows_form && pairing.form != self.survey.form() {
                 self.state = StreamState::Contradicted;
-            } else if let Err(refusal) = pairing.add(events) {
-                self.state = StreamState::Refused(pairing.form.clone(), refusal);
+            } else if let Err(rejection) = pairing.add(events) {
+                self.state = StreamState::Rejected(pairing.form.clone(), rejection);
             }
         }
         events.clear();
@@ -51,7 +51,7 @@ impl<'a> EventSink<'a> for EventStream<'a> {
 
 impl<'a> EventStream<'a> {
     /// Reads all events from a source. Also returns the reader's other findings for each chunk.
-    pub(crate) fn read<P: Piece>(
+    pub(crate) fn read<P: ChunkOutput>(
         source: Source<'a>,
         is_whole: bool,
         matching: Matching,
@@ -65,8 +65,8 @@ impl<'a> EventStream<'a> {
         let form = first.survey.form();
         match &first.state {
             StreamState::Pairing(_) => return Ok((pieces, first)),
-            StreamState::Refused(assumed, _) if *assumed == form => return Ok((pieces, first)),
-            StreamState::Empty | StreamState::Refused(..) | StreamState::Contradicted => drop(pieces),
+            StreamState::Rejected(assumed, _) if *assumed == form => return Ok((pieces, first)),
+            StreamState::Empty | StreamState::Rejected(..) | StreamState::Contradicted => drop(pieces),
         }
         let informed = || Self { knows_form: true, state: empty().begin(form.clone()), ..empty() };
         let (pieces, second) = parts::read(source, is_whole, read, &informed)?;
@@ -78,11 +78,11 @@ impl<'a> EventStream<'a> {
     }
 
     /// Finishes pairing and returns the recording.
-    pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Refusal> {
+    pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Rejection> {
         self.survey.check(self.source)?;
         match self.state {
             StreamState::Pairing(pairing) => pairing.finish(format),
-            StreamState::Refused(_, refusal) => Err(refusal),
+            StreamState::Rejected(_, rejection) => Err(rejection),
             StreamState::Empty | StreamState::Contradicted => unreachable!("the second pass knows the form"),
         }
     }

@@ -10,7 +10,7 @@
 //! real log. In that case line order is used. If timestamps jump back by a significant fraction of an operation's
 //! duration, timestamp order is used.
 
-use crate::format::doubt::Refusal;
+use crate::format::ambiguity::Rejection;
 use crate::format::operation_table::OperationTable;
 use crate::format::raw::RawOperation;
 use crate::format::source::Source;
@@ -53,7 +53,7 @@ pub(crate) fn order_by_times(
     operations: &mut [RawOperation],
     step: StepBack,
     lacks_invocations: bool,
-) -> Result<String, Refusal> {
+) -> Result<String, Rejection> {
     let mut latest: HashMap<u64, u64> = HashMap::default();
     for operation in operations.iter_mut() {
         let before = latest.get(&operation.process.0).copied();
@@ -66,9 +66,9 @@ pub(crate) fn order_by_times(
                     Some(_) => format!("the time of process {} goes back", operation.process),
                     None => format!("the event has no time, and the times go back in line {}", step.line),
                 };
-                let refusal = Refusal::from(source.error(place.offset, cause));
+                let rejection = Rejection::from(source.error(place.offset, cause));
                 return Err(
-                    refusal.with_remedies("to use line order", [vec![("ignore", "time".to_owned())]])
+                    rejection.with_remedies("to use line order", [vec![("ignore", "time".to_owned())]])
                 );
             };
             last = time;

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::format::raw::{Ending, FailureDetails};
-use crate::format::syntax::times::Moment;
+use crate::format::syntax::times::Timestamp;
 use crate::value::Value;
 
 /// The event type, which all formats spell the same way.
@@ -84,7 +84,7 @@ pub(crate) const UNSUPPORTED_KEY: &str = "the key has an unsupported type; expec
 pub(crate) struct RawEvent<'a> {
     pub(crate) line: u64,
     pub(crate) offset: usize,
-    pub(crate) time: Option<Moment>,
+    pub(crate) time: Option<Timestamp>,
     pub(crate) process: Process<'a>,
     /// The hash of the id that an invocation shares with its completion. Zero unless events are matched by id.
     pub(crate) id: u64,

@@ -15,13 +15,13 @@ use super::event_times::{StepBack, order_by_times};
 use super::events::{EventType, Events, Process, RawEvent, is_acknowledgement};
 use super::independent_keys::key_and_value;
 use super::intervals::{separate_overlaps, shared};
+use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
-use crate::format::doubt::Refusal;
 use crate::format::error::FormatError;
 use crate::format::functions::Signature;
 use crate::format::operation_table::OperationTable;
 use crate::format::raw::{Ending, EventPlace, FailureDetails, RawOperation, TRANSACTION, Time};
-use crate::format::recording::{Recording, Remarks};
+use crate::format::recording::{Notes, Recording};
 use crate::format::source::Source;
 use crate::hash::{HashMap, HashSet};
 use crate::history::ProcessId;
@@ -57,7 +57,7 @@ pub(crate) struct Pairing<'a> {
     stamp: u64,
     operations: OperationTable,
     fault_events: usize,
-    remarks: Remarks,
+    notes: Notes,
 }
 
 impl<'a> Pairing<'a> {
@@ -65,7 +65,7 @@ impl<'a> Pairing<'a> {
         Self {
             source,
             matching,
-            remarks: Remarks { lacks_invocations: form.lacks_invocations, ..Remarks::default() },
+            notes: Notes { lacks_invocations: form.lacks_invocations, ..Notes::default() },
             form,
             step_back: StepBack::default(),
             keys: HashSet::default(),
@@ -78,9 +78,9 @@ impl<'a> Pairing<'a> {
     }
 
     /// Adds the next events.
-    pub(crate) fn add(&mut self, events: &mut Events<'_>) -> Result<(), Refusal> {
+    pub(crate) fn add(&mut self, events: &mut Events<'_>) -> Result<(), Rejection> {
         self.fault_events += events.fault_events;
-        self.remarks.log_messages += events.log_messages;
+        self.notes.log_messages += events.log_messages;
         for event in &mut events.events {
             let Some(process) = self.form.numbers.get(&event.process) else {
                 self.fault_events += 1;
@@ -104,32 +104,27 @@ impl<'a> Pairing<'a> {
     }
 
     /// Finishes pairing and returns the recording.
-    pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Refusal> {
-        let Self { source, mut operations, mut remarks, step_back, .. } = self;
+    pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Rejection> {
+        let Self { source, mut operations, mut notes, step_back, .. } = self;
         let mut open: Vec<(usize, RawOperation)> = self.open.into_values().collect();
         open.sort_shared_by_key(|(index, _)| *index);
-        remarks.uncompleted += open.len();
+        notes.uncompleted += open.len();
         open.into_iter().for_each(|(index, operation)| operations.set(index, operation));
         let has_other_order = step_back.is_large(&operations);
-        if has_other_order || remarks.lacks_invocations || self.matching == Matching::Id {
+        if has_other_order || notes.lacks_invocations || self.matching == Matching::Id {
             let mut all: Vec<RawOperation> = std::mem::take(&mut operations).iter().collect();
             if self.matching == Matching::Id {
                 separate_overlaps(&mut all, &|_| true);
             }
             if has_other_order {
-                remarks.assumptions.push(order_by_times(
-                    source,
-                    &mut all,
-                    step_back,
-                    remarks.lacks_invocations,
-                )?);
+                notes.assumptions.push(order_by_times(source, &mut all, step_back, notes.lacks_invocations)?);
             }
             // Sort as `History` does, where an indeterminate operation never returns.
             all.sort_shared_by_key(|it| (it.invoked, it.ending == Ending::Info, it.completed));
             operations = all.into_iter().collect();
         }
         let mut recording = Recording::from_table(source, format, operations, self.fault_events);
-        recording.remarks = remarks;
+        recording.notes = notes;
         Ok(recording)
     }
 
@@ -147,7 +142,7 @@ impl<'a> Pairing<'a> {
         key_and_value(Some(function), event.value.as_ref().filter(|_| is_pair)?)
     }
 
-    fn invoke(&mut self, stamp: u64, process: u64, event: &mut RawEvent<'_>) -> Result<(), Refusal> {
+    fn invoke(&mut self, stamp: u64, process: u64, event: &mut RawEvent<'_>) -> Result<(), Rejection> {
         if self.operations.len() >= self.source.limits.operations_max {
             return Err(self.source.too_many_operations(event.offset).into());
         }
@@ -179,7 +174,7 @@ impl<'a> Pairing<'a> {
         match self.open.insert((process, event.id), (self.operations.reserve(), operation)) {
             None => {}
             Some((index, given_up)) if self.matching == Matching::Latest => {
-                self.remarks.uncompleted += 1;
+                self.notes.uncompleted += 1;
                 self.operations.set(index, given_up);
             }
             Some((_, open)) => return Err(self.overlap(event, &open)),
@@ -189,19 +184,19 @@ impl<'a> Pairing<'a> {
 
     /// Builds the error for an invocation by a process whose previous operation is still outstanding.
     #[cold]
-    fn overlap(&self, event: &RawEvent<'_>, open: &RawOperation) -> Refusal {
+    fn overlap(&self, event: &RawEvent<'_>, open: &RawOperation) -> Rejection {
         let (process, line) = (open.process, open.invocation.line());
         if event.process == Process::UNNAMED {
             let cause = format!(
                 "the operation of line {line} has not completed; without processes, operations cannot overlap"
             );
             let advice = "add the number of the client to each event, as in :process 1";
-            return Refusal::from(self.source.error(event.offset, cause)).with_advice(advice.to_owned());
+            return Rejection::from(self.source.error(event.offset, cause)).with_advice(advice.to_owned());
         }
         let cause = format!(
             "process {process} invokes an operation, but its operation of line {line} has not completed"
         );
-        Refusal::from(self.source.error(event.offset, cause))
+        Rejection::from(self.source.error(event.offset, cause))
             .with_remedies("if it gave that one up", [vec![("indeterminate", NO_COMPLETION.to_owned())]])
             .with_advice("record the completion first".to_owned())
     }
@@ -237,7 +232,7 @@ impl<'a> Pairing<'a> {
             if ending != Ending::Ok || function != &*operation.function || !is_key {
                 return Err(self.source.error(event.offset, message));
             }
-            self.remarks.other_keys.push((event.offset, message));
+            self.notes.other_keys.push((event.offset, message));
         }
         operation.ending = ending;
         operation.output = pair.map(|(_, value)| value).or_else(|| event.value.take());

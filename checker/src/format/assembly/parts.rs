@@ -35,7 +35,7 @@ pub(crate) fn split_lines(text: &str, count_max: usize) -> Vec<Range<usize>> {
 }
 
 /// A reader's output for one chunk, other than its events. Line numbers are relative to the start of the chunk.
-pub(crate) trait Piece: Send {
+pub(crate) trait ChunkOutput: Send {
     /// Shifts all line numbers by `lines`, the number of lines before the chunk.
     fn add_lines(&mut self, lines: u64);
 }
@@ -59,7 +59,7 @@ pub(crate) type PartReader<'r, 'a, P> =
     &'r (dyn Fn(Range<usize>, &mut dyn EventSink<'a>) -> Result<P, FormatError> + Sync);
 
 /// Reads a source chunk by chunk into a new sink. If `is_whole` is true, the source is not split.
-pub(crate) fn read<'a, P: Piece, S: EventSink<'a>>(
+pub(crate) fn read<'a, P: ChunkOutput, S: EventSink<'a>>(
     source: Source<'_>,
     is_whole: bool,
     read: PartReader<'_, 'a, P>,
@@ -76,7 +76,7 @@ pub(crate) fn read<'a, P: Piece, S: EventSink<'a>>(
     Ok((vec![read(0..source.text.len(), &mut sink)?], sink))
 }
 
-fn read_in_parallel<'a, P: Piece>(
+fn read_in_parallel<'a, P: ChunkOutput>(
     text: &str,
     threads: usize,
     read: PartReader<'_, 'a, P>,

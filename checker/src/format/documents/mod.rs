@@ -75,7 +75,7 @@ pub(super) fn read_documents(
     let documents = documents(source)?;
     let meanings = documents.iter().map(|document| Meaning::untouched(DOCUMENT, document)).collect();
     let mut recording = recording(source, &documents, meanings, RecordedValues::Documents);
-    recording.remarks.kept_records = documents.iter().map(|it| (it.offset, it.kept_record(source))).collect();
+    recording.notes.kept_records = documents.iter().map(|it| (it.offset, it.kept_record(source))).collect();
     Ok(Some(recording))
 }
 

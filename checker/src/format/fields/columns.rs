@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::names::{PARTS, Part, Role, normalized, without_unit};
 use super::record::Scope;
-use crate::format::doubt::MapPairs;
+use crate::format::ambiguity::MapPairs;
 use crate::format::error::UnknownName;
-use crate::format::outcomes::OutcomeReading;
+use crate::format::outcomes::OutcomeInterpretation;
 
 /// A part of an operation or event that a column can be mapped to. [`Columns`] supports additional ones.
 #[doc(hidden)]
@@ -73,7 +73,7 @@ pub struct Columns(BTreeMap<String, String>);
 /// Returns all valid `--map` keys.
 fn words() -> impl Iterator<Item = &'static str> {
     let parts = PARTS.iter().map(|(_, name, _)| *name).chain(["previous"]);
-    let outcomes = OutcomeReading::ALL.map(OutcomeReading::name);
+    let outcomes = OutcomeInterpretation::ALL.map(OutcomeInterpretation::name);
     parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, EMPTY, LINES, IGNORE])
 }
 
@@ -127,8 +127,8 @@ impl Columns {
     }
 
     /// Returns the error and status patterns mapped to an interpretation. In a pattern, `*` matches any characters.
-    pub(crate) fn outcomes(&self, reading: OutcomeReading) -> impl Iterator<Item = &str> {
-        self.given(reading.name())
+    pub(crate) fn outcomes(&self, interpretation: OutcomeInterpretation) -> impl Iterator<Item = &str> {
+        self.given(interpretation.name())
     }
 
     /// Returns whether JSON strings should be parsed like table cells, or `None` if unspecified.

@@ -13,7 +13,7 @@ use super::view::View;
 use super::words::{ErrorKind, StatusWord};
 use super::write_results::RecordedResult;
 use crate::format::functions::Signature;
-use crate::format::outcomes::{OutcomeReading, WriteResult};
+use crate::format::outcomes::{OutcomeInterpretation, WriteResult};
 use crate::format::raw::{Ending, FailureDetails};
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::{Datum, is_zero};
@@ -49,7 +49,7 @@ impl Completed {
             log.has_completed = true;
             log.has_certain_result |= is_query || signature == Signature::Cas;
             log.has_nil_reads |= is_query && self.output == Some(Value::Nil);
-            return Outcome::new(OutcomeReading::Completed, signature);
+            return Outcome::new(OutcomeInterpretation::Completed, signature);
         }
         let (error, status) = (self.error.as_deref(), self.status.as_deref().unwrap_or_default());
         let outcome = log.read(&Ended { signals, signature, function, key, error, status, offset }, given);

@@ -12,7 +12,7 @@ use super::columns::Columns;
 use super::names::{Part, Role};
 use super::record::{Field, Scope};
 use super::words::StatusWord;
-use crate::format::doubt::{Choice, Doubt, MapPairs};
+use crate::format::ambiguity::{Ambiguity, Choice, MapPairs};
 use crate::format::error::quote;
 use crate::format::syntax::cell;
 use crate::hash::{IndexMap, IndexSet};
@@ -165,7 +165,7 @@ impl Evidence {
 
     /// Updates `conventions` from the evidence. Returns an ambiguity if the evidence also supports the opposite
     /// conclusion.
-    pub(crate) fn conclude(&self, conventions: &mut Conventions, given: &Columns) -> Option<Doubt> {
+    pub(crate) fn conclude(&self, conventions: &mut Conventions, given: &Columns) -> Option<Ambiguity> {
         self.add_dependent_names(conventions, given);
         // Transactions have no function in either event.
         conventions.has_short_completions |= self.has_short_completions && !self.functions.is_empty();
@@ -188,7 +188,7 @@ impl Evidence {
         conventions.assumed.insert(("status", name.clone()), sentence);
         let choices = ["status", "output"].map(|part| Choice::new(vec![(part, name.clone())]));
         let question = format!("the field {} may hold the status or the value that was read", quote(name));
-        self.writes_words.then(|| Doubt::new(*offset, question, choices.into()))
+        self.writes_words.then(|| Ambiguity::new(*offset, question, choices.into()))
     }
 
     /// Returns the result field if it really holds statuses: outcome keywords, flags, or values that writes also

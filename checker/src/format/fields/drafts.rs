@@ -21,7 +21,7 @@ use crate::format::raw::Ending;
 use crate::format::source::Source;
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::{Datum, is_zero};
-use crate::format::syntax::times::{Moment, Notation, TimeSpan};
+use crate::format::syntax::times::{Notation, TimeSpan, Timestamp};
 use crate::hash::HashMap;
 use crate::value::Value;
 
@@ -55,13 +55,16 @@ pub(crate) struct Draft<'a> {
     pub(crate) input: Option<Value>,
     pub(crate) completed: Completed,
     pub(crate) flag: SuccessFlag,
-    pub(crate) start: Moment,
+    pub(crate) start: Timestamp,
     /// The return time, or `None` if the operation never returned.
-    pub(crate) end: Option<Moment>,
+    pub(crate) end: Option<Timestamp>,
 }
 
 /// Returns an operation's call and return times.
-pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, Option<Moment>), String> {
+pub(crate) fn interval(
+    view: &View<'_, '_>,
+    given: &Columns,
+) -> Result<(Timestamp, Option<Timestamp>), String> {
     let first = if view.has(Part::Start) || !view.has(Part::End) { Part::Start } else { Part::Time };
     let second = if view.has(Part::End) || !view.has(Part::Duration) { Part::End } else { Part::Duration };
     let is_never = |datum: &&Datum<'_>| {
@@ -72,7 +75,7 @@ pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, 
         matches!(datum, Datum::Value(Value::Int(..0))) || datum.word().is_some_and(is_word)
     };
     let parse = |part: Part, datum: &Datum<'_>| {
-        Moment::parse(datum).ok_or_else(|| {
+        Timestamp::parse(datum).ok_or_else(|| {
             let text = view.field(part).and_then(|field| field.text()).unwrap_or_default();
             format!(
                 "the time is {}; expected a number, or a date such as 2026-01-02T10:00:00.5Z",
@@ -86,10 +89,11 @@ pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, 
     let mut start = parse(first, view.take(first).ok_or_else(no_start)?)?;
     let mut end = view.take(second).filter(|end| !is_never(end)).map(|end| parse(second, end)).transpose()?;
     // Go leaves an unset time at zero.
-    let is_unset = |end: &Moment| second == Part::End && end.exact() == 0 && start.exact() > 0;
+    let is_unset = |end: &Timestamp| second == Part::End && end.exact() == 0 && start.exact() > 0;
     end = end.filter(|end| !end.is_never() && !is_unset(end));
-    let unit_ns =
-        |part: Part, time: Moment| if time.notation == Notation::Date { Some(1) } else { view.unit_ns(part) };
+    let unit_ns = |part: Part, time: Timestamp| {
+        if time.notation == Notation::Date { Some(1) } else { view.unit_ns(part) }
+    };
     let too_large = || "the time is too large; count from the beginning of the test".to_owned();
     let units = (unit_ns(first, start), end.map_or(view.unit_ns(second), |end| unit_ns(second, end)));
     match units {
@@ -100,7 +104,7 @@ pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, 
         _ => {}
     }
     let Some(mut end) = end else { return Ok((start, None)) };
-    let is_date = |time: Moment| time.notation == Notation::Date;
+    let is_date = |time: Timestamp| time.notation == Notation::Date;
     if units.0.is_some() != units.1.is_some() && (second == Part::Duration || is_date(start) || is_date(end))
     {
         let names = "name both fields with their units, such as start_ns and duration_ms";

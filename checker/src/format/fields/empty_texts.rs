@@ -8,7 +8,7 @@
 //! rewriting the operations.
 
 use super::columns::{Columns, EMPTY};
-use crate::format::doubt::{Choice, Doubt};
+use crate::format::ambiguity::{Ambiguity, Choice};
 use crate::format::keys::pair;
 use crate::format::raw::{Ending, RawOperation};
 use crate::format::recording::Recording;
@@ -33,8 +33,8 @@ pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
     let is_usually_absent = recording.operations().any(|raw| &*raw.function == "append");
     match given.empty_is_absent() {
         None => {
-            let doubt = doubt(recording, is_usually_absent);
-            recording.remarks.doubts.extend(doubt);
+            let ambiguity = ambiguity(recording, is_usually_absent);
+            recording.notes.ambiguities.extend(ambiguity);
         }
         Some(is_absent) if is_absent == is_usually_absent => {}
         Some(true) => recording.change_operations(&mut |raw| {
@@ -51,15 +51,15 @@ pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
     }
 }
 
-fn doubt(recording: &Recording<'_>, is_usually_absent: bool) -> Option<Doubt> {
+fn ambiguity(recording: &Recording<'_>, is_usually_absent: bool) -> Option<Ambiguity> {
     let swaps = || recording.operations().filter(|raw| new_after_empty(raw).is_some());
     let offset = swaps().next()?.invocation.offset;
     let meanings = if is_usually_absent { ["absent", "text"] } else { ["text", "absent"] };
     let choices = meanings.map(|meaning| Choice::new(vec![(EMPTY, meaning.to_owned())]));
     let question = "a cas expects the empty string, which may stand for an absent key".to_owned();
     let is_likely_absent = swaps().any(|raw| raw.ending == Ending::Ok);
-    Some(Doubt {
+    Some(Ambiguity {
         likely: usize::from(is_likely_absent != is_usually_absent),
-        ..Doubt::new(offset, question, choices.into())
+        ..Ambiguity::new(offset, question, choices.into())
     })
 }

@@ -11,8 +11,8 @@ use super::columns::Columns;
 use super::names::{PARTS, Part, Role};
 use super::record::{Field, Record, Records, Scope};
 use super::words::{ErrorKind, StatusWord};
+use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
-use crate::format::doubt::Refusal;
 use crate::format::error::FormatError;
 use crate::format::functions::{Signature, known_name};
 use crate::format::kept_record::{FieldSide, KeptField, KeptRecord, UNNAMED_FUNCTION};
@@ -31,18 +31,18 @@ pub(crate) fn read<'a>(
     format: Format,
     given: &Columns,
     open: Open<'_, 'a>,
-    map: &dyn Fn(Open<'_, 'a>) -> Result<Recording<'a>, Refusal>,
-) -> Result<Recording<'a>, Refusal> {
+    map: &dyn Fn(Open<'_, 'a>) -> Result<Recording<'a>, Rejection>,
+) -> Result<Recording<'a>, Rejection> {
     let mut recording =
         map(&|part| Box::new(OutlinedRecords { records: open(part), roles: Roles::new(given) }))?;
-    recording.remarks.unused_fields.clear();
+    recording.notes.unused_fields.clear();
     let is_json = [Format::JSON_LINES, Format::JSON_TABLE, Format::PORCUPINE].contains(&format);
     let (mut records, mut record, mut roles) =
         (open(0..source.text.len()), Record::default(), Roles::new(given));
     while records.next(&mut record)? {
         let written = is_json.then(|| fields(source.text[record.offset..].trim_start())).flatten();
         let kept = keep(&record, &mut roles, &written.unwrap_or_default(), format);
-        recording.remarks.kept_records.insert(record.offset, kept);
+        recording.notes.kept_records.insert(record.offset, kept);
     }
     Ok(recording)
 }

@@ -4,7 +4,7 @@
 //! long before the write it observed. A violation must hold under both interpretations.
 
 use super::columns::{Columns, LINES};
-use crate::format::doubt::{Choice, Doubt, Strictness};
+use crate::format::ambiguity::{Ambiguity, Choice, Strictness};
 use crate::format::raw::RawOperation;
 use crate::format::recording::Recording;
 use crate::hash::HashMap;
@@ -18,9 +18,10 @@ pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
         None => {
             let offset = recording.operations().map(|raw| raw.invocation.offset).min().unwrap_or(0);
             let question = "the lines may be in the order in which operations ended, or began".to_owned();
-            let begun = Choice { pairs: vec![(LINES, "begun".into())], strictness: Strictness::Excusing };
+            let begun =
+                Choice { pairs: vec![(LINES, "begun".into())], strictness: Strictness::OnlyIfInvalid };
             let choices = vec![Choice::new(vec![(LINES, "ended".into())]), begun];
-            recording.remarks.doubts.push(Doubt::new(offset, question, choices));
+            recording.notes.ambiguities.push(Ambiguity::new(offset, question, choices));
         }
     }
 }
@@ -36,7 +37,7 @@ fn begin_at_lines(recording: &mut Recording<'_>) {
     }
     let mut reordered =
         Recording::from_operations(recording.source, recording.format(), all, recording.fault_events());
-    reordered.remarks = std::mem::take(&mut recording.remarks);
-    reordered.remarks.lines_are_beginnings = true;
+    reordered.notes = std::mem::take(&mut recording.notes);
+    reordered.notes.lines_are_beginnings = true;
     *recording = reordered;
 }

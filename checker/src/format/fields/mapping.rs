@@ -23,7 +23,7 @@ use super::unused::FieldUsage;
 use super::view::{FieldNames, Phase, View, split_swap};
 use super::write_results::RecordedResults;
 use crate::format::assembly::events::{EventType, Events, Process, RawEvent};
-use crate::format::assembly::parts::Piece;
+use crate::format::assembly::parts::ChunkOutput;
 use crate::format::functions::{Signature, is_nemesis, known_name};
 use crate::format::raw::TRANSACTION;
 use crate::format::syntax::datum::Datum;
@@ -73,7 +73,7 @@ impl Findings<'_> {
     }
 }
 
-impl Piece for Findings<'_> {
+impl ChunkOutput for Findings<'_> {
     fn add_lines(&mut self, lines: u64) {
         self.drafts.iter_mut().for_each(|draft| draft.line += lines);
     }

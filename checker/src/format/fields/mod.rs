@@ -5,6 +5,7 @@
 //! either harmless, listed in the result, or treated as an ambiguity if it could change the verdict. Outcomes and
 //! results with several possible meanings are ambiguities too.
 
+mod candidates;
 pub(crate) mod columns;
 pub(crate) mod completion;
 pub(crate) mod conventions;
@@ -22,7 +23,6 @@ pub(crate) mod profile;
 pub(crate) mod record;
 pub(crate) mod records;
 pub(crate) mod results;
-mod rivals;
 pub(crate) mod survey;
 pub(crate) mod texts;
 pub(crate) mod unused;

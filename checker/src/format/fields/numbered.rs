@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::drafts::Draft;
 use super::write_results::RecordedResult;
-use crate::format::doubt::{MapPairs, Refusal};
+use crate::format::ambiguity::{MapPairs, Rejection};
 use crate::format::source::Source;
 use crate::format::syntax::datum::is_zero;
 use crate::hash::{HashMap, HashSet};
@@ -43,7 +43,7 @@ struct Evidence<'d> {
 
 /// Checks that each opcode's default meaning matches its operations. Returns a description of the mapping if the file
 /// uses opcodes.
-pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<String>, Refusal> {
+pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<String>, Rejection> {
     let mut numbers: BTreeMap<&str, Evidence<'_>> = BTreeMap::new();
     for (number, draft) in drafts.iter().filter_map(|draft| Some((draft.number.as_deref()?, draft))) {
         let new = || Evidence { offset: draft.offset, function: &draft.function, ..Evidence::default() };
@@ -104,7 +104,7 @@ pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<S
     meanings.rotate_left(usize::from(appends("write") && !appends("append")));
     let [likely, exchanged] = meanings;
     let has_both = numbers.values().any(|evidence| evidence.function == "append" && evidence.has_argument);
-    Err(Refusal::from(source.error(unfit.offset, cause))
+    Err(Rejection::from(source.error(unfit.offset, cause))
         .with_remedies("to give each number its likely meaning", [likely])
         .with_remedies("to exchange write and append", has_both.then_some(exchanged))
         .with_advice("name each number, as in --map read=NUMBER,write=NUMBER".to_owned()))

@@ -11,7 +11,9 @@
 use super::words::{ErrorKind, StatusWord, first_word};
 use crate::format::assembly::events::is_mismatch;
 use crate::format::functions::Signature;
-use crate::format::outcomes::OutcomeReading::{self, Absent, Completed, Failed, Indeterminate, Mismatch};
+use crate::format::outcomes::OutcomeInterpretation::{
+    self, Absent, Completed, Failed, Indeterminate, Mismatch,
+};
 use crate::format::raw::Ending;
 use crate::format::syntax::datum::Datum;
 
@@ -48,19 +50,19 @@ pub(crate) struct Outcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Plausible {
     /// The default interpretation, used unless `--map` overrides it.
-    pub(crate) usual: OutcomeReading,
-    pub(crate) laxest: OutcomeReading,
-    pub(crate) strictest: OutcomeReading,
-    pub(crate) ground: Ground,
+    pub(crate) usual: OutcomeInterpretation,
+    pub(crate) laxest: OutcomeInterpretation,
+    pub(crate) strictest: OutcomeInterpretation,
+    pub(crate) cause: AmbiguityCause,
 }
 
 /// Why an outcome has several plausible interpretations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Ground {
+pub(crate) enum AmbiguityCause {
     /// The record hints at the alternative interpretations.
     Hint,
     /// There is no evidence for the strictest interpretation, and the rest of the file may rule it out.
-    Ignorance,
+    NoEvidence,
     /// The record says that the operation did not succeed, but not whether it may have taken effect.
     Denial,
     /// The status is not recognized, so it could also mean success.
@@ -69,32 +71,37 @@ pub(crate) enum Ground {
 
 impl Plausible {
     /// Creates a range with a single plausible interpretation.
-    pub(crate) fn only(reading: OutcomeReading) -> Self {
-        Self { usual: reading, laxest: reading, strictest: reading, ground: Ground::Hint }
+    pub(crate) fn only(interpretation: OutcomeInterpretation) -> Self {
+        Self {
+            usual: interpretation,
+            laxest: interpretation,
+            strictest: interpretation,
+            cause: AmbiguityCause::Hint,
+        }
     }
 
     fn between(
-        laxest: OutcomeReading,
-        usual: OutcomeReading,
-        strictest: OutcomeReading,
-        ground: Ground,
+        laxest: OutcomeInterpretation,
+        usual: OutcomeInterpretation,
+        strictest: OutcomeInterpretation,
+        cause: AmbiguityCause,
     ) -> Self {
-        Self { usual, laxest, strictest, ground }
+        Self { usual, laxest, strictest, cause }
     }
 }
 
 impl Outcome {
     /// Returns the outcome that an interpretation implies for an operation with this signature.
     #[inline]
-    pub(crate) fn new(reading: OutcomeReading, signature: Signature) -> Self {
-        let is_absent = reading == Absent && observes_absence(signature);
-        let ending = match reading {
+    pub(crate) fn new(interpretation: OutcomeInterpretation, signature: Signature) -> Self {
+        let is_absent = interpretation == Absent && observes_absence(signature);
+        let ending = match interpretation {
             Completed => Ending::Ok,
             Absent if signature == Signature::Query => Ending::Ok,
             Absent | Mismatch | Failed => Ending::Fail,
             Indeterminate => Ending::Info,
         };
-        Self { ending, mismatch: reading == Mismatch, is_absent }
+        Self { ending, mismatch: interpretation == Mismatch, is_absent }
     }
 }
 
@@ -153,7 +160,7 @@ impl Signals {
             // Go leaves out a flag that is false, but so does a client that got no reply.
             _ if self.lacks_flag => {
                 let strictest = strictest(signature);
-                Plausible::between(Indeterminate, strictest, strictest, Ground::Hint)
+                Plausible::between(Indeterminate, strictest, strictest, AmbiguityCause::Hint)
             }
             _ => Plausible::only(Completed),
         }
@@ -163,41 +170,45 @@ impl Signals {
         match (signature, self.error) {
             _ if self.names_mismatch => Plausible::only(Mismatch),
             (Signature::Query | Signature::Delete, ErrorKind::Absent | ErrorKind::HintsAtAbsence) => {
-                Plausible::between(Failed, Failed, Absent, Ground::Hint)
+                Plausible::between(Failed, Failed, Absent, AmbiguityCause::Hint)
             }
             (Signature::Cas, ErrorKind::Mismatch) => Plausible::only(Mismatch),
             (Signature::Cas, ErrorKind::HintsAtMismatch) if !self.is_vague => {
-                Plausible::between(Failed, Failed, Mismatch, Ground::Hint)
+                Plausible::between(Failed, Failed, Mismatch, AmbiguityCause::Hint)
             }
             _ if !self.is_vague => Plausible::only(Failed),
             (_, ErrorKind::Absent | ErrorKind::Rejected) | (Signature::Query, ErrorKind::Transient) => {
                 Plausible::only(Failed)
             }
             (_, ErrorKind::Mismatch) => Plausible::only(Mismatch),
-            (Signature::Query, _) => Plausible::between(Failed, Failed, Absent, Ground::Ignorance),
-            (_, ErrorKind::Transient) => Plausible::between(Indeterminate, Failed, Failed, Ground::Denial),
-            _ => Plausible::between(Indeterminate, Failed, strictest(signature), Ground::Denial),
+            (Signature::Query, _) => Plausible::between(Failed, Failed, Absent, AmbiguityCause::NoEvidence),
+            (_, ErrorKind::Transient) => {
+                Plausible::between(Indeterminate, Failed, Failed, AmbiguityCause::Denial)
+            }
+            _ => Plausible::between(Indeterminate, Failed, strictest(signature), AmbiguityCause::Denial),
         }
     }
 
     fn after_error(self, signature: Signature) -> Plausible {
-        let up_to = |strictest, ground| Plausible::between(Indeterminate, Indeterminate, strictest, ground);
-        let likely = |reading| Plausible::between(Indeterminate, reading, reading, Ground::Hint);
+        let up_to = |strictest, cause| Plausible::between(Indeterminate, Indeterminate, strictest, cause);
+        let likely = |interpretation| {
+            Plausible::between(Indeterminate, interpretation, interpretation, AmbiguityCause::Hint)
+        };
         match (signature, self.error) {
-            _ if self.has_unknown_status => up_to(strictest(signature), Ground::UnknownStatus),
+            _ if self.has_unknown_status => up_to(strictest(signature), AmbiguityCause::UnknownStatus),
             (Signature::Query, ErrorKind::Absent) => Plausible::only(Absent),
             (Signature::Delete, ErrorKind::Absent) => {
-                Plausible::between(Failed, Failed, Absent, Ground::Hint)
+                Plausible::between(Failed, Failed, Absent, AmbiguityCause::Hint)
             }
-            (Signature::Delete, ErrorKind::HintsAtAbsence) => up_to(Absent, Ground::Hint),
+            (Signature::Delete, ErrorKind::HintsAtAbsence) => up_to(Absent, AmbiguityCause::Hint),
             (_, ErrorKind::Absent | ErrorKind::Rejected) => Plausible::only(Failed),
             (_, ErrorKind::Mismatch) => Plausible::only(Mismatch),
             (_, ErrorKind::Transient | ErrorKind::Unspecified) => Plausible::only(Indeterminate),
             (Signature::Query, ErrorKind::HintsAtAbsence) => likely(Absent),
             (Signature::Cas, ErrorKind::HintsAtMismatch) => likely(Mismatch),
-            (Signature::Store, ErrorKind::HintsAtMismatch) => up_to(Mismatch, Ground::Hint),
+            (Signature::Store, ErrorKind::HintsAtMismatch) => up_to(Mismatch, AmbiguityCause::Hint),
             (Signature::Cas, ErrorKind::HintsAtAbsence) => Plausible::only(Indeterminate),
-            (Signature::Query | Signature::Cas, _) => up_to(strictest(signature), Ground::Ignorance),
+            (Signature::Query | Signature::Cas, _) => up_to(strictest(signature), AmbiguityCause::NoEvidence),
             _ => Plausible::only(Indeterminate),
         }
     }
@@ -207,14 +218,14 @@ impl Signals {
             Signature::Query if self.stated.is_some() => Plausible::only(Absent),
             Signature::Cas if self.stated.is_some() => Plausible::only(Mismatch),
             Signature::Delete if self.stated.is_some() => {
-                Plausible::between(Failed, Failed, Absent, Ground::Hint)
+                Plausible::between(Failed, Failed, Absent, AmbiguityCause::Hint)
             }
-            Signature::Delete => Plausible::between(Indeterminate, Failed, Absent, Ground::Denial),
+            Signature::Delete => Plausible::between(Indeterminate, Failed, Absent, AmbiguityCause::Denial),
             _ if self.stated.is_some() => Plausible::only(Failed),
-            Signature::Query => Plausible::between(Failed, Failed, Absent, Ground::Ignorance),
-            Signature::Cas => Plausible::between(Indeterminate, Mismatch, Mismatch, Ground::Denial),
+            Signature::Query => Plausible::between(Failed, Failed, Absent, AmbiguityCause::NoEvidence),
+            Signature::Cas => Plausible::between(Indeterminate, Mismatch, Mismatch, AmbiguityCause::Denial),
             Signature::Lock => Plausible::only(Failed),
-            _ => Plausible::between(Indeterminate, Failed, Failed, Ground::Denial),
+            _ => Plausible::between(Indeterminate, Failed, Failed, AmbiguityCause::Denial),
         }
     }
 }
@@ -225,7 +236,7 @@ pub(crate) fn observes_absence(signature: Signature) -> bool {
 }
 
 /// Returns the interpretation of an unsuccessful operation that constrains the state the most.
-fn strictest(signature: Signature) -> OutcomeReading {
+fn strictest(signature: Signature) -> OutcomeInterpretation {
     match signature {
         Signature::Query | Signature::Delete => Absent,
         Signature::Cas => Mismatch,

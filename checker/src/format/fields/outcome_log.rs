@@ -4,14 +4,16 @@
 use std::borrow::Cow;
 
 use super::columns::Columns;
-use super::outcome::{Ground, Outcome, Plausible, Signals, observes_absence};
+use super::outcome::{AmbiguityCause, Outcome, Plausible, Signals, observes_absence};
 use super::words::{ErrorKind, matches, pattern};
-use crate::format::doubt::{Choice, Doubt, MapPairs, Strictness};
+use crate::format::ambiguity::{Ambiguity, Choice, MapPairs, Strictness};
 use crate::format::error::shortened;
 use crate::format::functions::Signature;
 use crate::format::outcomes::OutcomeCount;
-use crate::format::outcomes::OutcomeReading::{self, Absent, Completed, Failed, Indeterminate, Mismatch};
-use crate::format::recording::Remarks;
+use crate::format::outcomes::OutcomeInterpretation::{
+    self, Absent, Completed, Failed, Indeterminate, Mismatch,
+};
+use crate::format::recording::Notes;
 use crate::hash::{HashSet, IndexMap, IndexSet};
 use crate::sort::SharedSort;
 
@@ -34,7 +36,7 @@ pub(crate) struct Ended<'e> {
 
 /// A distinct error or status string and its plausible interpretations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Wording {
+struct OutcomeLabel {
     text: String,
     signature: Signature,
     plausible: Plausible,
@@ -44,7 +46,7 @@ struct Wording {
 #[derive(Debug, Default)]
 pub(crate) struct OutcomeLog {
     /// For each outcome string, the number of operations and the byte offset of the first one.
-    counts: IndexMap<Wording, (usize, usize)>,
+    counts: IndexMap<OutcomeLabel, (usize, usize)>,
     /// True if any operation completed normally.
     pub(crate) has_completed: bool,
     /// True if any read or compare-and-set completed normally.
@@ -72,12 +74,12 @@ impl OutcomeLog {
             Signature::Cas => [Mismatch, Completed, Indeterminate, Failed, Absent],
             _ => [Completed, Indeterminate, Failed, Mismatch, Absent],
         };
-        let is_given = |reading: &OutcomeReading| {
+        let is_given = |reading: &OutcomeInterpretation| {
             given.outcomes(*reading).any(|given| given == text || (given != "*" && matches(given, &written)))
         };
         let plausible =
             meanings.into_iter().find(is_given).map_or_else(|| signals.plausible(signature), Plausible::only);
-        self.add(Wording { text, signature, plausible }, (1, ended.offset));
+        self.add(OutcomeLabel { text, signature, plausible }, (1, ended.offset));
         Outcome::new(plausible.usual, signature)
     }
 
@@ -85,12 +87,12 @@ impl OutcomeLog {
     pub(crate) fn add_uncompleted(&mut self, text: &str, count: usize) {
         let (signature, plausible) = (Signature::Other, Plausible::only(Indeterminate));
         if count > 0 {
-            self.add(Wording { text: text.to_owned(), signature, plausible }, (count, usize::MAX));
+            self.add(OutcomeLabel { text: text.to_owned(), signature, plausible }, (count, usize::MAX));
         }
     }
 
-    fn add(&mut self, wording: Wording, (count, offset): (usize, usize)) {
-        self.counts.entry(wording).or_insert((0, offset)).0 += count;
+    fn add(&mut self, label: OutcomeLabel, (count, offset): (usize, usize)) {
+        self.counts.entry(label).or_insert((0, offset)).0 += count;
     }
 
     /// Merges in the log from a later chunk of the file.
@@ -98,25 +100,25 @@ impl OutcomeLog {
         self.has_completed |= later.has_completed;
         self.has_certain_result |= later.has_certain_result;
         self.has_nil_reads |= later.has_nil_reads;
-        later.counts.into_iter().for_each(|(wording, count)| self.add(wording, count));
+        later.counts.into_iter().for_each(|(label, count)| self.add(label, count));
     }
 
     /// Adds the counts and ambiguities to a recording's notes.
-    pub(crate) fn finish(mut self, remarks: &mut Remarks) {
-        remarks.has_certain_result = self.has_certain_result;
+    pub(crate) fn finish(mut self, notes: &mut Notes) {
+        notes.has_certain_result = self.has_certain_result;
         self.rule_out();
         for chars in BEGINNINGS {
             if self.counts.len() > TEXTS_MAX {
-                for (mut wording, count) in std::mem::take(&mut self.counts) {
-                    if let Some((end, _)) = wording.text.char_indices().nth(chars) {
-                        wording.text.replace_range(end.., if chars == 0 { "**" } else { "*" });
+                for (mut label, count) in std::mem::take(&mut self.counts) {
+                    if let Some((end, _)) = label.text.char_indices().nth(chars) {
+                        label.text.replace_range(end.., if chars == 0 { "**" } else { "*" });
                     }
-                    self.add(wording, count);
+                    self.add(label, count);
                 }
             }
         }
-        let mut listed: IndexMap<(&str, OutcomeReading), usize> = IndexMap::default();
-        for (Wording { text, signature, plausible }, (count, _)) in &self.counts {
+        let mut listed: IndexMap<(&str, OutcomeInterpretation), usize> = IndexMap::default();
+        for (OutcomeLabel { text, signature, plausible }, (count, _)) in &self.counts {
             let is_failure = plausible.usual == Absent && !observes_absence(*signature);
             *listed.entry((text, if is_failure { Failed } else { plausible.usual })).or_default() += count;
         }
@@ -125,68 +127,70 @@ impl OutcomeLog {
             count,
             reading,
         });
-        remarks.outcomes = listed.collect();
-        remarks.outcomes.sort_shared_by_key(|outcome| usize::MAX - outcome.count);
-        remarks.doubts.extend(self.doubts_about_statuses().into_iter().chain(self.doubt_about_errors()));
+        notes.outcomes = listed.collect();
+        notes.outcomes.sort_shared_by_key(|outcome| usize::MAX - outcome.count);
+        notes.ambiguities.extend(self.status_ambiguities().into_iter().chain(self.error_ambiguity()));
     }
 
     /// Discards interpretations that the rest of the file contradicts.
     fn rule_out(&mut self) {
-        let has = |is: &dyn Fn(&Wording) -> bool| self.counts.keys().any(is);
+        let has = |is: &dyn Fn(&OutcomeLabel) -> bool| self.counts.keys().any(is);
         let shows_absence = self.has_nil_reads
             || has(&|it| it.signature == Signature::Query && it.plausible == Plausible::only(Absent));
         let shows_mismatch =
-            has(&|it| it.plausible.usual == Mismatch && it.plausible.ground != Ground::Ignorance);
+            has(&|it| it.plausible.usual == Mismatch && it.plausible.cause != AmbiguityCause::NoEvidence);
         let denies_writes =
-            has(&|it| it.signature != Signature::Cas && it.plausible.ground == Ground::Denial);
+            has(&|it| it.signature != Signature::Cas && it.plausible.cause == AmbiguityCause::Denial);
         let stores_fail =
-            has(&|it| it.signature == Signature::Store && it.plausible.ground == Ground::Denial);
+            has(&|it| it.signature == Signature::Store && it.plausible.cause == AmbiguityCause::Denial);
         // A write cannot fail because its key is absent. An error without text, such as Go's `{}`, may differ each
         // time.
         let is_of_write =
-            |it: &&Wording| it.signature == Signature::Store && it.text.contains(char::is_alphabetic);
+            |it: &&OutcomeLabel| it.signature == Signature::Store && it.text.contains(char::is_alphabetic);
         let of_writes: HashSet<String> =
             self.counts.keys().filter(is_of_write).map(|it| it.text.clone()).collect();
-        for (mut wording, count) in std::mem::take(&mut self.counts) {
-            let is_certain = match (wording.plausible.ground, wording.signature) {
-                (Ground::Ignorance, _) if of_writes.contains(&wording.text) => true,
-                (Ground::Ignorance, Signature::Query) => shows_absence,
-                (Ground::Ignorance, _) => shows_mismatch,
+        for (mut label, count) in std::mem::take(&mut self.counts) {
+            let is_certain = match (label.plausible.cause, label.signature) {
+                (AmbiguityCause::NoEvidence, _) if of_writes.contains(&label.text) => true,
+                (AmbiguityCause::NoEvidence, Signature::Query) => shows_absence,
+                (AmbiguityCause::NoEvidence, _) => shows_mismatch,
                 // If only compare-and-sets have a false flag, it says whether they swapped.
-                (Ground::Denial, Signature::Cas) => wording.plausible.usual == Mismatch && !denies_writes,
+                (AmbiguityCause::Denial, Signature::Cas) => {
+                    label.plausible.usual == Mismatch && !denies_writes
+                }
                 _ => false,
             };
             // If plain writes also report failure, a delete's failure flag is not its result.
             if stores_fail
-                && (wording.signature, wording.plausible.ground) == (Signature::Delete, Ground::Denial)
+                && (label.signature, label.plausible.cause) == (Signature::Delete, AmbiguityCause::Denial)
             {
-                wording.plausible.strictest = Failed;
+                label.plausible.strictest = Failed;
             }
             if is_certain {
-                wording.plausible = Plausible::only(wording.plausible.usual);
+                label.plausible = Plausible::only(label.plausible.usual);
             }
-            self.add(wording, count);
+            self.add(label, count);
         }
     }
 
     /// Returns `--map` entries that map each of `texts` to the interpretation picked by `choose`, for all operations
     /// that use it.
-    fn pairs(&self, texts: &IndexSet<&str>, choose: &dyn Fn(Plausible) -> OutcomeReading) -> MapPairs {
-        let wordings = self.counts.keys().filter(|wording| texts.contains(wording.text.as_str()));
-        let pairs: IndexSet<_> = wordings.map(|it| (choose(it.plausible).name(), it.text.clone())).collect();
+    fn pairs(&self, texts: &IndexSet<&str>, choose: &dyn Fn(Plausible) -> OutcomeInterpretation) -> MapPairs {
+        let labels = self.counts.keys().filter(|label| texts.contains(label.text.as_str()));
+        let pairs: IndexSet<_> = labels.map(|it| (choose(it.plausible).name(), it.text.clone())).collect();
         pairs.into_iter().collect()
     }
 
     /// Returns an ambiguity for each unrecognized status.
-    fn doubts_about_statuses(&self) -> Vec<Doubt> {
+    fn status_ambiguities(&self) -> Vec<Ambiguity> {
         let mut offsets: IndexMap<&str, usize> = IndexMap::default();
-        for (wording, (_, offset)) in
-            self.counts.iter().filter(|(it, _)| it.plausible.ground == Ground::UnknownStatus)
+        for (label, (_, offset)) in
+            self.counts.iter().filter(|(it, _)| it.plausible.cause == AmbiguityCause::UnknownStatus)
         {
-            offsets.entry(&wording.text).or_insert(*offset);
+            offsets.entry(&label.text).or_insert(*offset);
         }
-        let doubt = |(index, (text, offset)): (usize, (&str, usize))| {
-            let pairs = |choose: &dyn Fn(Plausible) -> OutcomeReading| {
+        let ambiguity = |(index, (text, offset)): (usize, (&str, usize))| {
+            let pairs = |choose: &dyn Fn(Plausible) -> OutcomeInterpretation| {
                 self.pairs(&[text].into_iter().collect(), choose)
             };
             let choices = vec![
@@ -196,20 +200,20 @@ impl OutcomeLog {
             ];
             let question = format!("the status `{text}` is not known");
             // Some status must mean success, and the first operations of a test usually succeed.
-            Doubt {
+            Ambiguity {
                 likely: usize::from(!self.has_completed && index == 0),
-                ..Doubt::new(offset, question, choices)
+                ..Ambiguity::new(offset, question, choices)
             }
         };
-        offsets.into_iter().enumerate().map(doubt).collect()
+        offsets.into_iter().enumerate().map(ambiguity).collect()
     }
 
     /// Returns a single ambiguity covering all ambiguous outcomes other than unrecognized statuses.
-    fn doubt_about_errors(&self) -> Option<Doubt> {
-        let is_open = |it: &Plausible| it.laxest != it.strictest && it.ground != Ground::UnknownStatus;
-        let open: Vec<_> = self.counts.iter().filter(|(wording, _)| is_open(&wording.plausible)).collect();
+    fn error_ambiguity(&self) -> Option<Ambiguity> {
+        let is_open = |it: &Plausible| it.laxest != it.strictest && it.cause != AmbiguityCause::UnknownStatus;
+        let open: Vec<_> = self.counts.iter().filter(|(label, _)| is_open(&label.plausible)).collect();
         let (first, (_, offset)) = *open.iter().min_by_key(|(_, (_, offset))| *offset)?;
-        let texts: IndexSet<&str> = open.iter().map(|(wording, _)| wording.text.as_str()).collect();
+        let texts: IndexSet<&str> = open.iter().map(|(label, _)| label.text.as_str()).collect();
         let mut choices = vec![Choice::new(self.pairs(&texts, &|it| it.usual))];
         for (pairs, strictness) in [
             (self.pairs(&texts, &|it| it.laxest), Strictness::Laxer),
@@ -225,18 +229,19 @@ impl OutcomeLog {
         let Plausible { laxest, strictest, .. } = first.plausible;
         let question = format!("`{}` may mean {strictest} or {laxest}{others}", shortened(&first.text, 100));
         // A write that reportedly failed but is later read most likely timed out.
-        let is_denial = open.iter().all(|(wording, _)| wording.plausible.ground == Ground::Denial);
+        let is_denial = open.iter().all(|(label, _)| label.plausible.cause == AmbiguityCause::Denial);
         // But if no plain write has failed, the flag of a delete or a compare-and-set is its result.
         let is_conditional =
-            |wording: &Wording| matches!(wording.signature, Signature::Delete | Signature::Cas);
-        let is_denial = is_denial && !open.iter().all(|(wording, _)| is_conditional(wording));
-        let is_hint_of_delete =
-            |it: &Wording| (it.signature, it.plausible.ground) == (Signature::Delete, Ground::Hint);
-        let likely = if open.iter().all(|(wording, _)| is_hint_of_delete(wording)) {
+            |label: &OutcomeLabel| matches!(label.signature, Signature::Delete | Signature::Cas);
+        let is_denial = is_denial && !open.iter().all(|(label, _)| is_conditional(label));
+        let is_hint_of_delete = |it: &OutcomeLabel| {
+            (it.signature, it.plausible.cause) == (Signature::Delete, AmbiguityCause::Hint)
+        };
+        let likely = if open.iter().all(|(label, _)| is_hint_of_delete(label)) {
             choices.len() - 1
         } else {
             usize::from(is_denial)
         };
-        (choices.len() > 1).then(|| Doubt { likely, ..Doubt::new(*offset, question, choices) })
+        (choices.len() > 1).then(|| Ambiguity { likely, ..Ambiguity::new(*offset, question, choices) })
     }
 }

@@ -7,7 +7,7 @@ use crate::format::assembly::events::Process;
 use crate::format::functions::Signature;
 use crate::format::raw::Ending;
 use crate::format::syntax::datum::Datum;
-use crate::format::syntax::times::Moment;
+use crate::format::syntax::times::Timestamp;
 use crate::hash::{HashMap, HashSet};
 use crate::value::Value;
 
@@ -169,11 +169,11 @@ pub(crate) struct Profile {
     swaps: Sample,
     first: Option<Option<Value>>,
     /// The first and the latest timestamp seen in the field.
-    times: Option<(Moment, Moment)>,
+    times: Option<(Timestamp, Timestamp)>,
     /// The values seen in records that start an operation, collected until the first duplicate.
     begun: HashSet<Option<Value>>,
     /// The most recent value for each process.
-    last: HashMap<Process<'static>, (Option<Value>, Option<Moment>)>,
+    last: HashMap<Process<'static>, (Option<Value>, Option<Timestamp>)>,
 }
 
 impl Profile {
@@ -206,7 +206,7 @@ impl Profile {
         }
         self.offset.get_or_insert(context.offset);
         self.tally.add(context.tally);
-        let (value, time) = (datum.to_value(), Moment::parse(datum));
+        let (value, time) = (datum.to_value(), Timestamp::parse(datum));
         if let Some(value) = &value {
             self.add_to_samples(value, context);
         }
@@ -292,6 +292,6 @@ fn note_words(facts: &mut Facts, datum: &Datum<'_>, context: &Context<'_>) {
             facts.note(Fact::FailureWord, true)
         }
         (Datum::Value(Value::Int(number)), _) => facts.note(Fact::ErrorNumber, (-4095..0).contains(number)),
-        _ => facts.note(Fact::OtherWord, flag != Some(false) && Moment::parse(datum).is_none()),
+        _ => facts.note(Fact::OtherWord, flag != Some(false) && Timestamp::parse(datum).is_none()),
     }
 }

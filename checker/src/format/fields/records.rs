@@ -10,14 +10,14 @@ use super::names::{Part, normalized};
 use super::record::{Record, Records, Scope};
 use super::survey::{Survey, misnamed};
 use super::{drafts, empty_texts, kept, line_order, numbered, texts, write_results};
+use crate::format::ambiguity::Rejection;
 use crate::format::assembly::event_stream::EventStream;
 use crate::format::assembly::intervals;
 use crate::format::assembly::pairing::{Matching, NO_COMPLETION};
 use crate::format::assembly::parts::EventSink;
 use crate::format::catalog::Format;
-use crate::format::doubt::Refusal;
 use crate::format::error::quote;
-use crate::format::outcomes::OutcomeReading;
+use crate::format::outcomes::OutcomeInterpretation;
 use crate::format::recording::Recording;
 use crate::format::source::Source;
 
@@ -51,15 +51,15 @@ struct Pass<'a> {
 
 impl<'a> RecordFile<'_, 'a> {
     /// Reads the history.
-    pub(crate) fn read(self, given: &Columns) -> Result<Recording<'a>, Refusal> {
+    pub(crate) fn read(self, given: &Columns) -> Result<Recording<'a>, Rejection> {
         if self.source.keeps_fields {
             let map =
                 |open: Opener<'_, 'a>| RecordFile { open, ..self }.read_with(given, Conventions::default());
             return kept::read(self.source, self.format, given, self.open, &map);
         }
-        let refusal = match self.read_with(given, Conventions::default()) {
+        let rejection = match self.read_with(given, Conventions::default()) {
             Ok(recording) => return Ok(recording),
-            Err(refusal) => refusal,
+            Err(rejection) => rejection,
         };
         // If events cannot be paired by process, try an id field. Accept it only if every completion matches an
         // invocation.
@@ -73,16 +73,18 @@ impl<'a> RecordFile<'_, 'a> {
             conventions.assumed.insert((Part::Id.name(), name.to_owned()), sentence);
             match self.read_with(given, conventions) {
                 Ok(recording) => return Ok(recording),
-                Err(other) if !other.remedies.is_empty() && refusal.remedies.is_empty() => return Err(other),
+                Err(other) if !other.remedies.is_empty() && rejection.remedies.is_empty() => {
+                    return Err(other);
+                }
                 Err(_) => {}
             }
         }
-        Err(refusal)
+        Err(rejection)
     }
 
     /// Reads the history, starting with `conventions` and adding any that are detected.
-    fn read_with(self, given: &Columns, mut conventions: Conventions) -> Result<Recording<'a>, Refusal> {
-        let (mut doubts, mut passes) = (Vec::new(), 0);
+    fn read_with(self, given: &Columns, mut conventions: Conventions) -> Result<Recording<'a>, Rejection> {
+        let (mut ambiguities, mut passes) = (Vec::new(), 0);
         loop {
             let columns = given.with(&conventions.pairs()).unwrap_or_else(|| given.clone());
             let pass = self.pass(&columns, &conventions)?;
@@ -91,13 +93,13 @@ impl<'a> RecordFile<'_, 'a> {
                 let sentence = format!("the field {} holds the return time", quote(&name));
                 shown.assumed.insert((Part::End.name(), name), sentence);
             } else if !self.source.keeps_fields {
-                doubts.extend(pass.findings.evidence.conclude(&mut shown, &columns));
+                ambiguities.extend(pass.findings.evidence.conclude(&mut shown, &columns));
             }
             passes += 1;
             if shown == conventions || passes == PASSES_MAX {
                 let mut recording = self.assemble(pass, &columns, given)?;
-                recording.remarks.assumptions.extend(conventions.assumed.into_values());
-                recording.remarks.doubts.splice(0..0, doubts);
+                recording.notes.assumptions.extend(conventions.assumed.into_values());
+                recording.notes.ambiguities.splice(0..0, ambiguities);
                 return Ok(recording);
             }
             conventions = shown;
@@ -105,12 +107,12 @@ impl<'a> RecordFile<'_, 'a> {
     }
 
     /// Runs one mapping pass over all records.
-    fn pass(self, given: &Columns, conventions: &Conventions) -> Result<Pass<'a>, Refusal> {
+    fn pass(self, given: &Columns, conventions: &Conventions) -> Result<Pass<'a>, Rejection> {
         let Self { source, open, .. } = self;
         let survey = Survey::new(&mut *open(0..source.text.len()), given);
         let misnamed_first = || misnamed(source, given, &survey.names.all());
-        if let Some(refusal) = survey.missing_part(source, given, self.format == Format::CSV) {
-            return Err(misnamed_first().map_or(refusal, Refusal::from));
+        if let Some(rejection) = survey.missing_part(source, given, self.format == Format::CSV) {
+            return Err(misnamed_first().map_or(rejection, Rejection::from));
         }
         let layout = Layout {
             given,
@@ -136,7 +138,7 @@ impl<'a> RecordFile<'_, 'a> {
         };
         let matching = match () {
             () if survey.has(Part::Id) => Matching::Id,
-            () if given.outcomes(OutcomeReading::Indeterminate).any(|text| text == NO_COMPLETION) => {
+            () if given.outcomes(OutcomeInterpretation::Indeterminate).any(|text| text == NO_COMPLETION) => {
                 Matching::Latest
             }
             () => Matching::Process,
@@ -149,41 +151,46 @@ impl<'a> RecordFile<'_, 'a> {
     }
 
     /// Builds the recording from a pass that used the mappings in `columns`. `given` is the user-specified subset.
-    fn assemble(self, pass: Pass<'a>, columns: &Columns, given: &Columns) -> Result<Recording<'a>, Refusal> {
+    fn assemble(
+        self,
+        pass: Pass<'a>,
+        columns: &Columns,
+        given: &Columns,
+    ) -> Result<Recording<'a>, Rejection> {
         let (source, Pass { survey, mut findings, events }) = (self.source, pass);
         let usage = std::mem::take(&mut findings.usage);
         let fields: Vec<(Scope, &str)> =
             usage.fields.keys().map(|(scope, name)| (*scope, name.as_str())).collect();
         misnamed(source, columns, &fields).map_or(Ok(()), Err)?;
         if survey.has_intervals() && usage.lacks(Part::End) && usage.lacks(Part::Duration) {
-            let refusal =
+            let rejection =
                 survey.no_field(source, "end, the time of the return", &given.flag_with("end=FIELD"));
-            return Err(refusal.with_remedies("to use the likely one", survey.times()));
+            return Err(rejection.with_remedies("to use the likely one", survey.times()));
         }
-        let doubts = usage.doubts(source, given, survey.has_intervals())?;
+        let ambiguities = usage.ambiguities(source, given, survey.has_intervals())?;
         let recording = match survey.has_intervals() {
             true => self.join_operations(&mut findings, columns, survey.is_nested()),
             false => events.finish(self.format),
         };
-        let mut recording =
-            recording.map_err(|other| doubts.first().map_or(other, |doubt| doubt.refusal(source)))?;
-        recording.remarks.doubts = doubts;
-        recording.remarks.unused_fields = usage.unused();
-        recording.remarks.expecting = findings.evidence.expecting.into_iter().collect();
+        let mut recording = recording
+            .map_err(|other| ambiguities.first().map_or(other, |ambiguity| ambiguity.rejection(source)))?;
+        recording.notes.ambiguities = ambiguities;
+        recording.notes.unused_fields = usage.unused();
+        recording.notes.expecting = findings.evidence.expecting.into_iter().collect();
         if usage.lacks(Part::Process) && (survey.has_intervals() || survey.has(Part::Id)) {
             let what = "process, and the level depends on the order of each client's operations";
-            let refusal = survey.no_field(source, what, &given.flag_with("process=FIELD"));
-            recording.remarks.lacks_sessions = Some(refusal.untried());
+            let rejection = survey.no_field(source, what, &given.flag_with("process=FIELD"));
+            recording.notes.lacks_sessions = Some(rejection.untried());
         }
         let goes_by_lines = usage.lacks(Part::Time) || columns.lines_are_beginnings().is_some();
-        if recording.remarks.lacks_invocations && goes_by_lines && !usage.lacks(Part::Process) {
+        if recording.notes.lacks_invocations && goes_by_lines && !usage.lacks(Part::Process) {
             line_order::interpret(&mut recording, columns);
         }
         if self.has_cells {
             texts::keep_appended_digits(&mut recording);
         } else if self.format == Format::JSON_TABLE && columns.strings_are_cells().is_none() {
-            let doubt = texts::doubt_about_strings(&recording);
-            recording.remarks.doubts.extend(doubt);
+            let ambiguity = texts::string_ambiguity(&recording);
+            recording.notes.ambiguities.extend(ambiguity);
         }
         // A model program receives results unchanged.
         if !source.keeps_fields {
@@ -192,8 +199,8 @@ impl<'a> RecordFile<'_, 'a> {
                 empty_texts::interpret(&mut recording, columns);
             }
         }
-        findings.outcomes.add_uncompleted(NO_COMPLETION, recording.remarks.uncompleted);
-        findings.outcomes.finish(&mut recording.remarks);
+        findings.outcomes.add_uncompleted(NO_COMPLETION, recording.notes.uncompleted);
+        findings.outcomes.finish(&mut recording.notes);
         Ok(recording)
     }
 
@@ -203,7 +210,7 @@ impl<'a> RecordFile<'_, 'a> {
         findings: &mut Findings<'a>,
         given: &Columns,
         is_nested: bool,
-    ) -> Result<Recording<'a>, Refusal> {
+    ) -> Result<Recording<'a>, Rejection> {
         let (source, mut all) = (self.source, std::mem::take(&mut findings.drafts));
         let numbers = numbered::check(source, &all)?;
         if is_nested {
@@ -214,7 +221,7 @@ impl<'a> RecordFile<'_, 'a> {
         let operations = intervals::to_raw(source, operations)?;
         let mut recording =
             Recording::from_operations(source, self.format, operations, findings.fault_events);
-        recording.remarks.assumptions.extend(numbers);
+        recording.notes.assumptions.extend(numbers);
         Ok(recording)
     }
 }

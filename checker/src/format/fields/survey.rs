@@ -5,11 +5,11 @@ use super::names::{Part, Role};
 use super::record::{Record, Records, Scope};
 use super::view::FieldNames;
 use super::words::StatusWord;
-use crate::format::doubt::{MapPairs, Refusal};
+use crate::format::ambiguity::{MapPairs, Rejection};
 use crate::format::error::{FormatError, quote, shortened};
 use crate::format::functions::{Signature, known_name};
 use crate::format::source::Source;
-use crate::format::syntax::times::Moment;
+use crate::format::syntax::times::Timestamp;
 use crate::sort::SharedSort;
 
 /// The maximum number of records and bytes sampled to detect the layout.
@@ -60,7 +60,9 @@ impl<'a> Survey<'a> {
                 let contents = &mut survey.contents[*number];
                 contents.times.resize(index, None);
                 contents.times.push(
-                    Moment::parse(&field.datum).map(Moment::exact).filter(|time| *time > 0 || index == 0),
+                    Timestamp::parse(&field.datum)
+                        .map(Timestamp::exact)
+                        .filter(|time| *time > 0 || index == 0),
                 );
                 if let Some(word) = field.datum.word().filter(|_| is_unknown) {
                     contents.has_word = true;
@@ -104,7 +106,7 @@ impl<'a> Survey<'a> {
         source: Source<'_>,
         given: &Columns,
         is_table: bool,
-    ) -> Option<Refusal> {
+    ) -> Option<Rejection> {
         let has_type = self.has(Part::Type) || self.has(Part::Status);
         // Transactions need no name.
         let has_name = self.has(Part::F)
@@ -135,9 +137,9 @@ impl<'a> Survey<'a> {
     }
 
     /// Builds the error for a missing field. `flag` shows the user how to map one.
-    pub(crate) fn no_field(&self, source: Source<'_>, what: &str, flag: &str) -> Refusal {
+    pub(crate) fn no_field(&self, source: Source<'_>, what: &str, flag: &str) -> Rejection {
         let cause = format!("no field is known for {what}; the fields are {}", listed(&self.names.all()));
-        Refusal::from(source.error(self.offset.unwrap_or(0), cause)).with_advice(format!("name it: {flag}"))
+        Rejection::from(source.error(self.offset.unwrap_or(0), cause)).with_advice(format!("name it: {flag}"))
     }
 
     fn name(&self, number: usize) -> String {

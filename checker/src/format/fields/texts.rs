@@ -1,6 +1,6 @@
 //! Distinguishes strings from numbers where the file does not: in untyped table cells, and in JSON that mixes the two.
 
-use crate::format::doubt::{Choice, Doubt};
+use crate::format::ambiguity::{Ambiguity, Choice};
 use crate::format::functions::Signature;
 use crate::format::raw::{Ending, RawOperation};
 use crate::format::recording::Recording;
@@ -42,7 +42,7 @@ fn is_completed_read(raw: &RawOperation) -> bool {
 }
 
 /// Returns an ambiguity if a value is written only as a number but read as a string, as with Redis, or vice versa.
-pub(crate) fn doubt_about_strings(recording: &Recording<'_>) -> Option<Doubt> {
+pub(crate) fn string_ambiguity(recording: &Recording<'_>) -> Option<Ambiguity> {
     let as_cell = |value: &Value| match value {
         Value::Text(text) => cell::parse(text.as_ref().into()).to_value().unwrap_or_default(),
         other => other.clone(),
@@ -67,5 +67,5 @@ pub(crate) fn doubt_about_strings(recording: &Recording<'_>) -> Option<Doubt> {
     })?;
     let question = format!("the read returns {value}, which was written with another type");
     let choices = ["text", "cells"].map(|way| Choice::new(vec![("strings", way.to_owned())]));
-    Some(Doubt { likely: 1, ..Doubt::new(offset, question, choices.into()) })
+    Some(Ambiguity { likely: 1, ..Ambiguity::new(offset, question, choices.into()) })
 }

@@ -8,12 +8,12 @@
 //! A field is ambiguous if its values fit a part that the file is missing. A history is meaningless without arguments
 //! and results, so the file is rejected immediately if an unused field might hold them.
 
+use super::candidates::CandidateFields;
 use super::columns::Columns;
 use super::names::{Part, hinted_part, normalized};
 use super::profile::{Fact, Profile, Sample, Tally};
 use super::record::Scope;
-use super::rivals::Rivals;
-use crate::format::doubt::{Choice, Doubt, MapPairs, Refusal, Strictness};
+use crate::format::ambiguity::{Ambiguity, Choice, MapPairs, Rejection, Strictness};
 use crate::format::error::{quote, shortened};
 use crate::format::source::Source;
 use crate::hash::{IndexMap, IndexSet};
@@ -65,13 +65,13 @@ impl FieldUsage {
     ///
     /// # Errors
     /// Rejects the file if such a field may hold an argument or a result.
-    pub(crate) fn doubts(
+    pub(crate) fn ambiguities(
         &self,
         source: Source<'_>,
         given: &Columns,
         has_intervals: bool,
-    ) -> Result<Vec<Doubt>, Refusal> {
-        let (mut doubts, mut needed) = (Vec::new(), Vec::new());
+    ) -> Result<Vec<Ambiguity>, Rejection> {
+        let (mut ambiguities, mut needed) = (Vec::new(), Vec::new());
         for ((scope, short_name), profile) in &self.fields {
             let Some(offset) = profile.offset.filter(|_| profile.tally.records > 0) else { continue };
             let (field, name) = (profile.tally, scope.qualified(short_name));
@@ -105,18 +105,22 @@ impl FieldUsage {
                 let choices =
                     [ignored].into_iter().chain(parts.iter().map(|part| read_as(*part, &name))).collect();
                 let question = format!("the field {} is not known", quote(&name));
-                doubts.push(Doubt { likely: 1, drops_field: true, ..Doubt::new(offset, question, choices) });
+                ambiguities.push(Ambiguity {
+                    likely: 1,
+                    drops_field: true,
+                    ..Ambiguity::new(offset, question, choices)
+                });
             }
         }
         if !needed.is_empty() {
-            return Err(refusal_of_needed(source, &needed, self.likeliest(&needed)));
+            return Err(needed_field_rejection(source, &needed, self.likeliest(&needed)));
         }
         let lacks_values = [Part::Value, Part::New].into_iter().all(|part| self.lacks(part));
         if lacks_values && self.tally.facts.has(Fact::Stores) {
-            let refusal = Refusal::from(source.error(0, "no field holds the values that are written"));
-            return Err(refusal.with_advice(format!("name it: {}", given.flag_with("value=FIELD"))));
+            let rejection = Rejection::from(source.error(0, "no field holds the values that are written"));
+            return Err(rejection.with_advice(format!("name it: {}", given.flag_with("value=FIELD"))));
         }
-        Ok(doubts)
+        Ok(ambiguities)
     }
 
     /// Returns `--map` entries for the first missing part. Rereading the file with them shows which other fields are
@@ -133,7 +137,7 @@ impl FieldUsage {
             };
             let fields =
                 needed.iter().filter(may_hold).map(|field| (field.name.as_str(), field.profile)).collect();
-            Rivals { fields, written: &self.written, file: self.tally }.choose(part)
+            CandidateFields { fields, written: &self.written, file: self.tally }.choose(part)
         };
         let parts = [
             (Part::Value, self.tally.facts.has(Fact::HasArgument)),
@@ -202,11 +206,11 @@ impl FieldUsage {
     fn flags(&self, field: Tally) -> Vec<Part> {
         let is = |fact| field.facts.has(fact);
         // Jepsen's tests add flags to operations that have simply succeeded.
-        let is_remark = is(Fact::DeniesSuccess) && self.tally.facts.has(Fact::Invokes);
+        let is_note = is(Fact::DeniesSuccess) && self.tally.facts.has(Fact::Invokes);
         match is(Fact::LacksResult) && !is(Fact::Stores) {
             // Go leaves out a flag that is false.
             _ if !is(Fact::Denial) && is_flag_of_swaps(field) => vec![Part::Success],
-            _ if !is(Fact::Denial) || is(Fact::NoFlag) || is_remark => Vec::new(),
+            _ if !is(Fact::Denial) || is(Fact::NoFlag) || is_note => Vec::new(),
             true => vec![Part::Found, Part::Success, Part::Unknown],
             false => vec![Part::Success, Part::Found, Part::Unknown],
         }
@@ -264,7 +268,11 @@ fn value_parts(part: Part, name: &str, field: Tally) -> Vec<Part> {
 }
 
 /// Builds the error for a file whose unknown fields may hold arguments or results.
-fn refusal_of_needed(source: Source<'_>, fields: &[NeededField<'_>], likeliest: Option<MapPairs>) -> Refusal {
+fn needed_field_rejection(
+    source: Source<'_>,
+    fields: &[NeededField<'_>],
+    likeliest: Option<MapPairs>,
+) -> Rejection {
     let ignored = fields.iter().map(|field| ("ignore", field.name.clone())).collect();
     let fields = &fields[..fields.len().min(NAMED_MAX)];
     let names = fields.iter().map(|field| quote(&field.name)).collect::<Vec<_>>().join(", ");
@@ -288,7 +296,7 @@ fn refusal_of_needed(source: Source<'_>, fields: &[NeededField<'_>], likeliest: 
     if uses.is_empty() {
         cause += &format!(", because no built-in model has {it}");
     }
-    Refusal::from(source.error(fields[0].offset, cause))
+    Rejection::from(source.error(fields[0].offset, cause))
         .with_remedies(purposes[0], uses)
         .with_remedies(purposes[1], [ignored])
 }

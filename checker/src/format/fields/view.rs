@@ -15,7 +15,7 @@ use crate::format::functions::Signature;
 use crate::format::raw::Ending;
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::Datum;
-use crate::format::syntax::times::Moment;
+use crate::format::syntax::times::Timestamp;
 use crate::hash::IndexMap;
 use crate::value::Value;
 
@@ -177,12 +177,12 @@ impl<'r, 'a> View<'r, 'a> {
     }
 
     /// Returns the time of an event, in nanoseconds if its unit is known.
-    pub(crate) fn event_time(&self, is_invocation: bool) -> Option<Moment> {
+    pub(crate) fn event_time(&self, is_invocation: bool) -> Option<Timestamp> {
         let own = if is_invocation { Part::Start } else { Part::End };
         let part = [Part::Time, own, Part::Start].into_iter().find(|part| self.has(*part))?;
         let unit_ns = self.unit_ns(part);
         self.take_if(part, |datum| {
-            let time = Moment::parse(datum)?;
+            let time = Timestamp::parse(datum)?;
             unit_ns.map_or(Some(time), |unit_ns| time.in_nanoseconds(unit_ns))
         })
     }

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use super::columns::Columns;
-use crate::format::doubt::{Choice, Doubt, MapPairs, Refusal, Strictness};
+use crate::format::ambiguity::{Ambiguity, Choice, MapPairs, Rejection, Strictness};
 use crate::format::error::quote;
 use crate::format::functions::Signature;
 use crate::format::keys::pair;
@@ -51,7 +51,7 @@ pub(crate) fn interpret(
     recording: &mut Recording<'_>,
     mut recorded: RecordedResults,
     given: &Columns,
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     let table = Arc::clone(recording.table().expect("records become a table"));
     let names = table.function_names().clone();
     // A versioned put specifies the version it replaces, and its model interprets the result.
@@ -89,23 +89,19 @@ pub(crate) fn interpret(
         results.extend(interpret_unnamed(recording, &function, &completions, has_model, given)?);
     }
     results.sort_shared_by_key(|(offset, _)| *offset);
-    recording.remarks.write_results = results.into();
+    recording.notes.write_results = results.into();
     Ok(())
 }
 
 /// Rewrites each delete that found nothing as a read of an absent key, which all levels and formats support.
 fn read_in_place_of_deletes(recording: &mut Recording<'_>, recorded: &RecordedResults) {
-    let is_empty_handed = |result: &RecordedResult| matches!(result, RecordedResult::NothingToDelete);
-    if !recorded.values().any(is_empty_handed) {
+    let found_nothing = |result: &RecordedResult| matches!(result, RecordedResult::NothingToDelete);
+    if !recorded.values().any(found_nothing) {
         return;
     }
-    recording
-        .remarks
-        .assumptions
-        .push("a delete that found nothing counts as a read of an absent key".into());
+    recording.notes.assumptions.push("a delete that found nothing counts as a read of an absent key".into());
     recording.change_operations(&mut |raw| {
-        let changes =
-            raw.completion.and_then(|place| recorded.get(&place.offset)).is_some_and(is_empty_handed);
+        let changes = raw.completion.and_then(|place| recorded.get(&place.offset)).is_some_and(found_nothing);
         if changes {
             (raw.function, raw.ending, raw.failure) = ("read".into(), Ending::Ok, None);
             (raw.input, raw.output) = (Some(Value::Nil), Some(Value::Nil));
@@ -176,7 +172,7 @@ fn interpret_named(
         let question = format!("the field {} may hold the version that a write returned", quote(name));
         let ignored = Choice { pairs: vec![("ignore", name.to_string())], strictness: Strictness::Laxer };
         let choices = vec![Choice::new(vec![("version", name.to_string())]), ignored];
-        recording.remarks.doubts.push(Doubt::new(offset, question, choices));
+        recording.notes.ambiguities.push(Ambiguity::new(offset, question, choices));
     }
     results
 }
@@ -194,11 +190,11 @@ fn unnamed(recording: &Recording<'_>, recorded: &RecordedResults) -> IndexMap<Ar
         };
         functions.entry(Arc::clone(&raw.function)).or_default().push((offset, raw, result));
     }
-    functions.retain(|_, completions| completions.iter().any(|(_, raw, result)| is_news(raw, result)));
+    functions.retain(|_, completions| completions.iter().any(|(_, raw, result)| is_informative(raw, result)));
     functions
 }
 
-fn is_news(raw: &RawOperation, result: &Value) -> bool {
+fn is_informative(raw: &RawOperation, result: &Value) -> bool {
     *result != Value::Nil && Some(result) != raw.input.as_ref()
 }
 
@@ -209,16 +205,16 @@ fn interpret_unnamed(
     completions: &Completions,
     has_model: bool,
     given: &Columns,
-) -> Result<Vec<(usize, WriteResult)>, Refusal> {
+) -> Result<Vec<(usize, WriteResult)>, Rejection> {
     let pairs = |meaning: &'static str| -> MapPairs { vec![(meaning, format!("result-of-{function}"))] };
     let (offset, _, first) =
-        completions.iter().find(|(_, raw, it)| is_news(raw, it)).expect("one has a result");
+        completions.iter().find(|(_, raw, it)| is_informative(raw, it)).expect("one has a result");
     let returns = format!("the {function} returns {}", quote(&first.to_string()));
     let is_given = ["found", "version", "previous"].into_iter().find(|it| given.result_means(it, function));
     let meanings = is_given.map_or_else(|| fitting_meanings(recording, function, completions), |it| vec![it]);
     let Some(meaning) = meanings.first().copied().filter(|_| has_model) else {
         let error = recording.source.error(*offset, format!("{returns}, which no built-in model checks"));
-        return Err(Refusal::from(error).with_remedies("to check without it", [pairs("ignore")]));
+        return Err(Rejection::from(error).with_remedies("to check without it", [pairs("ignore")]));
     };
     if is_given.is_none() {
         let words = |meaning: &&str| match *meaning {
@@ -238,7 +234,7 @@ fn interpret_unnamed(
         // SQL returns the number of rows that it changed.
         let is_constant = completions.len() > 2 && completions.iter().all(|(.., result)| result == first);
         let likely = if is_constant { choices.len() - 1 } else { 0 };
-        recording.remarks.doubts.push(Doubt { likely, ..Doubt::new(*offset, question, choices) });
+        recording.notes.ambiguities.push(Ambiguity { likely, ..Ambiguity::new(*offset, question, choices) });
     }
     let result = |(offset, _, result): &(usize, RawOperation, Value)| match (meaning, result) {
         ("previous", _) => Some((*offset, WriteResult::Previous(result.clone()))),

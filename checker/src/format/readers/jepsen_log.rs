@@ -7,12 +7,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::format::ambiguity::Rejection;
 use crate::format::assembly::event_stream::EventStream;
 use crate::format::assembly::events::{self, EventType, Events, Process, RawEvent};
 use crate::format::assembly::pairing::{Matching, NO_COMPLETION};
-use crate::format::assembly::parts::{EventSink, Piece};
+use crate::format::assembly::parts::{ChunkOutput, EventSink};
 use crate::format::catalog::Format;
-use crate::format::doubt::Refusal;
 use crate::format::error::{FormatError, quote};
 use crate::format::fields::columns::Columns;
 use crate::format::fields::completion::Completed;
@@ -20,7 +20,7 @@ use crate::format::fields::outcome::Signals;
 use crate::format::fields::outcome_log::OutcomeLog;
 use crate::format::fields::words::{ErrorKind, first_word};
 use crate::format::functions::{Signature, is_nemesis, known_name};
-use crate::format::outcomes::OutcomeReading;
+use crate::format::outcomes::OutcomeInterpretation;
 use crate::format::recording::Recording;
 use crate::format::source::{Source, SourceLine};
 use crate::format::surroundings::Surroundings;
@@ -78,20 +78,20 @@ fn is_stack_trace(line: &str) -> bool {
         || (text.starts_with("java.") && text.contains("Exception"))
 }
 
-impl Piece for OutcomeLog {
+impl ChunkOutput for OutcomeLog {
     fn add_lines(&mut self, _: u64) {}
 }
 
 /// Reads a Jepsen text log.
-pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, Refusal> {
-    let gives_up = given.outcomes(OutcomeReading::Indeterminate).any(|text| text == NO_COMPLETION);
+pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, Rejection> {
+    let gives_up = given.outcomes(OutcomeInterpretation::Indeterminate).any(|text| text == NO_COMPLETION);
     let matching = if gives_up { Matching::Latest } else { Matching::Process };
     let (logs, events) =
         EventStream::read(source, false, matching, &|part, sink| read_events(source, given, part, sink))?;
     let (mut recording, mut outcomes) = (events.finish(Format::JEPSEN_LOG)?, OutcomeLog::default());
     logs.into_iter().for_each(|log| outcomes.merge(log));
-    outcomes.add_uncompleted(NO_COMPLETION, recording.remarks.uncompleted);
-    outcomes.finish(&mut recording.remarks);
+    outcomes.add_uncompleted(NO_COMPLETION, recording.notes.uncompleted);
+    outcomes.finish(&mut recording.notes);
     Ok(recording)
 }
 

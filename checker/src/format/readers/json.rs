@@ -6,8 +6,8 @@ use std::ops::Range;
 use super::json_objects::{Arrangement, JsonObjects, wrapper_fields};
 use super::json_records::{Dialect, JsonRecords};
 use super::porcupine_events::{JoinedEvents, is_event};
+use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
-use crate::format::doubt::Refusal;
 use crate::format::error::{FormatError, shortened};
 use crate::format::fields::columns::Columns;
 use crate::format::fields::names::{Part, Role, normalized};
@@ -173,7 +173,7 @@ pub(crate) fn read<'a>(
     source: Source<'a>,
     format: Option<Format>,
     given: &Columns,
-) -> Result<Recording<'a>, Refusal> {
+) -> Result<Recording<'a>, Rejection> {
     let (arrangement, beside) = arrangement(source, given)?;
     let (nested, has_events) = nested_fields(plain_records(source, &arrangement), given);
     let format = format.unwrap_or_else(|| {
@@ -199,7 +199,7 @@ pub(crate) fn read<'a>(
     };
     let is_whole = has_events || arrangement != Arrangement::Lines;
     let mut recording = RecordFile { source, format, is_whole, has_cells, open: &open }.read(given)?;
-    recording.remarks.unused_fields.extend(beside);
+    recording.notes.unused_fields.extend(beside);
     Ok(recording)
 }
 

@@ -16,8 +16,8 @@ mod session_text;
 mod spreadsheet;
 mod tsv;
 
+use super::ambiguity::Rejection;
 use super::catalog::Format;
-use super::doubt::Refusal;
 use super::error::FormatError;
 use super::fields::columns::Columns;
 use super::fields::records::{Opener, RecordFile};
@@ -42,7 +42,7 @@ pub(crate) fn read<'a>(
     source: Source<'a>,
     format: Option<Format>,
     given: &Columns,
-) -> Result<Recording<'a>, Refusal> {
+) -> Result<Recording<'a>, Rejection> {
     let mut recording = match format.map_or_else(|| detect(source, given), Ok)? {
         format if format == Format::JEPSEN_EDN => {
             let is_whole = edn::collection(source).is_some();
@@ -56,7 +56,7 @@ pub(crate) fn read<'a>(
         it if it == Format::SESSION_TEXT => session_text::read(source)?,
         _ => json::read(source, format, given)?,
     };
-    recording.remarks.given = given.pairs();
+    recording.notes.given = given.pairs();
     Ok(recording)
 }
 

@@ -7,8 +7,8 @@ use std::borrow::Cow;
 
 use csv::{Reader, ReaderBuilder, StringRecord};
 
+use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
-use crate::format::doubt::Refusal;
 use crate::format::error::{FormatError, quote};
 use crate::format::fields::columns::Columns;
 use crate::format::fields::names::Part;
@@ -76,7 +76,7 @@ pub(crate) fn recognizes(text: &str, given: &Columns) -> bool {
 }
 
 /// Reads a table.
-pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, Refusal> {
+pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, Rejection> {
     let header = Header::find(source.text, given);
     let header = header.unwrap_or(Header { offset: source.text.len(), delimiter: b',', parts: 0 });
     let open: Opener<'_, 'a> = &|_| Box::new(TableRows::new(source, header));
@@ -87,7 +87,7 @@ pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<
     };
     if source.text[..header.offset].lines().any(|line| is_title(&line)) {
         let line = LineCounter::new(0).line(source.text, header.offset);
-        recording.remarks.assumptions.push(format!("the table begins with its header in line {line}"));
+        recording.notes.assumptions.push(format!("the table begins with its header in line {line}"));
     }
     Ok(recording)
 }

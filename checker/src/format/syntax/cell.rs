@@ -25,7 +25,7 @@ pub(crate) fn parse(text: Cow<'_, str>) -> Datum<'_> {
     if is("true") || is("false") {
         return Datum::Value(Value::boolean(is("true")));
     }
-    let is_written = text.starts_with(['[', '{', '"', '(', '#']) && !is_remark(&text);
+    let is_written = text.starts_with(['[', '{', '"', '(', '#']) && !is_note(&text);
     match is_written.then(|| json::parse_value(&text).or_else(|| edn::parse_value(&text))).flatten() {
         Some(Value::Text(inner)) => Datum::Text(inner.to_string().into()),
         Some(value) if text.starts_with('{') => Datum::Map(value),
@@ -36,7 +36,7 @@ pub(crate) fn parse(text: Cow<'_, str>) -> Datum<'_> {
 
 /// Returns true for a parenthesized note that explains a missing value, such as `(not found)`. EDN would parse it as a
 /// list.
-fn is_remark(text: &str) -> bool {
+fn is_note(text: &str) -> bool {
     const DENIALS: [&str; 7] = ["no", "not", "empty", "missing", "absent", "timeout", "error"];
     let inner = text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')).unwrap_or_default();
     inner.split(' ').any(|word| DENIALS.iter().any(|denial| word.eq_ignore_ascii_case(denial)))

@@ -9,7 +9,7 @@ const BILLION: u32 = 1_000_000_000;
 
 /// A timestamp or duration in the file's time unit. Dates are stored as nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Moment {
+pub(crate) struct Timestamp {
     whole: u64,
     billionths: u32,
     pub(crate) notation: Notation,
@@ -26,7 +26,7 @@ pub(crate) enum Notation {
     Date,
 }
 
-impl Moment {
+impl Timestamp {
     /// Parses a timestamp. Returns `None` unless the datum is a date or a non-negative number.
     #[inline]
     pub(crate) fn parse(datum: &Datum<'_>) -> Option<Self> {
@@ -68,7 +68,7 @@ impl Moment {
 }
 
 /// Parses a number such as `17`, `0.25` or `1.5e9`.
-fn decimal(text: &str) -> Option<Moment> {
+fn decimal(text: &str) -> Option<Timestamp> {
     /// The smallest exponent at which spreadsheets drop digits from a number.
     const ROUNDED_EXPONENT_MIN: i32 = 10;
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
@@ -88,18 +88,18 @@ fn decimal(text: &str) -> Option<Moment> {
         padded.try_fold(0u128, |sum, digit| sum.checked_mul(10)?.checked_add((digit - b'0').into()))?;
     let is_rounded = exponent >= ROUNDED_EXPONENT_MIN && i32::try_from(fraction.len()).ok()? < exponent;
     let notation = if is_rounded { Notation::Rounded } else { Notation::Number };
-    Moment { whole: 0, billionths: 0, notation }.with_exact(exact)
+    Timestamp { whole: 0, billionths: 0, notation }.with_exact(exact)
 }
 
 /// Parses a date in RFC 3339 format, or as printed by Go, Java, Python or SQL. Assumes UTC if there is no offset.
-fn date(text: &str) -> Option<Moment> {
+fn date(text: &str) -> Option<Timestamp> {
     // Go appends the zone name and a monotonic clock value. Java appends the zone name in brackets.
     let end = text.match_indices(' ').nth(2).map(|(at, _)| at).or_else(|| text.find('['));
     let text = text[..end.unwrap_or(text.len())].replace(',', ".");
     let parsed = ["", "Z", ":00"].into_iter().find_map(|zone| (text.clone() + zone).parse().ok());
     let parsed: DateTime<FixedOffset> = parsed?;
     let whole = u64::try_from(parsed.timestamp_nanos_opt()?).ok()?;
-    Some(Moment { whole, billionths: 0, notation: Notation::Date })
+    Some(Timestamp { whole, billionths: 0, notation: Notation::Date })
 }
 
 /// An order-preserving conversion from a file's times to integer timestamps. Times that become equal count as
@@ -122,7 +122,7 @@ pub(crate) struct TimeSpan {
 impl TimeSpan {
     /// Adds a time.
     #[inline]
-    pub(crate) fn add(&mut self, time: Moment) {
+    pub(crate) fn add(&mut self, time: Timestamp) {
         let (earliest, latest) = self.range.unwrap_or((time.whole, time.whole));
         self.range = Some((earliest.min(time.whole), latest.max(time.whole)));
         self.has_fractions |= time.billionths != 0;
@@ -146,7 +146,7 @@ impl TimeSpan {
 impl StampScale {
     /// Converts one of the file's times to an integer timestamp.
     #[inline]
-    pub(crate) fn stamp(self, time: Moment) -> u64 {
+    pub(crate) fn stamp(self, time: Timestamp) -> u64 {
         self.origin_and_step.map_or(time.whole, |(origin, step)| {
             u64::try_from((time.exact() - origin) / step).expect("the step was chosen for these times")
         })

@@ -43,7 +43,7 @@ impl Recording<'_> {
     /// # Errors
     /// Returns an error if the format is read-only, or for the first operation that it cannot represent.
     pub fn converted(&self, format: Format) -> Result<String, Inexpressible> {
-        if let Some((offset, cause)) = self.remarks.other_keys.first() {
+        if let Some((offset, cause)) = self.notes.other_keys.first() {
             let line = self.source.error(*offset, "").line;
             return Err(Inexpressible { line, ..self.inexpressible(format, op_id(0), cause) });
         }

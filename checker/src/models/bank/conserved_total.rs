@@ -165,14 +165,16 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
     }
     if let Some(other) = reads.iter().find(|read| !read.accounts().eq(first.accounts())) {
         let message = format!("{} and {} show different accounts", words(first), words(other));
-        let steps = vec!["accounts are never opened or closed, so all reads must show the same accounts".to_owned()];
+        let steps =
+            vec!["accounts are never opened or closed, so all reads must show the same accounts".to_owned()];
         add("wrong-accounts", message, steps, vec![first.id, other.id]);
     }
     let expected = bank.total.map_or_else(|| total(first.balances), i128::from);
     if let Some(wrong) = reads.iter().find(|read| total(read.balances) != expected) {
         let total = total(wrong.balances);
         let message = format!("{} shows a total of {total}, expected {expected}", words(wrong));
-        let mut steps = vec!["transfers preserve the total, so all reads must show the same total".to_owned()];
+        let mut steps =
+            vec!["transfers preserve the total, so all reads must show the same total".to_owned()];
         let mut witness = vec![wrong.id];
         if bank.total.is_none() {
             steps.push(format!("{} shows a total of {expected}", words(first)));

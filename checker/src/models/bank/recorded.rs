@@ -8,7 +8,7 @@ use crate::format::{Ending, InvalidOperation, RawOperation, RecordedSpec, pair};
 use crate::history::Completion;
 use crate::linearizable::Linearizable;
 use crate::model::{ModelDefinition, UsedFunctions};
-use crate::models::readings::acknowledgement;
+use crate::models::interpretation::acknowledgement;
 use crate::models::recorded::{read_typed, unknown_operation};
 use crate::sort::SharedSort;
 use crate::value::Value;

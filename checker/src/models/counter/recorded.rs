@@ -15,7 +15,7 @@ use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, Recorde
 use crate::history::{Completion, History, OpId};
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
 use crate::models::KeyedAction;
-use crate::models::readings::{acknowledgement, assuming, convert, is_illegal, judged_at};
+use crate::models::interpretation::{acknowledgement, assuming, convert, is_illegal, judged_at};
 use crate::models::recorded::unknown_operation;
 use crate::spec::{Call, Pruning, Spec};
 use crate::value::Value;
@@ -210,10 +210,9 @@ impl RecordedSpec for Counter {
         let amount = |default: Option<i64>| match (raw.input()?, default) {
             (Value::Int(amount), _) => Ok(*amount),
             (Value::Nil, Some(default)) => Ok(default),
-            (other, _) => Err(InvalidOperation::invocation(format!(
-                "{} takes an integer, not {other}",
-                raw.function
-            ))),
+            (other, _) => {
+                Err(InvalidOperation::invocation(format!("{} takes an integer, not {other}", raw.function)))
+            }
         };
         let action = match raw.function.as_ref() {
             "add" => CounterAction::Add { amount: amount(None)? },

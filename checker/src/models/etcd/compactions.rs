@@ -6,12 +6,12 @@
 //!
 //! etcd's reports record no revision for compaction responses, so compactions cannot be placed in the schedule.
 
-use super::{EtcdHistory, EtcdResponse, Objection};
+use super::{CheckFailure, EtcdHistory, EtcdResponse};
 use crate::hash::HashMap;
 use crate::history::{Completion, OpId};
 use crate::sort::sorted;
 
-pub(super) fn check(history: &EtcdHistory) -> Result<(), Objection> {
+pub(super) fn check(history: &EtcdHistory) -> Result<(), CheckFailure> {
     let compactions =
         || history.0.iter().filter_map(|(id, operation)| Some((id, operation, operation.op.compacts?)));
     let done = || compactions().filter(|(_, operation, _)| operation.ret() == Some(&EtcdResponse::Done));
@@ -33,9 +33,11 @@ pub(super) fn check(history: &EtcdHistory) -> Result<(), Objection> {
             (Some(EtcdResponse::AlreadyCompacted), Some(own @ 0..)) => {
                 let largest = operation.returned.and_then(|returned| begun.until(returned));
                 if largest.is_none_or(|(revision, _)| revision < own) {
-                    let message =
-                        format!("{} was rejected although no compaction had reached that revision", history.by(id));
-                    return Err(Objection::invalid("phantom", message, [id]));
+                    let message = format!(
+                        "{} was rejected although no compaction had reached that revision",
+                        history.by(id)
+                    );
+                    return Err(CheckFailure::invalid("phantom", message, [id]));
                 }
                 None
             }
@@ -44,7 +46,7 @@ pub(super) fn check(history: &EtcdHistory) -> Result<(), Objection> {
         if let Some(other) = other {
             let message =
                 format!("{} succeeds although {} removed that revision", history.by(id), history.by(other));
-            return Err(Objection::invalid("compacted", message, [other, id]));
+            return Err(CheckFailure::invalid("compacted", message, [other, id]));
         }
     }
     Ok(())

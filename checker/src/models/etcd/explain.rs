@@ -1,6 +1,6 @@
 //! Turns a dead end of the etcd search into a violation message.
 
-use super::Objection;
+use super::CheckFailure;
 use super::facts::Fact;
 use super::schedule::{Gap, Schedule, Step};
 use super::store::Contradiction;
@@ -15,7 +15,11 @@ const LISTED_MAX: usize = 2;
 pub(super) type DeadEnd = (usize, Option<Contradiction>);
 
 /// Returns the violation that a dead end proves. Its message begins with `preface`.
-pub(super) fn explain(schedule: &Schedule<'_>, (index, contradiction): DeadEnd, preface: &str) -> Objection {
+pub(super) fn explain(
+    schedule: &Schedule<'_>,
+    (index, contradiction): DeadEnd,
+    preface: &str,
+) -> CheckFailure {
     let history = schedule.history;
     let (id, revision) = match &schedule.steps[index] {
         Step::Request { id, revision, .. } => (*id, revision),
@@ -44,17 +48,17 @@ pub(super) fn explain(schedule: &Schedule<'_>, (index, contradiction): DeadEnd, 
         Contradiction::Lease(lease) => format!("the lease {lease} does not exist"),
     };
     let message = format!("{preface}{} is inconsistent with revision {revision}: {state}", history.by(id));
-    Objection::invalid("wrong-response", message, witness)
+    CheckFailure::invalid("wrong-response", message, witness)
 }
 
-fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> Objection {
+fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> CheckFailure {
     let (revision, by) = (gap.revision, |id| schedule.history.by(id));
     let Some((key, _, reader)) = gap.pins.first() else {
         let message = format!(
             "{preface}no write can have created revision {revision}, which {} has passed",
             by(gap.deadline.1)
         );
-        return Objection::invalid("phantom", message, [gap.deadline.1]);
+        return CheckFailure::invalid("phantom", message, [gap.deadline.1]);
     };
     let message = format!(
         "{preface}{} shows {} with revision {revision}, but no write can have created it",
@@ -64,7 +68,7 @@ fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> Objecti
     let suppliers =
         schedule.candidates.iter().filter(|it| it.branches.iter().any(|branch| gap.is_supplied_by(branch)));
     let readers = gap.pins.iter().map(|(.., reader)| *reader);
-    Objection::invalid("phantom", message, readers.chain(suppliers.take(1).map(|candidate| candidate.id)))
+    CheckFailure::invalid("phantom", message, readers.chain(suppliers.take(1).map(|candidate| candidate.id)))
 }
 
 /// Returns the last completed request that wrote `key` before step `before`.

@@ -79,7 +79,7 @@ impl ShownRange {
 
     /// Looks up `key` in the response. Returns `Some(None)` if the key is known to be absent, and `None` if the
     /// response does not cover it.
-    pub(super) fn sight(&self, key: &str) -> Option<Option<&ShownKey>> {
+    pub(super) fn observation(&self, key: &str) -> Option<Option<&ShownKey>> {
         match self.shown.binary_search_by(|shown| (*shown.key).cmp(key)) {
             Ok(index) => Some(Some(&self.shown[index])),
             Err(index) if index == self.shown.len() && index < self.count => None,
@@ -136,7 +136,7 @@ impl Fact {
         let has = |lease: &i64| entry.is_some_and(|entry| entry.lease == *lease && *lease != 0);
         let fits = match self {
             _ if self.key().is_some_and(|own| **own != *key) => true,
-            Self::Range(range) => match (range.sight(key), entry) {
+            Self::Range(range) => match (range.observation(key), entry) {
                 (None, _) | (Some(None), None) => true,
                 (Some(Some(shown)), Some(entry)) => {
                     (shown.value.is_none() || shown.value == entry.value)

@@ -91,7 +91,7 @@ impl<'s, 'h> Lookahead<'s, 'h> {
                         let Some(next) = fact.after(key, entry.as_ref(), *revision) else {
                             return Some(from);
                         };
-                        if matches!(fact, Fact::Range(range) if range.sight(key).is_some()) {
+                        if matches!(fact, Fact::Range(range) if range.observation(key).is_some()) {
                             return None;
                         }
                         entry = next;

@@ -25,7 +25,7 @@ use crate::format::{ETCD_REQUEST, Ending};
 use crate::history::{History, OpId, Operation};
 use crate::judged_history::JudgedHistory;
 use crate::model::ModelDefinition;
-use crate::models::readings::convert;
+use crate::models::interpretation::convert;
 use crate::phrases::by_process;
 use crate::render::Lane;
 use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, PartitionOutcome, Verdict, Violation};
@@ -74,7 +74,7 @@ enum EtcdResponse {
     /// A compaction was rejected because the store had not reached its revision.
     FutureRevision,
     /// The response does not match the request.
-    Unfitting,
+    Mismatched,
 }
 
 type EtcdOperation = Operation<EtcdRequest, EtcdResponse>;
@@ -83,12 +83,12 @@ type EtcdOperation = Operation<EtcdRequest, EtcdResponse>;
 struct EtcdHistory(History<EtcdRequest, EtcdResponse>);
 
 /// Why a history did not pass: it is either invalid or undecided.
-enum Objection {
+enum CheckFailure {
     Invalid(Box<Violation>),
     Undecided(String),
 }
 
-impl Objection {
+impl CheckFailure {
     fn invalid(kind: &'static str, message: String, operations: impl IntoIterator<Item = OpId>) -> Self {
         let explanation = Explanation::from_steps(kind, message, Vec::new());
         Self::Invalid(explanation.violation(LINEARIZABLE, None, operations.into_iter().collect()).into())
@@ -101,7 +101,7 @@ impl EtcdHistory {
         by_process(&self.0.get(id).op.words, self.0.get(id).process)
     }
 
-    fn decide(&self, bounds: &Bounds<'_>) -> Result<(), Objection> {
+    fn decide(&self, bounds: &Bounds<'_>) -> Result<(), CheckFailure> {
         let schedule = Schedule::new(self)?;
         compactions::check(self)?;
         search::decide(&schedule, bounds)
@@ -123,10 +123,10 @@ impl JudgedHistory for EtcdHistory {
             Ok(()) => drop(
                 outcome.reason.get_or_insert("the requests were checked, the watches were not".to_owned()),
             ),
-            Err(Objection::Invalid(violation)) => {
+            Err(CheckFailure::Invalid(violation)) => {
                 outcome = decided_outcome(LINEARIZABLE, vec![*violation], Vec::new(), None);
             }
-            Err(Objection::Undecided(reason)) => {
+            Err(CheckFailure::Undecided(reason)) => {
                 (outcome.verdict, outcome.reason) = (Verdict::Unknown, Some(reason))
             }
         }

@@ -282,13 +282,14 @@ pub(super) fn read(raw: &RawOperation) -> Result<(EtcdRequest, Completion<EtcdRe
         "compact" if error.contains("has been compacted") => EtcdResponse::AlreadyCompacted,
         "compact" if error.contains("future revision") => EtcdResponse::FutureRevision,
         _ if !error.is_empty() || response.partial_response || response.persisted => {
-            let message = "the etcd model does not support partial responses, or client errors outside of compactions";
+            let message =
+                "the etcd model does not support partial responses, or client errors outside of compactions";
             return Err(InvalidOperation::completion(message));
         }
         "compact" | "defragment" => EtcdResponse::Done,
         _ => {
             op.words += &format!(" (revision {revision})");
-            facts.map_or(EtcdResponse::Unfitting, |facts| EtcdResponse::Executed { revision, stale, facts })
+            facts.map_or(EtcdResponse::Mismatched, |facts| EtcdResponse::Executed { revision, stale, facts })
         }
     };
     if !error.is_empty() {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::facts::{Branch, Fact, UNNAMED_REVISION};
-use super::{EtcdHistory, EtcdResponse, Objection};
+use super::{CheckFailure, EtcdHistory, EtcdResponse};
 use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, OpId};
 
@@ -81,7 +81,7 @@ impl Gap<'_> {
 }
 
 impl<'h> Schedule<'h> {
-    pub(super) fn new(history: &'h EtcdHistory) -> Result<Self, Objection> {
+    pub(super) fn new(history: &'h EtcdHistory) -> Result<Self, CheckFailure> {
         let levels = levels(history)?;
         check_real_time(history, &levels)?;
         let indeterminate =
@@ -89,7 +89,7 @@ impl<'h> Schedule<'h> {
         let leases = indeterminate.map(|operation| operation.op.grants).collect();
         let mut schedule =
             Self { history, steps: Vec::new(), candidates: Vec::new(), shown_until: BTreeMap::new(), leases };
-        let mut pins = schedule.collect_sights(&levels);
+        let mut pins = schedule.collect_observed_puts(&levels);
         schedule.collect_candidates(&pins);
         let named = named_revisions(history);
         let (mut reached, mut gaps) = (FIRST_REVISION, 0);
@@ -120,7 +120,7 @@ impl<'h> Schedule<'h> {
     }
 
     /// Collects the distinct keys observed in responses, grouped by modification revision.
-    fn collect_sights(&mut self, levels: &BTreeMap<i64, Level<'h>>) -> HashMap<i64, Vec<Pin<'h>>> {
+    fn collect_observed_puts(&mut self, levels: &BTreeMap<i64, Level<'h>>) -> HashMap<i64, Vec<Pin<'h>>> {
         let mut pins: HashMap<i64, Vec<Pin<'h>>> = HashMap::default();
         for (level, requests) in levels {
             for &(id, facts) in requests.writer.iter().chain(&requests.readers) {
@@ -183,17 +183,17 @@ impl<'h> Schedule<'h> {
         }
     }
 
-    fn too_few_writes(&self, revision: i64, witness: OpId) -> Objection {
+    fn too_few_writes(&self, revision: i64, witness: OpId) -> CheckFailure {
         let by = self.history.by(witness);
         if !self.steps.iter().any(|step| matches!(step, Step::Request { .. })) {
-            return Objection::Undecided(format!(
+            return CheckFailure::Undecided(format!(
                 "{by} shows revisions that no request created, and no response shows an earlier one; \
                  the model requires an initially empty store"
             ));
         }
         let message =
             format!("{by} shows that revision {revision} exists, but too few writes had begun to reach it");
-        Objection::invalid("phantom", message, [witness])
+        CheckFailure::invalid("phantom", message, [witness])
     }
 }
 
@@ -217,13 +217,13 @@ fn named_revisions(history: &EtcdHistory) -> HashSet<i64> {
 }
 
 /// Groups the completed requests by revision.
-fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, Objection> {
+fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, CheckFailure> {
     let mut levels: BTreeMap<i64, Level<'_>> = BTreeMap::new();
     for (id, operation) in history.0.iter() {
         let impossible =
-            |what: &str| Objection::invalid("wrong-response", format!("{} {what}", history.by(id)), [id]);
+            |what: &str| CheckFailure::invalid("wrong-response", format!("{} {what}", history.by(id)), [id]);
         let shown = match operation.ret() {
-            Some(EtcdResponse::Unfitting) => {
+            Some(EtcdResponse::Mismatched) => {
                 return Err(impossible("has a response that does not match the request"));
             }
             Some(&EtcdResponse::Executed { revision, stale, ref facts }) => {
@@ -235,9 +235,12 @@ fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, Objection> 
                 if !writes {
                     level.readers.push((id, facts));
                 } else if let Some((other, _)) = level.writer.replace((id, facts)) {
-                    let message =
-                        format!("{} and {} both created revision {revision}", history.by(other), history.by(id));
-                    return Err(Objection::invalid("forked", message, [other, id]));
+                    let message = format!(
+                        "{} and {} both created revision {revision}",
+                        history.by(other),
+                        history.by(id)
+                    );
+                    return Err(CheckFailure::invalid("forked", message, [other, id]));
                 }
                 Some(revision)
             }
@@ -258,21 +261,21 @@ fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, Objection> 
 }
 
 /// Checks that no request returns a revision older than one returned before the request began.
-fn check_real_time(history: &EtcdHistory, levels: &BTreeMap<i64, Level<'_>>) -> Result<(), Objection> {
+fn check_real_time(history: &EtcdHistory, levels: &BTreeMap<i64, Level<'_>>) -> Result<(), CheckFailure> {
     for (id, operation) in history.0.iter() {
         // The first revision that cannot have existed before the request.
-        let unborn = match operation.ret() {
+        let first_future_revision = match operation.ret() {
             Some(EtcdResponse::Executed { revision, facts, .. }) => {
                 revision.saturating_add(i64::from(!facts.iter().any(Fact::writes)))
             }
             Some(EtcdResponse::FutureRevision) => operation.op.compacts.unwrap_or(i64::MAX),
             _ => continue,
         };
-        let deadline = levels.range(unborn..).next().and_then(|(_, level)| level.deadline);
+        let deadline = levels.range(first_future_revision..).next().and_then(|(_, level)| level.deadline);
         if let Some((_, earlier)) = deadline.filter(|(returned, _)| *returned < operation.invoked) {
             let (late, early) = (history.by(id), history.by(earlier));
             let message = format!("the revision goes back: {late} began after {early} had finished");
-            return Err(Objection::invalid("stale", message, [earlier, id]));
+            return Err(CheckFailure::invalid("stale", message, [earlier, id]));
         }
     }
     Ok(())

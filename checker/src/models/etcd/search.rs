@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
-use super::Objection;
+use super::CheckFailure;
 use super::explain::{DeadEnd, explain};
 use super::facts::{Branch, Fact};
 use super::lookahead::Lookahead;
@@ -37,7 +37,7 @@ struct Choice<'s> {
     blamed: Vec<KeySpan>,
 }
 
-pub(super) fn decide(schedule: &Schedule<'_>, bounds: &Bounds<'_>) -> Result<(), Objection> {
+pub(super) fn decide(schedule: &Schedule<'_>, bounds: &Bounds<'_>) -> Result<(), CheckFailure> {
     // The first pass pinpoints a wrong response. The second trusts the responses and finds gaps no write can fill.
     for trusts_responses in [false, true] {
         if let Some(dead_end) = refute(schedule, trusts_responses, bounds)? {
@@ -48,18 +48,21 @@ pub(super) fn decide(schedule: &Schedule<'_>, bounds: &Bounds<'_>) -> Result<(),
     if FillerSearch::new(schedule, true).run(&lookahead, bounds)?.is_none() {
         return Ok(());
     }
-    let preface = "no combination of indeterminate writes explains the history; with the one that gets furthest, ";
+    let preface =
+        "no combination of indeterminate writes explains the history; with the one that gets furthest, ";
     let furthest = FillerSearch::new(schedule, false).run(&lookahead, bounds)?;
     furthest.map_or(Ok(()), |furthest| Err(explain(schedule, furthest, preface)))
 }
 
-fn check_bounds(store: &Store, bounds: &Bounds<'_>) -> Result<(), Objection> {
+fn check_bounds(store: &Store, bounds: &Bounds<'_>) -> Result<(), CheckFailure> {
     let limit = match () {
         () if store.work >= bounds.steps_max => Limit::Steps(bounds.steps_max),
         () if (bounds.should_stop)() => Limit::Stopped,
         () => return Ok(()),
     };
-    Err(Objection::Undecided(format!("could not determine which indeterminate writes took effect: {limit}")))
+    Err(CheckFailure::Undecided(format!(
+        "could not determine which indeterminate writes took effect: {limit}"
+    )))
 }
 
 /// Returns the branches that may fill a revision gap. If `trusts_responses` is set, excludes branches that modify a key
@@ -94,7 +97,7 @@ fn refute(
     schedule: &Schedule<'_>,
     trusts_responses: bool,
     bounds: &Bounds<'_>,
-) -> Result<Option<DeadEnd>, Objection> {
+) -> Result<Option<DeadEnd>, CheckFailure> {
     let mut store = Store::new(&schedule.leases, false);
     for (index, step) in schedule.steps.iter().enumerate() {
         match step {
@@ -141,7 +144,7 @@ impl<'s, 'h> FillerSearch<'s, 'h> {
         mut self,
         lookahead: &Lookahead<'_, '_>,
         bounds: &Bounds<'_>,
-    ) -> Result<Option<DeadEnd>, Objection> {
+    ) -> Result<Option<DeadEnd>, CheckFailure> {
         let (mut index, mut furthest): (usize, DeadEnd) = (0, (0, None));
         while let Some(step) = self.schedule.steps.get(index) {
             let (contradiction, blamed) = match step {

@@ -121,7 +121,7 @@ impl Store {
     }
 
     /// Checks the parts of `fact` that do not concern a single key, and returns the contradiction, if any.
-    fn objection(&self, fact: &Fact) -> Option<Contradiction> {
+    fn non_key_contradiction(&self, fact: &Fact) -> Option<Contradiction> {
         match fact {
             Fact::Put { lease, .. } if *lease != 0 && !self.leases.contains(lease) => {
                 Some(Contradiction::Lease(*lease))
@@ -160,13 +160,13 @@ impl Store {
             _ => None,
         };
         self.trail.iter_mut().for_each(|trail| trail.extend(changed.map(Change::Lease)));
-        self.objection(fact).map_or(Ok(()), Err)
+        self.non_key_contradiction(fact).map_or(Ok(()), Err)
     }
 
     /// Returns true if `branch` can be taken in this state and could modify a key.
     pub(super) fn allows(&self, branch: &Branch) -> bool {
         let fits = |fact: &Fact| {
-            self.objection(fact).is_none()
+            self.non_key_contradiction(fact).is_none()
                 && fact.key().is_none_or(|key| !self.after(fact, key, 0).is_empty())
         };
         let changes =

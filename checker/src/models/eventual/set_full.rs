@@ -13,7 +13,7 @@ use crate::format::{RawOperation, RecordedSpec};
 use crate::hash::IndexMap;
 use crate::history::{Completion, OpId};
 use crate::model::ModelDefinition;
-use crate::models::readings::convert;
+use crate::models::interpretation::convert;
 use crate::models::{Set, SetAction, SetRet};
 use crate::phrases::by;
 use crate::value::Value;
@@ -54,7 +54,8 @@ impl ElementFate {
 
 impl Rule<Set> for SetFull {
     const NAME: &'static str = "set-full";
-    const UNOBSERVED: &'static str = "no read returned an element or began after an addition: nothing to check";
+    const UNOBSERVED: &'static str =
+        "no read returned an element or began after an addition: nothing to check";
 
     fn evaluate(operations: &[ObjectOperation<'_, Set>]) -> RuleVerdict {
         let words = |index: usize| by(&Set, operations[index].1);

@@ -12,7 +12,7 @@ use crate::format::RecordedSpec;
 use crate::hash::IndexMap;
 use crate::history::Completion;
 use crate::model::ModelDefinition;
-use crate::models::readings::convert;
+use crate::models::interpretation::convert;
 use crate::models::{Queue, QueueAction, QueueRet};
 use crate::phrases::by;
 use crate::value::Value;

@@ -9,7 +9,7 @@ use crate::models::refutation::Explanation;
 use crate::verdict::Edge;
 
 /// A write and its value, both formatted for display.
-pub(super) type WriteInWords = (String, String);
+pub(super) type WriteDescription = (String, String);
 
 impl Explanation {
     /// Creates an explanation for an anomaly of the given kind. Precedence edges can be added later.
@@ -50,8 +50,8 @@ impl Explanation {
     pub(super) fn overtaken(
         kind: &'static str,
         reader: &str,
-        (earlier, earlier_value): &WriteInWords,
-        (later, later_value): &WriteInWords,
+        (earlier, earlier_value): &WriteDescription,
+        (later, later_value): &WriteDescription,
     ) -> Self {
         let shows = format!("{reader} shows {later_value} but not {earlier_value}");
         Self::new(kind, format!("{shows} although {earlier} had been acknowledged before {later} began"))
@@ -60,8 +60,8 @@ impl Explanation {
     /// A read returned two elements in the opposite order of their appends.
     pub(super) fn reordered(
         reader: &str,
-        (earlier, earlier_value): &WriteInWords,
-        (later, later_value): &WriteInWords,
+        (earlier, earlier_value): &WriteDescription,
+        (later, later_value): &WriteDescription,
     ) -> Self {
         let shows = format!("{reader} shows {later_value} before {earlier_value}");
         Self::new(

@@ -56,7 +56,7 @@ fn single_steps(
         Some(_) if spec.initial.is_absent() => TransactionHistory::builder(Datatype::ListAppend),
         Some((id, _)) => return Err((id, "lists must be initially empty".to_owned())),
     };
-    let texts = Texts::new(history);
+    let texts = StringTokens::new(history);
     let mut last = OpId(0);
     for (id, operation) in history.iter() {
         last = id;
@@ -112,7 +112,7 @@ fn register_steps(
 }
 
 /// Converts a list operation to micro-operations, or returns `None` if it has no equivalent.
-fn list_steps(operation: &Operation<KvOp, KvRet>, texts: &Texts<'_>) -> Option<Vec<MicroOperation>> {
+fn list_steps(operation: &Operation<KvOp, KvRet>, texts: &StringTokens<'_>) -> Option<Vec<MicroOperation>> {
     let key = Arc::clone(operation.op.key());
     Some(vec![match (&operation.op, operation.ret()) {
         (KvOp::Append { value, .. }, _) => MicroOperation::append(key, value.clone()),
@@ -126,12 +126,12 @@ fn list_steps(operation: &Operation<KvOp, KvRet>, texts: &Texts<'_>) -> Option<V
 }
 
 /// The appended tokens, for stores that represent a list as a concatenated string.
-struct Texts<'h> {
+struct StringTokens<'h> {
     tokens: HashSet<&'h [u8]>,
     tokenizer: Option<Tokenizer>,
 }
 
-impl<'h> Texts<'h> {
+impl<'h> StringTokens<'h> {
     fn new(history: &'h History<KvOp, KvRet>) -> Self {
         let appended = history.operations().iter().filter_map(|operation| match &operation.op {
             KvOp::Append { value: Value::Text(text), .. } if !text.is_empty() => Some(text.as_bytes()),

@@ -117,7 +117,9 @@ fn without_observers<'h>(
         match trace {
             Value::Int(number) => numbers.entry(*number).or_default().push(index),
             Value::Text(text) => texts.push((index, text.as_ref())),
-            Value::Nil | Value::Literal(_) | Value::List(_) => unreachable!("a marker is a number or a string"),
+            Value::Nil | Value::Literal(_) | Value::List(_) => {
+                unreachable!("a marker is a number or a string")
+            }
         }
     }
     let expected = |index: usize| match &operations[index].op {

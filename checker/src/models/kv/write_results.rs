@@ -18,7 +18,7 @@ use crate::isolation::IsolationLevel;
 use crate::judged_history::JudgedHistory;
 use crate::kv::{KvOp, KvRet, KvSpec};
 use crate::model::ModelHistory;
-use crate::models::readings::judged_at;
+use crate::models::interpretation::judged_at;
 use crate::render::Lane;
 use crate::spec::{Call, Effect, Pruning, Spec};
 use crate::value::Value;
@@ -135,7 +135,7 @@ pub(super) fn with_results<'a>(
     (spec, history): (KvSpec, &History<KvOp, KvRet>),
     plain: ModelHistory<'a>,
 ) -> ModelHistory<'a> {
-    let results = &recording.remarks.write_results;
+    let results = &recording.notes.write_results;
     let result = |id: OpId| {
         let offset = recording.operation(id).completion?.offset;
         results.binary_search_by_key(&offset, |(offset, _)| *offset).ok().map(|at| results[at].1.clone())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::key_log::{Fault, KeyLog, Record};
+use super::key_log::{KeyLog, LogAnomaly, Record};
 use super::{LogOperation, LogStep, NAME, PolledRecord, describe};
 use crate::history::OpId;
 use crate::models::refutation::Explanation;
@@ -44,17 +44,21 @@ impl KeyLog<'_, '_> {
     }
 
     /// Converts a log anomaly into a violation.
-    pub(super) fn explain(&self, fault: Fault, records: &BTreeMap<u64, Record<'_>>) -> Violation {
+    pub(super) fn explain(&self, anomaly: LogAnomaly, records: &BTreeMap<u64, Record<'_>>) -> Violation {
         let (kind, message, operations) =
-            self.content_fault(fault, records).unwrap_or_else(|| self.order_fault(fault, records));
+            self.content_anomaly(anomaly, records).unwrap_or_else(|| self.order_anomaly(anomaly, records));
         Explanation::from_steps(kind, message, Vec::new()).violation(NAME, Some(self.key), operations)
     }
 
     /// Returns the kind, message and witness operations for an anomaly in the log's contents.
-    fn content_fault(&self, fault: Fault, records: &BTreeMap<u64, Record<'_>>) -> Option<FaultInWords> {
+    fn content_anomaly(
+        &self,
+        anomaly: LogAnomaly,
+        records: &BTreeMap<u64, Record<'_>>,
+    ) -> Option<AnomalyDescription> {
         let key = self.key;
-        Some(match fault {
-            Fault::Conflict { offset, one, other } => {
+        Some(match anomaly {
+            LogAnomaly::Conflict { offset, one, other } => {
                 let (first, second) = (self.shown(one, offset), self.shown(other, offset));
                 let (by_one, by_other) = (self.by(one), self.by(other));
                 let message = if first == second {
@@ -66,7 +70,7 @@ impl KeyLog<'_, '_> {
                 };
                 ("forked", message, vec![one, other])
             }
-            Fault::Unsent { poll, offset, failed } => {
+            LogAnomaly::Unsent { poll, offset, failed } => {
                 let shows = format!("{} shows {}", self.by(poll), self.shown(poll, offset));
                 let message = match failed {
                     None => format!("{shows}, which no operation sent"),
@@ -74,14 +78,14 @@ impl KeyLog<'_, '_> {
                 };
                 ("phantom", message, failed.into_iter().chain([poll]).collect())
             }
-            Fault::Duplicated { one, other } => {
+            LogAnomaly::Duplicated { one, other } => {
                 let message = format!(
                     "{key} has {} twice, at offset {one} and at offset {other}, though it was sent once at most",
                     value_at(records, one)
                 );
                 ("duplicated", message, vec![records[&one].shown_by, records[&other].shown_by])
             }
-            Fault::Lost { offset, polled } => {
+            LogAnomaly::Lost { offset, polled } => {
                 let sent = records[&offset].shown_by;
                 let poll = records[&polled].polled_by.unwrap_or(records[&polled].shown_by);
                 let message = format!(
@@ -92,7 +96,7 @@ impl KeyLog<'_, '_> {
                 );
                 ("lost", message, vec![sent, poll])
             }
-            Fault::ProcessedTwice { offset, one, other } => {
+            LogAnomaly::ProcessedTwice { offset, one, other } => {
                 let message = format!(
                     "{} of {key} was processed twice, in two committed transactions: {} and {}",
                     value_at(records, offset),
@@ -101,7 +105,7 @@ impl KeyLog<'_, '_> {
                 );
                 ("processed-twice", message, vec![one, other])
             }
-            Fault::Unseen { offset, poll } => {
+            LogAnomaly::Unseen { offset, poll } => {
                 let (sent, consumer) = (records[&offset].shown_by, self.history.get(poll).process);
                 let message = format!(
                     "no poll returned {} although {} was acknowledged, and process {consumer} then polled {key} from its beginning to its end",
@@ -110,17 +114,17 @@ impl KeyLog<'_, '_> {
                 );
                 ("unseen", message, vec![sent, poll])
             }
-            Fault::Reordered { .. }
-            | Fault::Skipped { .. }
-            | Fault::WentBack { .. }
-            | Fault::SentBack { .. } => return None,
+            LogAnomaly::Reordered { .. }
+            | LogAnomaly::Skipped { .. }
+            | LogAnomaly::WentBack { .. }
+            | LogAnomaly::SentBack { .. } => return None,
         })
     }
 
     /// Returns the kind, message and witness operations for an anomaly in the order of sends or polls.
-    fn order_fault(&self, fault: Fault, records: &BTreeMap<u64, Record<'_>>) -> FaultInWords {
-        match fault {
-            Fault::Reordered { offset, sent_by, later, shown_by } => {
+    fn order_anomaly(&self, anomaly: LogAnomaly, records: &BTreeMap<u64, Record<'_>>) -> AnomalyDescription {
+        match anomaly {
+            LogAnomaly::Reordered { offset, sent_by, later, shown_by } => {
                 let (sent, shown) = (self.by(sent_by), self.by(shown_by));
                 let message = if later == offset {
                     format!("{shown} shows {} although {sent} began only after it", value_at(records, offset))
@@ -135,7 +139,7 @@ impl KeyLog<'_, '_> {
                     vec![sent_by, shown_by, records[&offset].shown_by, records[&later].shown_by],
                 )
             }
-            Fault::Skipped { before, poll, from, missed, to } => {
+            LogAnomaly::Skipped { before, poll, from, missed, to } => {
                 let skips =
                     format!("{} skips {} at offset {missed}", self.by(poll), value_at(records, missed));
                 let message = if before == poll {
@@ -148,7 +152,7 @@ impl KeyLog<'_, '_> {
                 };
                 ("skipped", message, vec![before, poll, records[&missed].shown_by])
             }
-            Fault::WentBack { before, poll, from, to } => {
+            LogAnomaly::WentBack { before, poll, from, to } => {
                 let words = self.by(poll);
                 let message = if before == poll {
                     format!("{words} shows offset {to} after offset {from}")
@@ -159,7 +163,7 @@ impl KeyLog<'_, '_> {
                 };
                 ("went-back", message, vec![before, poll])
             }
-            Fault::SentBack { operation, before, offset } => {
+            LogAnomaly::SentBack { operation, before, offset } => {
                 let message = format!(
                     "{} added {} at offset {offset} although one of its earlier steps had reached \
                      offset {before}",
@@ -168,18 +172,18 @@ impl KeyLog<'_, '_> {
                 );
                 ("reordered", message, vec![operation, records[&before].shown_by, records[&offset].shown_by])
             }
-            Fault::Conflict { .. }
-            | Fault::Unseen { .. }
-            | Fault::Unsent { .. }
-            | Fault::Duplicated { .. }
-            | Fault::Lost { .. }
-            | Fault::ProcessedTwice { .. } => unreachable!("not an ordering anomaly"),
+            LogAnomaly::Conflict { .. }
+            | LogAnomaly::Unseen { .. }
+            | LogAnomaly::Unsent { .. }
+            | LogAnomaly::Duplicated { .. }
+            | LogAnomaly::Lost { .. }
+            | LogAnomaly::ProcessedTwice { .. } => unreachable!("not an ordering anomaly"),
         }
     }
 }
 
 /// An anomaly's kind, message and witness operations.
-type FaultInWords = (&'static str, String, Vec<OpId>);
+type AnomalyDescription = (&'static str, String, Vec<OpId>);
 
 fn value_at(records: &BTreeMap<u64, Record<'_>>, offset: u64) -> String {
     brief(&records[&offset].value.to_string())

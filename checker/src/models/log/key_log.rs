@@ -59,7 +59,7 @@ pub(super) struct Record<'h> {
 
 /// An anomaly in one key's log. Records are identified by offset.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Fault {
+pub(super) enum LogAnomaly {
     /// Two operations report different values at the same offset.
     Conflict { offset: u64, one: OpId, other: OpId },
     /// A poll returned a value that was never sent, or whose sends all failed.
@@ -88,19 +88,19 @@ impl<'h> KeyLog<'_, 'h> {
     pub(super) fn decide(&self) -> KeyVerdict {
         let mut records = match self.records() {
             Ok(records) => records,
-            Err(fault) => return KeyVerdict::Invalid(self.explain(fault, &BTreeMap::new())),
+            Err(anomaly) => return KeyVerdict::Invalid(self.explain(anomaly, &BTreeMap::new())),
         };
         match self.find_senders(&mut records) {
             Ok(None) => {}
             Ok(Some(value)) => return KeyVerdict::Ambiguous(value.to_string()),
-            Err(fault) => return KeyVerdict::Invalid(self.explain(fault, &records)),
+            Err(anomaly) => return KeyVerdict::Invalid(self.explain(anomaly, &records)),
         }
-        let fault =
+        let anomaly =
             self.reordered(&records).or_else(|| self.wrong_position(&records)).or_else(|| lost(&records));
-        let fault = fault.or_else(|| self.sent_back(&records)).or_else(|| self.unseen(&records));
-        let fault = fault.or_else(|| self.processed_twice());
-        if let Some(fault) = fault {
-            return KeyVerdict::Invalid(self.explain(fault, &records));
+        let anomaly = anomaly.or_else(|| self.sent_back(&records)).or_else(|| self.unseen(&records));
+        let anomaly = anomaly.or_else(|| self.processed_twice());
+        if let Some(anomaly) = anomaly {
+            return KeyVerdict::Invalid(self.explain(anomaly, &records));
         }
         let last = records.iter().rfind(|(_, record)| record.polled_by.is_some()).map(|(offset, _)| *offset);
         let behind = records.range((last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
@@ -117,18 +117,18 @@ impl<'h> KeyLog<'_, 'h> {
     }
 
     /// Reconstructs the records from acknowledgements and polls, keyed by offset.
-    fn records(&self) -> Result<BTreeMap<u64, Record<'h>>, Fault> {
+    fn records(&self) -> Result<BTreeMap<u64, Record<'h>>, LogAnomaly> {
         let mut records: BTreeMap<u64, Record<'h>> = BTreeMap::new();
         let mut show = |offset: u64, value: &'h Value, id: OpId, is_poll: bool| {
             let new = Record { value, shown_by: id, polled_by: None, sent_by: None };
             let record = records.entry(offset).or_insert(new);
             if record.value != value {
-                return Err(Fault::Conflict { offset, one: record.shown_by, other: id });
+                return Err(LogAnomaly::Conflict { offset, one: record.shown_by, other: id });
             }
             if is_poll {
                 record.polled_by.get_or_insert(id);
             } else if let Some(before) = record.sent_by.replace(id) {
-                return Err(Fault::Conflict { offset, one: before, other: id });
+                return Err(LogAnomaly::Conflict { offset, one: before, other: id });
             }
             Ok(())
         };
@@ -145,7 +145,7 @@ impl<'h> KeyLog<'_, 'h> {
     }
 
     /// Matches each polled record to its send. If a value's sender is ambiguous, returns that value.
-    fn find_senders(&self, records: &mut BTreeMap<u64, Record<'h>>) -> Result<Option<&'h Value>, Fault> {
+    fn find_senders(&self, records: &mut BTreeMap<u64, Record<'h>>) -> Result<Option<&'h Value>, LogAnomaly> {
         // For each value, the sends that did not return an offset, and one that failed.
         let mut sends: IndexMap<&Value, (Vec<OpId>, Option<OpId>)> = IndexMap::default();
         for (id, key_use) in self.uses {
@@ -172,9 +172,9 @@ impl<'h> KeyLog<'_, 'h> {
                 None => {
                     return Err(match known.get(record.value) {
                         Some(one) => {
-                            Fault::Duplicated { one: (*one).min(*offset), other: (*one).max(*offset) }
+                            LogAnomaly::Duplicated { one: (*one).min(*offset), other: (*one).max(*offset) }
                         }
-                        None => Fault::Unsent { poll: record.shown_by, offset: *offset, failed },
+                        None => LogAnomaly::Unsent { poll: record.shown_by, offset: *offset, failed },
                     });
                 }
             }
@@ -188,7 +188,7 @@ impl<'h> KeyLog<'_, 'h> {
     }
 
     /// Finds a record whose send began only after that record, or a later one, had been observed.
-    fn reordered(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
+    fn reordered(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<LogAnomaly> {
         let returned = |id: OpId| self.history.get(id).returned;
         // For each record, the poll that returned it first in time.
         let mut polled: HashMap<u64, OpId> = HashMap::default();
@@ -213,7 +213,7 @@ impl<'h> KeyLog<'_, 'h> {
             if let Some((later, shown_by)) = earliest
                 && returned(shown_by) < self.history.get(sent_by).invoked
             {
-                return Some(Fault::Reordered { offset: *offset, sent_by, later, shown_by });
+                return Some(LogAnomaly::Reordered { offset: *offset, sent_by, later, shown_by });
             }
             let mut show = |id: OpId| {
                 if earliest.is_none_or(|(_, known)| returned(id) < returned(known)) {
@@ -226,17 +226,17 @@ impl<'h> KeyLog<'_, 'h> {
     }
 
     /// Finds a poll that skips records or moves backwards.
-    fn wrong_position(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
+    fn wrong_position(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<LogAnomaly> {
         for &(poll, key_use) in self.uses {
             let KeyUse::Poll { records: shown, after: mut last } = key_use else { continue };
             for (to, _) in shown {
                 if let Some((from, before)) = last {
                     if from >= *to {
-                        return Some(Fault::WentBack { before, poll, from, to: *to });
+                        return Some(LogAnomaly::WentBack { before, poll, from, to: *to });
                     }
                     let between = (Bound::Excluded(from), Bound::Excluded(*to));
                     if let Some((missed, _)) = records.range(between).next() {
-                        return Some(Fault::Skipped { before, poll, from, missed: *missed, to: *to });
+                        return Some(LogAnomaly::Skipped { before, poll, from, missed: *missed, to: *to });
                     }
                 }
                 last = Some((*to, poll));
@@ -246,7 +246,7 @@ impl<'h> KeyLog<'_, 'h> {
     }
 
     /// Finds a send whose offset is not higher than every offset observed earlier in the same operation.
-    fn sent_back(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
+    fn sent_back(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<LogAnomaly> {
         let added = added_offsets(records);
         for steps in self.uses.chunk_by(|one, other| one.0 == other.0) {
             let mut largest = None;
@@ -258,7 +258,7 @@ impl<'h> KeyLog<'_, 'h> {
                         if let Some((before, offset)) =
                             largest.zip(offset).filter(|(before, it)| before >= it)
                         {
-                            return Some(Fault::SentBack { operation, before, offset });
+                            return Some(LogAnomaly::SentBack { operation, before, offset });
                         }
                         offset
                     }
@@ -270,17 +270,20 @@ impl<'h> KeyLog<'_, 'h> {
     }
 
     /// Finds an acknowledged record that the final polls of a consumer did not reach.
-    fn unseen(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
+    fn unseen(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<LogAnomaly> {
         let (offset, record) = records.iter().find(|(_, record)| record.polled_by.is_none())?;
         let acknowledged = self.history.get(record.shown_by).returned;
         let is_final = |poll: &&FinalPoll<'_>| {
             poll.since > acknowledged && poll.keys.iter().any(|key| **key == *self.key)
         };
-        self.final_polls.iter().find(is_final).map(|poll| Fault::Unseen { offset: *offset, poll: poll.id })
+        self.final_polls
+            .iter()
+            .find(is_final)
+            .map(|poll| LogAnomaly::Unseen { offset: *offset, poll: poll.id })
     }
 
     /// Finds a record that two committed transactions polled, if that is forbidden.
-    fn processed_twice(&self) -> Option<Fault> {
+    fn processed_twice(&self) -> Option<LogAnomaly> {
         let mut processed: HashMap<u64, OpId> = HashMap::default();
         for (other, shown) in self.polls().filter(|_| self.history.is_exactly_once) {
             let operation = self.history.get(other);
@@ -289,7 +292,7 @@ impl<'h> KeyLog<'_, 'h> {
             {
                 match processed.insert(*offset, other) {
                     Some(one) if one != other => {
-                        return Some(Fault::ProcessedTwice { offset: *offset, one, other });
+                        return Some(LogAnomaly::ProcessedTwice { offset: *offset, one, other });
                     }
                     _ => {}
                 }
@@ -339,8 +342,8 @@ fn added_offsets<'h>(records: &BTreeMap<u64, Record<'h>>) -> HashMap<(OpId, &'h 
 }
 
 /// Finds an acknowledged record that was never polled, although a later record was.
-fn lost(records: &BTreeMap<u64, Record<'_>>) -> Option<Fault> {
+fn lost(records: &BTreeMap<u64, Record<'_>>) -> Option<LogAnomaly> {
     let (polled, _) = records.iter().rfind(|(_, record)| record.polled_by.is_some())?;
     let (offset, _) = records.range(..*polled).find(|(_, record)| record.polled_by.is_none())?;
-    Some(Fault::Lost { offset: *offset, polled: *polled })
+    Some(LogAnomaly::Lost { offset: *offset, polled: *polled })
 }

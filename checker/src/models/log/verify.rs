@@ -38,7 +38,7 @@ pub(super) fn outcome(
         }
         let proof = judged.certificate.as_ref().map(|certificate| &certificate.proof);
         let is_unseen = |is_wanted: &dyn Fn(OpId) -> bool| {
-            is_unseen(history, &finals, &judged.key, uses, &sights(uses, is_wanted))
+            is_unseen(history, &finals, &judged.key, uses, &observations(uses, is_wanted))
         };
         let is_proven = match (judged.verdict, proof) {
             (Verdict::Unknown, _) => true,
@@ -136,7 +136,8 @@ fn replay(history: &LogHistory, uses: &Uses<'_>, order: &[OpId]) -> bool {
 /// Returns true if two committed transactions selected by `is_wanted` polled the same record in exactly-once mode.
 fn is_processed_twice(history: &LogHistory, uses: &Uses<'_>, is_wanted: impl Fn(OpId) -> bool) -> bool {
     let commits = |id: OpId| history.get(id).is_transaction && history.get(id).ending == Ending::Ok;
-    let polled = sights(uses, |id| is_wanted(id) && commits(id)).into_iter().filter(|(.., is_poll)| *is_poll);
+    let polled =
+        observations(uses, |id| is_wanted(id) && commits(id)).into_iter().filter(|(.., is_poll)| *is_poll);
     let mut polled: Vec<(u64, OpId)> = polled.map(|(offset, _, id, _)| (offset, id)).collect();
     polled.sort_shared();
     polled.dedup();
@@ -153,21 +154,21 @@ fn polled_records<'h>(uses: &Uses<'h>) -> impl Iterator<Item = (u64, &'h Value)>
 }
 
 /// An observation of a record: `(offset, value, observing operation, is_poll)`.
-type Sight<'h> = (u64, &'h Value, OpId, bool);
+type Observation<'h> = (u64, &'h Value, OpId, bool);
 
 /// Returns the records observed by the operations that `is_wanted` selects.
-fn sights<'h>(uses: &Uses<'h>, is_wanted: impl Fn(OpId) -> bool) -> Vec<Sight<'h>> {
-    let mut sights = Vec::new();
+fn observations<'h>(uses: &Uses<'h>, is_wanted: impl Fn(OpId) -> bool) -> Vec<Observation<'h>> {
+    let mut observations = Vec::new();
     for (id, key_use) in uses.iter().filter(|(id, _)| is_wanted(*id)) {
         match key_use {
-            KeyUse::Send { value, offset: Some(offset) } => sights.push((*offset, *value, *id, false)),
+            KeyUse::Send { value, offset: Some(offset) } => observations.push((*offset, *value, *id, false)),
             KeyUse::Send { .. } => {}
             KeyUse::Poll { records, .. } => {
-                sights.extend(records.iter().map(|(offset, value)| (*offset, value, *id, true)));
+                observations.extend(records.iter().map(|(offset, value)| (*offset, value, *id, true)));
             }
         }
     }
-    sights
+    observations
 }
 
 /// An index of the sends on one key, excluding failed sends.
@@ -205,11 +206,11 @@ impl<'h> Sends<'h> {
 /// Returns true if the operations in `kept` prove that the key violates the log semantics.
 fn contradicts(history: &LogHistory, uses: &Uses<'_>, kept: &[OpId]) -> bool {
     let sends = Sends::new(history, uses);
-    let mut few = sights(uses, |id| kept.contains(&id));
+    let mut few = observations(uses, |id| kept.contains(&id));
     few.sort_shared_by_key(|(offset, ..)| *offset);
     // A value cannot be at more offsets than it was sent.
     let mut all: Vec<(&Value, u64)> =
-        sights(uses, |_| true).into_iter().map(|(offset, value, ..)| (value, offset)).collect();
+        observations(uses, |_| true).into_iter().map(|(offset, value, ..)| (value, offset)).collect();
     all.sort_shared();
     all.dedup();
     let mut offsets: HashMap<&Value, usize> = HashMap::default();
@@ -222,7 +223,7 @@ fn contradicts(history: &LogHistory, uses: &Uses<'_>, kept: &[OpId]) -> bool {
         });
     // The earliest time by which a record at this offset or a higher one is known to exist.
     let mut there_since = u64::MAX;
-    let is_impossible = |(offset, value, id, is_poll): &Sight<'_>| {
+    let is_impossible = |(offset, value, id, is_poll): &Observation<'_>| {
         let senders = sends.of(*offset, value);
         if *is_poll {
             there_since = there_since.min(history.get(*id).returned);
@@ -243,14 +244,14 @@ fn contradicts(history: &LogHistory, uses: &Uses<'_>, kept: &[OpId]) -> bool {
 }
 
 /// Returns true if one of the records was never polled, but a later one was.
-fn is_lost(uses: &Uses<'_>, few: &[Sight<'_>]) -> bool {
+fn is_lost(uses: &Uses<'_>, few: &[Observation<'_>]) -> bool {
     let last = few.iter().filter(|(.., is_poll)| *is_poll).map(|(offset, ..)| *offset).max();
     let polled: HashSet<u64> = polled_records(uses).map(|(offset, _)| offset).collect();
     few.iter().any(|(offset, ..)| Some(*offset) < last && !polled.contains(offset))
 }
 
 /// Returns true if a poll in `kept` moves backwards from its consumer's position or skips one of the records.
-fn has_wrong_position(uses: &Uses<'_>, kept: &[OpId], few: &[Sight<'_>]) -> bool {
+fn has_wrong_position(uses: &Uses<'_>, kept: &[OpId], few: &[Observation<'_>]) -> bool {
     // The records are sorted by their offsets.
     let is_wrong = |from: u64, to: u64| {
         let next = few.partition_point(|(offset, ..)| *offset <= from);
@@ -265,13 +266,13 @@ fn has_wrong_position(uses: &Uses<'_>, kept: &[OpId], few: &[Sight<'_>]) -> bool
 }
 
 /// Returns true if an operation in `kept` sent a record at or below an offset that one of its earlier steps observed.
-fn sends_back(uses: &Uses<'_>, sends: &Sends<'_>, kept: &[OpId], few: &[Sight<'_>]) -> bool {
+fn sends_back(uses: &Uses<'_>, sends: &Sends<'_>, kept: &[OpId], few: &[Observation<'_>]) -> bool {
     let offsets = |(id, key_use): &(OpId, KeyUse<'_>)| -> Vec<u64> {
         match key_use {
             KeyUse::Poll { records, .. } => records.iter().map(|(offset, _)| *offset).collect(),
             KeyUse::Send { offset: Some(offset), .. } => vec![*offset],
             KeyUse::Send { value, offset: None } => {
-                let is_own = |(offset, shown, ..): &&Sight<'_>| {
+                let is_own = |(offset, shown, ..): &&Observation<'_>| {
                     shown == value && !sends.acknowledged.contains_key(&(*offset, *shown))
                 };
                 let is_only = sends.others.get(value).is_some_and(|senders| *senders == [*id]);
@@ -293,7 +294,7 @@ fn is_unseen(
     finals: &[FinalPoll<'_>],
     key: &str,
     uses: &Uses<'_>,
-    few: &[Sight<'_>],
+    few: &[Observation<'_>],
 ) -> bool {
     let finals = finals.iter().filter(|poll| poll.keys.iter().any(|held| **held == *key));
     let Some(since) = finals.map(|poll| poll.since).max() else { return false };
@@ -309,7 +310,9 @@ fn has_cycle(history: &LogHistory, keys: &UsesByKey<'_>, is_wanted: impl Fn(OpId
     let mut waits = vec![(0_usize, Vec::new()); history.operations.len()];
     for uses in keys.values() {
         let sends = Sends::new(history, uses);
-        for (offset, value, reader, _) in sights(uses, counts).into_iter().filter(|(.., is_poll)| *is_poll) {
+        for (offset, value, reader, _) in
+            observations(uses, counts).into_iter().filter(|(.., is_poll)| *is_poll)
+        {
             if let ([sender], Some(1)) = (sends.of(offset, value), sends.counts.get(value))
                 && counts(*sender)
             {

@@ -14,8 +14,8 @@ use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, History, OpId, Operation};
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
 use crate::models::KeyedAction;
-use crate::models::readings::{
-    acknowledgement, assuming, convert, is_consent, is_illegal, is_refusal, judged_at,
+use crate::models::interpretation::{
+    acknowledgement, assuming, convert, is_illegal, is_rejection_marker, is_success_marker, judged_at,
 };
 use crate::models::recorded::unknown_operation;
 use crate::value::Value;
@@ -152,7 +152,7 @@ fn read(recording: &Recording<'_>, meaning: ValueMeaning) -> Result<HolderHistor
 
 /// Returns true if a completion carries data beyond success or failure.
 fn is_result(raw: &RawOperation, output: &Value) -> bool {
-    !is_consent(output) && !is_refusal(output) && raw.input.as_ref() != Some(output)
+    !is_success_marker(output) && !is_rejection_marker(output) && raw.input.as_ref() != Some(output)
 }
 
 /// Extracts the fencing token or lock handle from a result. It may be the result itself, the second item of an

@@ -107,9 +107,14 @@ impl Refutation<Mutex> for MutexRefutation {
                 _ => format!("meanwhile it can only have been {undid} by {}", names(others)),
             },
             if *is_from_start {
-                format!("it was initially free, so the number of operations that {other} it must be at least {count}")
+                format!(
+                    "it was initially free, so the number of operations that {other} it must be at least {count}"
+                )
             } else {
-                format!("between any two of those, some operation must {other} it: at least {} in total", count - 1)
+                format!(
+                    "between any two of those, some operation must {other} it: at least {} in total",
+                    count - 1
+                )
             },
         ];
         explainer

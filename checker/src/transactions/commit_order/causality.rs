@@ -7,7 +7,7 @@
 //! transaction to the last read of a key that they wrote.
 
 use super::super::history::StepEffect;
-use super::demands::Demands;
+use super::constraints::Constraints;
 use super::observations::{NONE, Observations};
 use super::sessions::Sessions;
 use crate::sort::SharedSort;
@@ -60,7 +60,7 @@ struct Causality<'a, 'h> {
 pub(super) fn of_all_causes(
     observations: &Observations<'_>,
     sessions: &Sessions,
-    demands: &mut Demands<'_, '_>,
+    constraints: &mut Constraints<'_, '_>,
 ) {
     let Some(order) = causal_order(observations, sessions) else { return };
     let causality = Causality::new(observations, sessions, order);
@@ -71,7 +71,7 @@ pub(super) fn of_all_causes(
         }
         let start = spans.iter().map(|span| span.0).min().unwrap_or(0);
         let end = spans.iter().map(|span| span.1).max().unwrap_or(0);
-        causality.add_demands(group, start..end, &mut clocks, demands);
+        causality.add_constraints(group, start..end, &mut clocks, constraints);
     }
 }
 
@@ -171,12 +171,12 @@ impl<'a, 'h> Causality<'a, 'h> {
     }
 
     /// Adds the visibility constraints from one batch of sessions, for the transactions in `span` of the causal order.
-    fn add_demands(
+    fn add_constraints(
         &self,
         group: u32,
         span: std::ops::Range<u32>,
         clocks: &mut [Clock],
-        demands: &mut Demands<'_, '_>,
+        constraints: &mut Constraints<'_, '_>,
     ) {
         let width = u32::try_from(WIDTH).expect("a small number");
         let first_chain = group * width;
@@ -203,7 +203,7 @@ impl<'a, 'h> Causality<'a, 'h> {
                 for writes in self.writing_chains(read.key, first_chain..first_chain + width) {
                     let at = (writes.chain - first_chain) as usize;
                     if let Some(latest) = self.last_write_between(*writes, of_writer[at], clock[at]) {
-                        demands.add(id, *read, latest);
+                        constraints.add(id, *read, latest);
                     }
                 }
             }

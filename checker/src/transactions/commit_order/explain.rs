@@ -7,7 +7,7 @@ use super::super::graph::label;
 use super::super::history::{Datatype, StepEffect};
 use super::super::read_anomalies::{ObservedRead, describe_read};
 use super::super::shortest_cycle::TransactionEdge;
-use super::demands::Demand;
+use super::constraints::VisibilityConstraint;
 use super::list_order::ListOrder;
 use super::observations::{NONE, Observations, VersionRead};
 use super::sessions::Sessions;
@@ -22,7 +22,7 @@ pub(super) struct Explainer<'a, 'h> {
     observations: &'a Observations<'h>,
     lists: Option<&'a ListOrder<'h>>,
     /// The visibility constraints that order two transactions.
-    ordering: &'a [Demand],
+    ordering: &'a [VisibilityConstraint],
 }
 
 /// The explanation of an edge, and the supporting transactions other than its two endpoints.
@@ -32,7 +32,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
     pub(super) fn new(
         observations: &'a Observations<'h>,
         lists: Option<&'a ListOrder<'h>>,
-        ordering: &'a [Demand],
+        ordering: &'a [VisibilityConstraint],
     ) -> Self {
         Self { observations, lists, ordering }
     }
@@ -46,9 +46,9 @@ impl<'a, 'h> Explainer<'a, 'h> {
             () => CycleScope::Dependencies,
         };
         // Up to read committed, only the strong variants have session or real-time edges.
-        let has_demands = self.observations.level > IsolationLevel::ReadCommitted;
+        let has_constraints = self.observations.level > IsolationLevel::ReadCommitted;
         let anomaly = match () {
-            () if has_demands && has(!(label::WW | label::WR)) => {
+            () if has_constraints && has(!(label::WW | label::WR)) => {
                 Anomaly::MissedWrite(self.observations.level)
             }
             () if has(label::WR) => Anomaly::G1c(scope),
@@ -71,7 +71,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
             label::REAL_TIME => {
                 (EdgeKind::RealTime, Some((format!("T{from} had finished before T{to} began"), Vec::new())))
             }
-            label::FORCED => (EdgeKind::MustPrecede, self.demand_of(from, to)),
+            label::FORCED => (EdgeKind::MustPrecede, self.explain_constraint(from, to)),
             label::READ_BEFORE => (EdgeKind::MustPrecede, self.read_before(from, to)),
             _ => unreachable!("an edge between transactions has one of these labels"),
         };
@@ -80,18 +80,19 @@ impl<'a, 'h> Explainer<'a, 'h> {
     }
 
     /// Explains an edge caused by a read that observed `to` although `from` was also visible to it.
-    fn demand_of(&self, from: u32, to: u32) -> Option<EdgeReason> {
-        let is_reason = |demand: &&Demand| demand.seen == from && demand.read.writer == to;
-        let demand = *self.ordering.iter().find(is_reason)?;
+    fn explain_constraint(&self, from: u32, to: u32) -> Option<EdgeReason> {
+        let is_reason =
+            |constraint: &&VisibilityConstraint| constraint.seen == from && constraint.read.writer == to;
+        let constraint = *self.ordering.iter().find(is_reason)?;
         let read = describe_read(
             self.observations.history,
-            demand.read.key,
-            self.observations.observed(demand.read),
+            constraint.read.key,
+            self.observations.observed(constraint.read),
         );
-        let (why, mut evidence) = self.why(demand);
-        evidence.push(demand.reader);
+        let (why, mut evidence) = self.why(constraint);
+        evidence.push(constraint.reader);
         evidence.retain(|id| ![from, to].contains(id));
-        let (reader, missed) = (demand.reader, self.missed_value(demand));
+        let (reader, missed) = (constraint.reader, self.missed_value(constraint));
         Some((
             format!("T{reader} {read}, which T{to} wrote, not as the {missed} of T{from}, although {why}"),
             evidence,
@@ -110,8 +111,8 @@ impl<'a, 'h> Explainer<'a, 'h> {
 
     /// Explains a read that missed a visible write. Returns the read, the witness transactions, and the clause that
     /// follows the read's description in the message.
-    pub(super) fn missed(&self, demand: Demand) -> (ObservedRead<'h>, Vec<u32>, String) {
-        let Demand { reader, read, seen } = demand;
+    pub(super) fn missed(&self, constraint: VisibilityConstraint) -> (ObservedRead<'h>, Vec<u32>, String) {
+        let VisibilityConstraint { reader, read, seen } = constraint;
         let observed = ObservedRead { reader, key: read.key, observed: self.observations.observed(read) };
         if self.observations.level == IsolationLevel::WritesFollowReads {
             let process = self.observations.history.stored(reader).process;
@@ -121,8 +122,8 @@ impl<'a, 'h> Explainer<'a, 'h> {
                 format!("which process {process} wrote only later, in T{seen}"),
             );
         }
-        let missed = self.missed_value(demand);
-        let (why, mut transactions) = self.why(demand);
+        let missed = self.missed_value(constraint);
+        let (why, mut transactions) = self.why(constraint);
         transactions.retain(|id| ![seen, reader].contains(id));
         transactions.insert(0, seen);
         transactions.extend([reader].into_iter().filter(|reader| *reader != seen));
@@ -130,7 +131,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
     }
 
     /// Formats the value that the read should have observed.
-    fn missed_value(&self, Demand { read, seen, .. }: Demand) -> String {
+    fn missed_value(&self, VisibilityConstraint { read, seen, .. }: VisibilityConstraint) -> String {
         let history = self.observations.history;
         let observed = self.observations.observed(read);
         let mut writes = history.write_steps(seen, read.key);
@@ -142,7 +143,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
     }
 
     /// Explains why a transaction must be visible to a read, and returns the intermediate transactions that prove it.
-    fn why(&self, Demand { reader, read, seen }: Demand) -> EdgeReason {
+    fn why(&self, VisibilityConstraint { reader, read, seen }: VisibilityConstraint) -> EdgeReason {
         let observations = self.observations;
         let process = observations.history.stored(reader).process;
         let observes = |id: u32| observations.reads(id).iter().any(|read| read.writer == seen);

@@ -7,7 +7,7 @@
 //! the graph is acyclic, and any topological order is then a commit order.
 
 mod causality;
-mod demands;
+mod constraints;
 mod explain;
 mod list_order;
 mod observations;
@@ -24,7 +24,7 @@ use super::temporal_order;
 use crate::history::OpId;
 use crate::isolation::{ConsistencyLevel, CycleScope, IsolationLevel};
 use crate::verdict::{StopSignal, Violation};
-use demands::{Demand, Demands};
+use constraints::{Constraints, VisibilityConstraint};
 use explain::Explainer;
 use list_order::ListOrder;
 use observations::{NONE, Observations};
@@ -62,12 +62,12 @@ pub(super) fn find(
     if let Some(lists) = &lists {
         lists.add_edges(&mut observations, &mut edges, &mut nodes);
     }
-    let mut demands = Demands::new(&observations, lists.as_ref(), (&mut edges, &mut nodes));
+    let mut constraints = Constraints::new(&observations, lists.as_ref(), (&mut edges, &mut nodes));
     if observations.reads_are_committed() {
-        add_read_dependencies(&observations, &mut demands);
-        add_demands(&observations, &mut demands);
+        add_read_dependencies(&observations, &mut constraints);
+        add_constraints(&observations, &mut constraints);
     }
-    let Demands { ordering, missed, .. } = demands;
+    let Constraints { ordering, missed, .. } = constraints;
     if level.scope() > CycleScope::Dependencies {
         let real_time = level.scope() == CycleScope::RealTimeOrder;
         temporal_order::add_edges(history, &observations.took_effect, real_time, &mut nodes, &mut edges);
@@ -91,37 +91,41 @@ pub(super) fn find(
 }
 
 /// Adds a write-read edge from each transaction to every transaction that observed its writes.
-fn add_read_dependencies(observations: &Observations<'_>, demands: &mut Demands<'_, '_>) {
+fn add_read_dependencies(observations: &Observations<'_>, constraints: &mut Constraints<'_, '_>) {
     for id in observations.history.committed() {
         for read in observations.reads(id).iter().filter(|read| read.writer != NONE) {
-            demands.add_edge(read.writer, id, label::WR);
+            constraints.add_edge(read.writer, id, label::WR);
         }
     }
 }
 
 /// Adds the constraints that the isolation level imposes beyond read committed.
-fn add_demands(observations: &Observations<'_>, demands: &mut Demands<'_, '_>) {
+fn add_constraints(observations: &Observations<'_>, constraints: &mut Constraints<'_, '_>) {
     use IsolationLevel as Level;
     let level = observations.level;
     match level {
         Level::ReadCommitted => return,
-        Level::ReadAtomic => return visibility::of_observed_transactions(observations, false, demands),
+        Level::ReadAtomic => return visibility::of_observed_transactions(observations, false, constraints),
         _ => {}
     }
     let sessions = &Sessions::new(observations);
     if level.implies(Level::BiswasEneaReadCommitted) || level == Level::MonotonicWrites {
-        visibility::keep_session_order(observations, sessions, level == Level::MonotonicWrites, demands);
+        visibility::keep_session_order(observations, sessions, level == Level::MonotonicWrites, constraints);
     }
     match level {
-        Level::MonotonicReads => visibility::of_earlier_reads(observations, sessions, demands),
-        Level::ReadYourWrites => visibility::of_own_writes(observations, sessions, demands),
-        Level::WritesFollowReads => visibility::keep_writes_behind_reads(observations, sessions, demands),
-        Level::BiswasEneaReadCommitted => visibility::of_observed_transactions(observations, true, demands),
-        Level::BiswasEneaReadAtomic => {
-            visibility::of_observed_transactions(observations, false, demands);
-            visibility::of_own_writes(observations, sessions, demands);
+        Level::MonotonicReads => visibility::of_earlier_reads(observations, sessions, constraints),
+        Level::ReadYourWrites => visibility::of_own_writes(observations, sessions, constraints),
+        Level::WritesFollowReads => {
+            visibility::enforce_writes_follow_reads(observations, sessions, constraints)
         }
-        Level::Causal => causality::of_all_causes(observations, sessions, demands),
+        Level::BiswasEneaReadCommitted => {
+            visibility::of_observed_transactions(observations, true, constraints)
+        }
+        Level::BiswasEneaReadAtomic => {
+            visibility::of_observed_transactions(observations, false, constraints);
+            visibility::of_own_writes(observations, sessions, constraints);
+        }
+        Level::Causal => causality::of_all_causes(observations, sessions, constraints),
         _ => {}
     }
 }
@@ -130,13 +134,13 @@ fn add_demands(observations: &Observations<'_>, demands: &mut Demands<'_, '_>) {
 fn violations<'h>(
     observations: &mut Observations<'h>,
     lists: Option<&ListOrder<'h>>,
-    ordering: &[Demand],
-    missed: &[Demand],
+    ordering: &[VisibilityConstraint],
+    missed: &[VisibilityConstraint],
     cyclic: Option<DependencyGraph>,
 ) -> Vec<Violation> {
     let (history, level, stop) = (observations.history, observations.level, observations.stop);
     let explainer = Explainer::new(observations, lists, ordering);
-    let explained: Vec<_> = missed.iter().map(|demand| explainer.missed(*demand)).collect();
+    let explained: Vec<_> = missed.iter().map(|constraint| explainer.missed(*constraint)).collect();
     let mut cycles = Vec::new();
     if let Some(graph) = cyclic {
         for component in Subgraph::whole(graph).components(u16::MAX).iter().take(CYCLES_MAX) {

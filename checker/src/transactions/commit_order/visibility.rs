@@ -10,7 +10,7 @@
 //! Isolation Tester", PLDI 2025), because only the shorter of two transactions that share a key is scanned.
 
 use super::super::history::StepEffect;
-use super::demands::Demands;
+use super::constraints::Constraints;
 use super::observations::{NONE, Observations, VersionRead};
 use super::sessions::Sessions;
 
@@ -22,7 +22,7 @@ type Latest = (u32, u32);
 pub(super) fn of_observed_transactions(
     observations: &Observations<'_>,
     in_order: bool,
-    demands: &mut Demands<'_, '_>,
+    constraints: &mut Constraints<'_, '_>,
 ) {
     let history = observations.history;
     // For each key, the transaction that read it last and the index of that read among its reads.
@@ -48,11 +48,11 @@ pub(super) fn of_observed_transactions(
         for (index, read) in reads.iter().enumerate().rev() {
             let next = next_reads[read.key as usize];
             if in_order && next.0 == id {
-                demands.add_repeated(id, reads[next.1], *read);
+                constraints.add_repeated(id, reads[next.1], *read);
             }
             if is_first[index] {
                 let later = if in_order { &reads[index + 1..] } else { reads };
-                of_transaction(observations, (id, reads), later, read.writer, &next_reads, demands);
+                of_transaction(observations, (id, reads), later, read.writer, &next_reads, constraints);
             }
             // A read of the transaction's own write hides no other read of the key.
             if read.writer != id {
@@ -69,7 +69,7 @@ fn of_transaction(
     later: &[VersionRead],
     seen: u32,
     next_reads: &[(u32, usize)],
-    demands: &mut Demands<'_, '_>,
+    constraints: &mut Constraints<'_, '_>,
 ) {
     let history = observations.history;
     let steps = history.steps(seen);
@@ -78,7 +78,7 @@ fn of_transaction(
         for step in steps.iter().filter(|step| matches!(history.effect(**step), StepEffect::Write(_))) {
             let (reader, index) = next_reads[step.key as usize];
             if reader == id {
-                demands.add(id, reads[index], seen);
+                constraints.add(id, reads[index], seen);
             }
         }
     } else {
@@ -88,7 +88,7 @@ fn of_transaction(
                 && reads[index].step == read.step
                 && history.write_steps(seen, read.key).next().is_some()
             {
-                demands.add(id, *read, seen);
+                constraints.add(id, *read, seen);
             }
         }
     }
@@ -99,7 +99,7 @@ fn of_transaction(
 pub(super) fn of_own_writes(
     observations: &Observations<'_>,
     sessions: &Sessions,
-    demands: &mut Demands<'_, '_>,
+    constraints: &mut Constraints<'_, '_>,
 ) {
     let history = observations.history;
     // For each key, the last session to write it (identified by its first transaction) and the last committed writer.
@@ -110,14 +110,14 @@ pub(super) fn of_own_writes(
             for read in observations.reads(id) {
                 let (of_session, writer) = latest[read.key as usize];
                 if of_session == session[0] {
-                    demands.add(id, *read, writer);
+                    constraints.add(id, *read, writer);
                 }
             }
             for step in history.steps(id) {
                 if matches!(history.effect(*step), StepEffect::Write(_)) {
                     let latest = &mut latest[step.key as usize];
                     if latest.0 == session[0] {
-                        demands.keep_order(latest.1, id);
+                        constraints.keep_order(latest.1, id);
                     }
                     if history.is_committed(id) {
                         *latest = (session[0], id);
@@ -132,7 +132,7 @@ pub(super) fn of_own_writes(
 pub(super) fn of_earlier_reads(
     observations: &Observations<'_>,
     sessions: &Sessions,
-    demands: &mut Demands<'_, '_>,
+    constraints: &mut Constraints<'_, '_>,
 ) {
     // For each key, the last session to read it (identified by its first transaction) and that read.
     let mut latest: Vec<Option<(u32, VersionRead)>> = vec![None; observations.history.keys.len()];
@@ -142,7 +142,7 @@ pub(super) fn of_earlier_reads(
             for read in observations.reads(id) {
                 let before = latest[read.key as usize].replace((session[0], *read));
                 if let Some((_, before)) = before.filter(|(of_session, _)| *of_session == session[0]) {
-                    demands.add_repeated(id, *read, before);
+                    constraints.add_repeated(id, *read, before);
                 }
             }
         }
@@ -154,14 +154,14 @@ pub(super) fn keep_session_order(
     observations: &Observations<'_>,
     sessions: &Sessions,
     of_writes: bool,
-    demands: &mut Demands<'_, '_>,
+    constraints: &mut Constraints<'_, '_>,
 ) {
     let history = observations.history;
     for session in sessions.iter() {
         let mut previous = None;
         for id in session.iter().copied().filter(|id| !of_writes || history.writes_any(*id)) {
             if let Some(previous) = previous {
-                demands.keep_order(previous, id);
+                constraints.keep_order(previous, id);
             }
             previous = Some(id).filter(|id| history.is_committed(*id)).or(previous);
         }
@@ -170,16 +170,16 @@ pub(super) fn keep_session_order(
 
 /// Enforces writes-follow-reads: a process's writes are ordered after everything that it previously observed. One
 /// helper node per transaction represents what the process has observed so far.
-pub(super) fn keep_writes_behind_reads(
+pub(super) fn enforce_writes_follow_reads(
     observations: &Observations<'_>,
     sessions: &Sessions,
-    demands: &mut Demands<'_, '_>,
+    constraints: &mut Constraints<'_, '_>,
 ) {
     for session in sessions.iter() {
         let mut observed = None;
         for id in session.iter().copied() {
             if let Some(observed) = observed.filter(|_| observations.history.writes_any(id)) {
-                demands.leave_helper(observed, id);
+                constraints.leave_helper(observed, id);
             }
             let process = observations.history.stored(id).process;
             let is_later =
@@ -189,14 +189,14 @@ pub(super) fn keep_writes_behind_reads(
             reads
                 .clone()
                 .filter(|read| is_later(read.writer))
-                .for_each(|read| demands.miss(id, *read, read.writer));
+                .for_each(|read| constraints.miss(id, *read, read.writer));
             let mut writers = reads.map(|read| read.writer).filter(|writer| !is_later(*writer)).peekable();
             if writers.peek().is_some() {
-                let helper = demands.add_helper();
+                let helper = constraints.add_helper();
                 if let Some(observed) = observed.replace(helper) {
-                    demands.leave_helper(observed, helper);
+                    constraints.leave_helper(observed, helper);
                 }
-                writers.for_each(|writer| demands.enter_helper(writer, helper));
+                writers.for_each(|writer| constraints.enter_helper(writer, helper));
             }
         }
     }

@@ -200,9 +200,9 @@ impl Assumptions {
         if level == 0 {
             return false;
         }
-        let (literal, mut reasons) = self.trace_back(conflict, level);
+        let (literal, mut reasons) = self.analyze_conflict(conflict, level);
         reasons.sort_unstable_by_key(|reason| (u32::MAX - self.variable(*reason).level, *reason));
-        self.take_back(self.level_of(&reasons));
+        self.backtrack(self.level_of(&reasons));
         if let Some(latest) = reasons.first() {
             let index = number(self.learned.len());
             [literal, *latest].into_iter().for_each(|watched| self.watches(watched).push(index));
@@ -214,7 +214,7 @@ impl Assumptions {
     }
 
     /// Resolves a conflict until one literal at `level` remains (the first UIP). Returns that literal and the rest.
-    fn trace_back(&mut self, mut reasons: Vec<Literal>, level: u32) -> (Literal, Vec<Literal>) {
+    fn analyze_conflict(&mut self, mut reasons: Vec<Literal>, level: u32) -> (Literal, Vec<Literal>) {
         let (mut earlier, mut open, mut at) = (Vec::new(), 0, self.trail.len());
         loop {
             self.order.work += reasons.len();
@@ -249,7 +249,7 @@ impl Assumptions {
     }
 
     /// Backtracks to decision level `level`, unassigning everything that depends on later decisions. No events move.
-    fn take_back(&mut self, level: u32) {
+    fn backtrack(&mut self, level: u32) {
         let Some(start) = self.decisions.get(level as usize).copied() else { return };
         self.decisions.truncate(level as usize);
         while self.propagated > start {

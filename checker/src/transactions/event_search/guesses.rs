@@ -18,8 +18,8 @@ pub(super) fn improve(problem: &mut Problem) {
     let later = Rows::new(problem.events(), problem.edges.iter().chain(&problem.likely_edges).copied());
     let (sorted, _) = sort(&later, &problem.guesses);
     let centered = centered(&later, &sorted);
-    let mistakes = |order: &Vec<u32>| Replay::new(problem).count_mistakes(order);
-    problem.guesses = positions(&[sorted, centered].into_iter().min_by_key(mistakes).expect("two orders"));
+    let violations = |order: &Vec<u32>| Replay::new(problem).count_violations(order);
+    problem.guesses = positions(&[sorted, centered].into_iter().min_by_key(violations).expect("two orders"));
 }
 
 /// Returns a topological order that breaks ties by estimated time, or `None` if the edges form a cycle.

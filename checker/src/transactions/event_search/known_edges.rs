@@ -71,7 +71,7 @@ impl Round<'_, '_> {
                     self.problem.edges.push((source.commit, read.event));
                 }
                 self.put_writes_before(read, source)?;
-                self.put_writes_behind(read, source);
+                self.put_writes_after(read, source);
             }
         }
         let may_overlap = self.problem.writes.iter().any(|write| write.begin != write.commit);
@@ -161,7 +161,7 @@ impl Round<'_, '_> {
     }
 
     /// Orders `read` before the writes that follow its `source` write.
-    fn put_writes_behind(&mut self, read: KeyRead, source: KeyWrite) {
+    fn put_writes_after(&mut self, read: KeyRead, source: KeyWrite) {
         let (known, mut added) = (&self.known, std::mem::take(&mut self.added));
         for write in self.later_writes(read.key, source.commit) {
             if added.len() < ADDED_MAX

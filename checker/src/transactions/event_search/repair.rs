@@ -10,7 +10,7 @@ use super::assumptions::{Assumptions, Literal, not};
 use super::budget::Budget;
 use super::event_order::EventOrder;
 use super::problem::{KeyRead, KeyWrite, ORIGIN, Problem};
-use super::replay::{Mistake, Replay};
+use super::replay::{OrderViolation, Replay};
 use super::{guesses, known_edges};
 use crate::hash::HashMap;
 
@@ -53,10 +53,10 @@ impl Repair<'_> {
             if conflict.is_none() {
                 let order = &mut self.assumptions.order;
                 let unmoved = mem::replace(&mut order.unmoved, usize::MAX);
-                let Some(mistake) = replay.first_mistake(&order.events, unmoved) else {
+                let Some(violation) = replay.first_violation(&order.events, unmoved) else {
                     return Answer::Found(self.assumptions.order.events);
                 };
-                let clause = self.clause(mistake);
+                let clause = self.clause(violation);
                 conflict = self.satisfy(clause);
             }
             if conflict.is_some_and(|conflict| !self.assumptions.resolve(conflict)) {
@@ -71,10 +71,10 @@ impl Repair<'_> {
     }
 
     /// Returns a clause that every solution satisfies but that has no true literal yet. The best literals come first.
-    fn clause(&mut self, mistake: Mistake) -> Vec<Literal> {
-        let (index, found) = match mistake {
-            Mistake::WrongRead { read, found } => (read, self.problem.write(found)),
-            Mistake::Overlap { open, begun } => {
+    fn clause(&mut self, violation: OrderViolation) -> Vec<Literal> {
+        let (index, found) = match violation {
+            OrderViolation::WrongRead { read, found } => (read, self.problem.write(found)),
+            OrderViolation::Overlap { open, begun } => {
                 let (one, other) = (self.problem.write(open), self.problem.write(begun));
                 let orders = [(one.commit, other.begin), (other.commit, one.begin)];
                 return orders.map(|(from, to)| self.assumptions.before(from, to)).to_vec();

@@ -6,7 +6,7 @@ use super::problem::{KeyRead, NONE, ORIGIN, Problem, Rows};
 
 /// Why an event order is not a solution.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Mistake {
+pub(super) enum OrderViolation {
     /// In this order, `read` would observe the write `found`, whose value differs from the recorded one.
     WrongRead { read: u32, found: u32 },
     /// A write begins while another write to the same key is still uncommitted.
@@ -49,13 +49,13 @@ impl<'p> Replay<'p> {
     }
 
     /// Returns the first violation in `order`. Its first `unmoved` events must be unchanged since the previous call.
-    pub(super) fn first_mistake(&mut self, order: &[u32], unmoved: usize) -> Option<Mistake> {
+    pub(super) fn first_violation(&mut self, order: &[u32], unmoved: usize) -> Option<OrderViolation> {
         while self.done.len() > unmoved.max(1) {
             self.undo();
         }
         for event in &order[self.done.len()..] {
-            if let Some(mistake) = self.mistakes(*event).next() {
-                return Some(mistake);
+            if let Some(violation) = self.violations(*event).next() {
+                return Some(violation);
             }
             self.run(*event);
         }
@@ -63,25 +63,26 @@ impl<'p> Replay<'p> {
     }
 
     /// Returns the number of wrong reads and overlapping writes in `order`.
-    pub(super) fn count_mistakes(mut self, order: &[u32]) -> usize {
+    pub(super) fn count_violations(mut self, order: &[u32]) -> usize {
         let count = |event: &u32| {
-            let mistakes = self.mistakes(*event).count();
+            let violations = self.violations(*event).count();
             self.run(*event);
-            mistakes
+            violations
         };
         order[1..].iter().map(count).sum()
     }
 
     /// Returns the violations that running `event` next would cause.
-    fn mistakes(&self, event: u32) -> impl Iterator<Item = Mistake> + '_ {
+    fn violations(&self, event: u32) -> impl Iterator<Item = OrderViolation> + '_ {
         let wrong = self.reads.row(event).iter().filter_map(|read| {
             let KeyRead { key, value, .. } = self.problem.reads[*read as usize];
             let found = self.latest[key as usize];
-            (self.problem.write(found).value != value).then_some(Mistake::WrongRead { read: *read, found })
+            (self.problem.write(found).value != value)
+                .then_some(OrderViolation::WrongRead { read: *read, found })
         });
         let overlaps = self.begins.row(event).iter().filter_map(|begun| {
             let open = self.open[self.problem.write(*begun).key as usize];
-            (open != NONE).then_some(Mistake::Overlap { open, begun: *begun })
+            (open != NONE).then_some(OrderViolation::Overlap { open, begun: *begun })
         });
         wrong.chain(overlaps)
     }

@@ -5,7 +5,7 @@
 //! to be visible to the read.
 
 mod causes;
-mod demands;
+mod constraints;
 mod versions;
 
 use super::super::history::{StepEffect, TransactionHistory};
@@ -74,7 +74,7 @@ pub fn commit_order(
     if level == IsolationLevel::ReadUncommitted {
         return Ok(());
     }
-    match demands::first_missed(history, level, (order, &versions.into_places()), &reads, &stop) {
+    match constraints::first_missed(history, level, (order, &versions.into_places()), &reads, &stop) {
         _ if stop.is_set() => invalid(STOPPED.to_owned()),
         Some(id) => invalid(format!("T{id} misses a write there that {level} requires it to see")),
         None => Ok(()),

@@ -78,7 +78,7 @@ enum Part {
 
 /// The state of all keys and processes at one point in an execution.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Moment {
+struct ExecutionState {
     /// The values of the keys that were written, ordered by key.
     values: Vec<(u32, u32)>,
     /// The latest transaction that each process has begun.
@@ -159,13 +159,18 @@ impl Execution<'_> {
 impl Spec for Execution<'_> {
     type Op = (u32, Part);
     type Ret = ();
-    type State = Moment;
+    type State = ExecutionState;
 
-    fn init(&self) -> Moment {
-        Moment::default()
+    fn init(&self) -> ExecutionState {
+        ExecutionState::default()
     }
 
-    fn step(&self, before: &Moment, (id, part): &Self::Op, returned: Option<&()>) -> Option<Moment> {
+    fn step(
+        &self,
+        before: &ExecutionState,
+        (id, part): &Self::Op,
+        returned: Option<&()>,
+    ) -> Option<ExecutionState> {
         let is_possible = match part {
             Part::Commit => before.open.contains(id),
             Part::Begin | Part::Whole => !before.open.iter().any(|open| self.conflict(*open, *id)),

@@ -25,7 +25,7 @@ struct Script {
 
 impl Script {
     /// Applies `events` in the group's next slot, and returns the violated invariant, if any.
-    fn tell(&mut self, group: GroupId, events: Vec<ShardEvent>) -> Option<&'static str> {
+    fn apply_events(&mut self, group: GroupId, events: Vec<ShardEvent>) -> Option<&'static str> {
         let slot = &mut self.slots[group.0 as usize];
         *slot += 1;
         let applied = Event::Applied { slot: Slot(*slot), entry: 0, state: 0 };
@@ -42,29 +42,29 @@ impl Script {
         let ids = |ids: &[u32]| ids.iter().copied().map(GroupId).collect();
         let (shards, groups) = (ids(shards), ids(groups));
         let event = ShardEvent::ConfigurationMade { num, digest: num, shards, groups };
-        self.tell(GroupId::CONTROLLER, vec![event])
+        self.apply_events(GroupId::CONTROLLER, vec![event])
     }
 
     /// Creates a fixture in which the first group serves the shard as of configuration 1.
     fn serving() -> Self {
         let mut script = Self::default();
-        assert_eq!(script.tell(ONE, vec![ShardEvent::Served { num: 1, shard: SHARD }]), None);
+        assert_eq!(script.apply_events(ONE, vec![ShardEvent::Served { num: 1, shard: SHARD }]), None);
         script
     }
 
     fn frozen() -> Self {
         let mut script = Self::serving();
         let frozen = ShardEvent::Frozen { num: 2, shard: SHARD, to: TWO, payload: 9 };
-        assert_eq!(script.tell(ONE, vec![frozen]), None);
+        assert_eq!(script.apply_events(ONE, vec![frozen]), None);
         script
     }
 
     fn decided(&mut self, attempt: Attempt, commit: Option<u64>) -> Option<&'static str> {
-        self.tell(ONE, vec![ShardEvent::Decided { id: ID, attempt, commit }])
+        self.apply_events(ONE, vec![ShardEvent::Decided { id: ID, attempt, commit }])
     }
 
     fn finished(&mut self, commit: Option<u64>) -> Option<&'static str> {
-        self.tell(TWO, vec![ShardEvent::Finished { id: ID, attempt: ATTEMPT, commit }])
+        self.apply_events(TWO, vec![ShardEvent::Finished { id: ID, attempt: ATTEMPT, commit }])
     }
 }
 
@@ -83,12 +83,12 @@ fn reply_sent(seq: u64, reply: u64) -> Event {
 #[test]
 fn a_correct_move_breaks_no_invariant() {
     let mut script = Script::serving();
-    assert_eq!(script.tell(ONE, executed(1, 1, 3)), None);
+    assert_eq!(script.apply_events(ONE, executed(1, 1, 3)), None);
     let frozen = ShardEvent::Frozen { num: 2, shard: SHARD, to: TWO, payload: 9 };
-    assert_eq!(script.tell(ONE, vec![frozen]), None);
-    assert_eq!(script.tell(TWO, installed(2, 9)), None);
-    assert_eq!(script.tell(TWO, executed(2, 2, 3)), None);
-    assert_eq!(script.tell(ONE, vec![ShardEvent::Dropped { num: 2, shard: SHARD }]), None);
+    assert_eq!(script.apply_events(ONE, vec![frozen]), None);
+    assert_eq!(script.apply_events(TWO, installed(2, 9)), None);
+    assert_eq!(script.apply_events(TWO, executed(2, 2, 3)), None);
+    assert_eq!(script.apply_events(ONE, vec![ShardEvent::Dropped { num: 2, shard: SHARD }]), None);
     assert_eq!(script.observe(TWO, &reply_sent(2, 3)), None);
 }
 
@@ -111,25 +111,28 @@ fn each_rule_for_configurations_is_checked() {
 fn configurations_take_effect_in_turn() {
     let configured = |num| vec![ShardEvent::Configured { num, digest: num }];
     let mut script = Script::default();
-    assert_eq!(script.tell(ONE, configured(1)), None);
-    assert_eq!(script.tell(ONE, configured(3)), Some("S4"));
+    assert_eq!(script.apply_events(ONE, configured(1)), None);
+    assert_eq!(script.apply_events(ONE, configured(3)), Some("S4"));
     let mut invented = Script::default();
     invented.made(1, &[1], &[1]);
     let other = ShardEvent::Configured { num: 1, digest: 8 };
-    assert_eq!(invented.tell(ONE, vec![other]), Some("C5"));
+    assert_eq!(invented.apply_events(ONE, vec![other]), Some("C5"));
 }
 
 #[test]
 fn at_most_one_group_may_serve_a_shard() {
-    assert_eq!(Script::serving().tell(TWO, executed(1, 1, 3)), Some("S1"));
-    assert_eq!(Script::frozen().tell(ONE, executed(1, 1, 3)), Some("S1"), "frozen");
-    assert_eq!(Script::frozen().tell(TWO, executed(1, 1, 3)), Some("S1"), "not installed");
-    assert_eq!(Script::serving().tell(TWO, installed(2, 9)), Some("S1"), "not frozen");
-    assert_eq!(Script::frozen().tell(TWO, installed(3, 9)), Some("S1"), "of another configuration");
-    assert_eq!(Script::frozen().tell(TWO, installed(2, 8)), Some("S3"));
+    assert_eq!(Script::serving().apply_events(TWO, executed(1, 1, 3)), Some("S1"));
+    assert_eq!(Script::frozen().apply_events(ONE, executed(1, 1, 3)), Some("S1"), "frozen");
+    assert_eq!(Script::frozen().apply_events(TWO, executed(1, 1, 3)), Some("S1"), "not installed");
+    assert_eq!(Script::serving().apply_events(TWO, installed(2, 9)), Some("S1"), "not frozen");
+    assert_eq!(Script::frozen().apply_events(TWO, installed(3, 9)), Some("S1"), "of another configuration");
+    assert_eq!(Script::frozen().apply_events(TWO, installed(2, 8)), Some("S3"));
     let dropped = vec![ShardEvent::Dropped { num: 2, shard: SHARD }];
-    assert_eq!(Script::frozen().tell(ONE, dropped), Some("S5"));
-    assert_eq!(Script::serving().tell(TWO, vec![ShardEvent::Served { num: 1, shard: SHARD }]), Some("S1"));
+    assert_eq!(Script::frozen().apply_events(ONE, dropped), Some("S5"));
+    assert_eq!(
+        Script::serving().apply_events(TWO, vec![ShardEvent::Served { num: 1, shard: SHARD }]),
+        Some("S1")
+    );
 }
 
 #[test]
@@ -145,30 +148,34 @@ fn an_installation_may_be_known_before_it_is_observed() {
     let mut script = Script::frozen();
     script.observe(ONE, &booted);
     assert_eq!(
-        script.clone().tell(ONE, dropped()),
+        script.clone().apply_events(ONE, dropped()),
         Some("S5"),
         "no replica of the other group has restarted"
     );
     script.observe(TWO, &booted);
-    assert_eq!(script.tell(ONE, dropped()), None);
-    assert_eq!(script.clone().tell(TWO, executed(1, 1, 3)), Some("S1"), "it must be seen before it is used");
-    assert_eq!(script.clone().tell(TWO, installed(2, 8)), Some("S3"));
-    assert_eq!(script.tell(TWO, installed(2, 9)), None);
+    assert_eq!(script.apply_events(ONE, dropped()), None);
+    assert_eq!(
+        script.clone().apply_events(TWO, executed(1, 1, 3)),
+        Some("S1"),
+        "it must be seen before it is used"
+    );
+    assert_eq!(script.clone().apply_events(TWO, installed(2, 8)), Some("S3"));
+    assert_eq!(script.apply_events(TWO, installed(2, 9)), None);
 }
 
 #[test]
 fn gaps_and_repetitions_in_a_shard_are_reported() {
-    assert_eq!(Script::serving().tell(ONE, executed(2, 1, 3)), Some("S2"), "a version is missing");
+    assert_eq!(Script::serving().apply_events(ONE, executed(2, 1, 3)), Some("S2"), "a version is missing");
     let after_one = |events| {
         let mut script = Script::serving();
-        assert_eq!(script.tell(ONE, executed(1, 1, 3)), None);
-        script.tell(ONE, events)
+        assert_eq!(script.apply_events(ONE, executed(1, 1, 3)), None);
+        script.apply_events(ONE, events)
     };
     assert_eq!(after_one(executed(1, 2, 3)), Some("S2"), "a version again");
     assert_eq!(after_one(executed(2, 1, 3)), Some("E1"), "a request again");
     assert_eq!(Script::serving().observe(ONE, &reply_sent(1, 3)), Some("E4"));
     let mut script = Script::serving();
-    script.tell(ONE, executed(1, 1, 3));
+    script.apply_events(ONE, executed(1, 1, 3));
     assert_eq!(script.observe(ONE, &reply_sent(1, 4)), Some("E3"));
 }
 
@@ -176,8 +183,8 @@ fn gaps_and_repetitions_in_a_shard_are_reported() {
 #[test]
 fn later_replicas_are_compared_with_the_first() {
     let mut script = Script::serving();
-    script.tell(ONE, executed(1, 1, 3));
-    script.tell(ONE, executed(2, 2, 3));
+    script.apply_events(ONE, executed(1, 1, 3));
+    script.apply_events(ONE, executed(2, 2, 3));
     let follower = NodeId(9);
     let applied = Event::Applied { slot: Slot(2), entry: 0, state: 0 };
     assert_eq!(script.monitor.observe(follower, ONE, &applied), Ok(()));

@@ -230,8 +230,8 @@ fn learner_keeps_snapshots_without_an_identity() {
     assert_eq!((again.paxos.role(), again.paxos.log().commit()), ("learner", Slot(5)));
     assert_eq!(again.paxos.take_restored(), Some(snapshot(5)));
     again.disk.last_mut().expect("a snapshot").intact = false;
-    let damaged = again.reboot();
-    assert_eq!((damaged.paxos.log().commit(), damaged.disk.len()), (Slot(0), 0));
+    let corrupt = again.reboot();
+    assert_eq!((corrupt.paxos.log().commit(), corrupt.disk.len()), (Slot(0), 0));
 }
 
 #[test]

@@ -25,7 +25,7 @@ impl Random {
 
 /// Counts of the replies, crashes and views in one schedule.
 #[derive(Clone, Copy, Debug, Default)]
-struct Figures {
+struct Stats {
     answers: usize,
     crashes: usize,
     views: u64,
@@ -39,7 +39,7 @@ fn one_step(
     cluster: &mut TestCluster,
     random: &mut Random,
     seqs: &mut u64,
-    figures: &mut Figures,
+    stats: &mut Stats,
     shelters: bool,
 ) {
     let server = SERVERS[random.below(SERVERS.len())];
@@ -77,7 +77,7 @@ fn one_step(
         _ => {
             let place = server.0 as usize - 1;
             if PrimaryBackupHost::may_stop(&cluster.running(), place, false).is_ok() {
-                figures.crashes += 1;
+                stats.crashes += 1;
                 cluster.crash(server);
                 if shelters {
                     let others: Vec<NodeId> = SERVERS.into_iter().filter(|other| *other != server).collect();
@@ -91,17 +91,17 @@ fn one_step(
     cluster.in_transit.truncate(IN_TRANSIT_MAX);
 }
 
-fn walk(seed: u64, bugs: &[Bug], shelters: bool) -> Result<Figures, alloc::string::String> {
+fn walk(seed: u64, bugs: &[Bug], shelters: bool) -> Result<Stats, alloc::string::String> {
     let (mut cluster, mut random) = (TestCluster::settled(bugs), Random(seed));
-    let (mut seqs, mut figures) = (0, Figures::default());
+    let (mut seqs, mut stats) = (0, Stats::default());
     for _ in 0..600 {
-        one_step(&mut cluster, &mut random, &mut seqs, &mut figures, shelters);
+        one_step(&mut cluster, &mut random, &mut seqs, &mut stats, shelters);
         if let Some(breach) = cluster.breaches.first() {
             return Err(std::format!("seed {seed}: {breach}"));
         }
     }
-    figures.views = cluster.view().map_or(0, |view| view.num);
-    figures.answers = cluster.answers.len();
+    stats.views = cluster.view().map_or(0, |view| view.num);
+    stats.answers = cluster.answers.len();
     let answered: BTreeSet<u64> = cluster.answers.iter().map(|(seq, _)| *seq).collect();
     cluster.deliver();
     cluster.intervals(12, &SERVERS);
@@ -109,7 +109,7 @@ fn walk(seed: u64, bugs: &[Bug], shelters: bool) -> Result<Figures, alloc::strin
         return Err(std::format!("seed {seed}, healed: {breach}"));
     }
     if !shelters {
-        return Ok(figures);
+        return Ok(stats);
     }
     if !PrimaryBackupHost::are_settled(&cluster.running()) {
         return Err(std::format!("seed {seed}: not at rest: {:?}", cluster.view()));
@@ -118,7 +118,7 @@ fn walk(seed: u64, bugs: &[Bug], shelters: bool) -> Result<Figures, alloc::strin
     let list = cluster.list(primary);
     let is_there = |seq: &u64| list.iter().filter(|element| element.unsigned_abs() == *seq).count() == 1;
     if answered.iter().all(is_there) {
-        Ok(figures)
+        Ok(stats)
     } else {
         Err(std::format!("seed {seed}: lost or doubled: {list:?}"))
     }
@@ -127,12 +127,12 @@ fn walk(seed: u64, bugs: &[Bug], shelters: bool) -> Result<Figures, alloc::strin
 #[test]
 fn random_walks_keep_every_invariant() {
     for shelters in [false, true] {
-        let mut total = Figures::default();
+        let mut total = Stats::default();
         for seed in 0..400 {
-            let figures = walk(seed, &[], shelters).unwrap_or_else(|failure| panic!("{failure}"));
-            total.answers += figures.answers;
-            total.crashes += figures.crashes;
-            total.views += figures.views;
+            let stats = walk(seed, &[], shelters).unwrap_or_else(|failure| panic!("{failure}"));
+            total.answers += stats.answers;
+            total.crashes += stats.crashes;
+            total.views += stats.views;
         }
         let happened = total.answers > 1_500 && total.crashes > 1_000 && total.views > 1_200;
         assert!(happened, "little happened: {total:?}, {shelters}");

@@ -219,7 +219,7 @@ fn a_restart_remembers_the_view_and_waits_two_intervals() {
 }
 
 #[test]
-fn a_view_service_with_a_damaged_disk_refuses_requests() {
+fn a_view_service_with_a_corrupt_disk_rejects_requests() {
     let mut script = Script::settled(&[]);
     script.disk[1].intact = false;
     script.reboot();

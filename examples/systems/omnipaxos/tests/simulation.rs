@@ -7,10 +7,10 @@ use omnipaxos::messages::Message;
 use omnipaxos_store::{Change, Command, ReplicatedLog};
 use squall::checker::Value;
 use squall::checker::kv::{KvOp, KvSpec};
-use squall::driven::{Boot, DrivenNode, Io, RequestId};
+use squall::sans_io::{Boot, SansIoNode, Io, RequestId};
 use squall::trial::SystemUnderTest;
 use squall::workloads::{KeyValue, append};
-use squall::{Trial, driven, has_bug};
+use squall::{Trial, sans_io, has_bug};
 
 type Request = (RequestId, KvOp);
 
@@ -40,7 +40,7 @@ impl Replica {
     }
 }
 
-impl DrivenNode for Replica {
+impl SansIoNode for Replica {
     type Spec = KvSpec;
     type Message = Message<Command<Request>>;
     type Record = Vec<Change<Request>>;
@@ -88,7 +88,7 @@ impl DrivenNode for Replica {
 // The adapter ends here.
 
 fn store() -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
-    squall::trial(driven(3, Replica::new).ordered_links(), append(3)).mutants(&["local-reads"])
+    squall::trial(sans_io(3, Replica::new).ordered_links(), append(3)).mutants(&["local-reads"])
 }
 
 #[test]

@@ -10,10 +10,10 @@ use raft::{RawNode, StateRole};
 use raft_rs_store::{Record, Step, start, steps};
 use squall::checker::Value;
 use squall::checker::kv::{KvOp, KvSpec};
-use squall::driven::{Boot, DrivenNode, Io, RequestId};
+use squall::sans_io::{Boot, SansIoNode, Io, RequestId};
 use squall::trial::SystemUnderTest;
 use squall::workloads::{KeyValue, append};
-use squall::{Trial, driven, has_bug};
+use squall::{Trial, sans_io, has_bug};
 
 struct Replica {
     node: RawNode<MemStorage>,
@@ -43,7 +43,7 @@ impl Replica {
     }
 }
 
-impl DrivenNode for Replica {
+impl SansIoNode for Replica {
     type Spec = KvSpec;
     type Message = Message;
     type Record = Record;
@@ -87,7 +87,7 @@ impl DrivenNode for Replica {
 // The adapter ends here.
 
 fn store() -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
-    squall::trial(driven(3, Replica::new), append(3)).mutants(&["no-sync"])
+    squall::trial(sans_io(3, Replica::new), append(3)).mutants(&["no-sync"])
 }
 
 #[test]

@@ -71,9 +71,9 @@ impl BenchCheckCommand {
             console.say(format!("measuring {}", row.name));
             measured.push(self.simulated(row)?);
         }
-        let logs = self.histories.as_ref().map(|folder| folder.join("porcupine/jepsen"));
-        if let Some(folder) = logs.filter(|folder| folder.is_dir()) {
-            measured.push(self.recorded(&folder)?);
+        let logs = self.histories.as_ref().map(|directory| directory.join("porcupine/jepsen"));
+        if let Some(directory) = logs.filter(|directory| directory.is_dir()) {
+            measured.push(self.recorded(&directory)?);
         }
         console.data(&table(&measured))?;
         Ok(Exit::Valid)
@@ -100,9 +100,9 @@ impl BenchCheckCommand {
     }
 
     /// Measures all logs in a directory with one process.
-    fn recorded(&self, folder: &Path) -> anyhow::Result<MeasuredRow> {
-        let entries = fs::read_dir(folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-        let entries = entries.with_context(|| format!("cannot list {}", folder.display()))?;
+    fn recorded(&self, directory: &Path) -> anyhow::Result<MeasuredRow> {
+        let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let entries = entries.with_context(|| format!("cannot list {}", directory.display()))?;
         let mut files: Vec<PathBuf> = entries.into_iter().map(|entry| entry.path()).collect();
         files.retain(|file| file.extension().is_some_and(|extension| extension == "log"));
         files.sort();

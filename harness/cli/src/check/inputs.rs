@@ -84,7 +84,7 @@ impl HistorySource {
             Self::File(path) if etcd_report::is_report(path) => etcd_report::read(path)?,
             Self::File(path) => fs::read(path)
                 .with_context(|| format!("cannot read {name}; pass the path of a recorded history"))?,
-            Self::Cobra(folder) => read_cobra(folder)?.into_bytes(),
+            Self::Cobra(directory) => read_cobra(directory)?.into_bytes(),
         };
         let compression = Compression::detect(&bytes);
         let bytes = match compression {
@@ -96,8 +96,8 @@ impl HistorySource {
 }
 
 /// Returns the `.log` files in a directory, sorted by name.
-fn logs(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+fn logs(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
     let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
     let mut logs: Vec<PathBuf> = files.map(|entry| entry.path()).filter(is_log).collect();
@@ -106,18 +106,18 @@ fn logs(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns true if the directory contains `.log` files and all of them are Cobra logs.
-fn has_cobra_logs(folder: &Path) -> bool {
+fn has_cobra_logs(directory: &Path) -> bool {
     let is_log = |path: &PathBuf| {
         let mut head = [0; 18];
         fs::File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok() && is_cobra_log(&head)
     };
-    let logs = logs(folder);
+    let logs = logs(directory);
     !logs.is_empty() && logs.iter().all(is_log)
 }
 
 /// Reads the Cobra logs in a directory and converts their transactions to text.
-fn read_cobra(folder: &Path) -> anyhow::Result<String> {
-    let paths = logs(folder);
+fn read_cobra(directory: &Path) -> anyhow::Result<String> {
+    let paths = logs(directory);
     let read = |path: &PathBuf| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
     cobra_to_text(&paths.iter().map(read).collect::<anyhow::Result<Vec<_>>>()?).map_err(|error| {
         let context = format!("{} is not a Cobra log, or it is incomplete", paths[error.log].display());
@@ -133,7 +133,7 @@ fn decompressed(
     bytes_max: u64,
 ) -> anyhow::Result<Vec<u8>> {
     let mut history = Vec::new();
-    let damaged = || format!("cannot decompress {name} ({}); the file may be incomplete", compression.name());
+    let corrupt = || format!("cannot decompress {name} ({}); the file may be incomplete", compression.name());
     // Reading one more byte shows whether the limit is exceeded.
     match compression {
         Compression::Gzip => {
@@ -141,7 +141,7 @@ fn decompressed(
         }
         Compression::Zstandard => decompress_frames(bytes, bytes_max + 1, &mut history),
     }
-    .with_context(damaged)?;
+    .with_context(corrupt)?;
     anyhow::ensure!(
         history.len() as u64 <= bytes_max,
         "{name} has more than {bytes_max} bytes when decompressed; decompress it before the check"
@@ -182,18 +182,18 @@ pub(crate) fn find_histories(argument: &Path) -> anyhow::Result<Vec<HistorySourc
     Ok(found.into_iter().map(HistorySource::File).collect())
 }
 
-fn collect(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::Result<()> {
-    if etcd_report::is_report(folder) {
-        found.push(folder.to_owned());
+fn collect(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::Result<()> {
+    if etcd_report::is_report(directory) {
+        found.push(directory.to_owned());
         return Ok(());
     }
-    let shown = folder.display();
+    let shown = directory.display();
     anyhow::ensure!(
         depth <= DEPTH_MAX,
         "{shown} is more than {DEPTH_MAX} directories deep; give this directory directly"
     );
     let mut entries = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("cannot read the directory {shown}"))? {
+    for entry in fs::read_dir(directory).with_context(|| format!("cannot read the directory {shown}"))? {
         let entry = entry.with_context(|| format!("cannot read the directory {shown}"))?;
         let kind = entry.file_type().with_context(|| format!("cannot read the directory {shown}"))?;
         entries.push((entry.path(), kind));
@@ -248,17 +248,18 @@ mod tests {
         ruzstd::encoding::compress_to_vec(bytes, ruzstd::encoding::CompressionLevel::Fastest)
     }
 
-    type Pack = fn(&[u8]) -> Vec<u8>;
+    type Compress = fn(&[u8]) -> Vec<u8>;
 
-    const PACKS: [(Compression, Pack); 2] = [(Compression::Gzip, gzip), (Compression::Zstandard, zstandard)];
+    const COMPRESSORS: [(Compression, Compress); 2] =
+        [(Compression::Gzip, gzip), (Compression::Zstandard, zstandard)];
 
     #[test]
     fn compressed_files_with_several_members_are_read_completely() {
-        for (compression, pack) in PACKS {
-            let packed = [pack(b"one "), pack(b"two")].concat();
-            assert_eq!(Compression::detect(&packed), Some(compression));
-            assert_eq!(decompressed("h", compression, &packed, 7).expect("whole"), b"one two");
-            let error = decompressed("h", compression, &packed, 6).expect_err("too large").to_string();
+        for (compression, compress) in COMPRESSORS {
+            let compressed = [compress(b"one "), compress(b"two")].concat();
+            assert_eq!(Compression::detect(&compressed), Some(compression));
+            assert_eq!(decompressed("h", compression, &compressed, 7).expect("whole"), b"one two");
+            let error = decompressed("h", compression, &compressed, 6).expect_err("too large").to_string();
             assert_eq!(error, "h has more than 6 bytes when decompressed; decompress it before the check");
         }
     }
@@ -267,26 +268,28 @@ mod tests {
     #[test]
     fn decompression_stops_at_the_limit() {
         let zeros = vec![0; 1 << 20];
-        for (compression, pack) in PACKS {
-            let bomb = pack(&zeros).repeat(256);
+        for (compression, compress) in COMPRESSORS {
+            let bomb = compress(&zeros).repeat(256);
             assert!(bomb.len() < 2 << 20, "{}", bomb.len());
             assert!(decompressed("bomb", compression, &bomb, 1 << 16).is_err());
         }
     }
 
     #[test]
-    fn damaged_compressed_files_never_panic() {
+    fn corrupt_compressed_files_never_panic() {
         let text = b"{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n".repeat(40);
-        for (compression, packed) in PACKS.map(|(compression, pack)| (compression, pack(&text))) {
-            for end in 0..packed.len() {
+        for (compression, compressed) in
+            COMPRESSORS.map(|(compression, compress)| (compression, compress(&text)))
+        {
+            for end in 0..compressed.len() {
                 assert!(
-                    end == 0 || decompressed("h", compression, &packed[..end], 1 << 20).is_err(),
+                    end == 0 || decompressed("h", compression, &compressed[..end], 1 << 20).is_err(),
                     "{end}"
                 );
             }
-            for at in 0..packed.len() {
+            for at in 0..compressed.len() {
                 for bit in 0..8 {
-                    let mut changed = packed.clone();
+                    let mut changed = compressed.clone();
                     changed[at] ^= 1 << bit;
                     let _ = decompressed("h", compression, &changed, 1 << 20);
                 }

@@ -192,12 +192,12 @@ fn ensure_kept(source: &HistorySource, output: &Path) -> Result<(), StoreError> 
 /// Writes the precedence graph of the first violation. If there is none, writes an empty graph to replace any stale
 /// file.
 fn write_graph(console: &Console, path: &Path, judged: &RecordingVerdict<'_>) -> anyhow::Result<()> {
-    let (graph, remark) = match judged.outcome.violations.first() {
+    let (graph, note) = match judged.outcome.violations.first() {
         Some(violation) => (PrecedenceGraph::new(violation, &|id| judged.history.lane(id)), ""),
         None => (PrecedenceGraph::empty(), " (empty, because no violation was found)"),
     };
     write_file(path, graph.to_dot().as_bytes())?;
-    console.say(format!("  graph:     {}{remark}", path.display()));
+    console.say(format!("  graph:     {}{note}", path.display()));
     Ok(())
 }
 
@@ -381,7 +381,7 @@ impl CheckCommand {
         let recorded = read_with_columns(&name, &bytes, self.format.0, Limits::default(), &columns)?;
         let text = recorded.converted(format)?;
         let mut state = watchdog.state();
-        output::remarks(&recorded).lines().skip(1).for_each(|remark| print_line(remark.trim_start()));
+        output::notes(&recorded).lines().skip(1).for_each(|note| print_line(note.trim_start()));
         match file {
             None => console.data(&text)?,
             Some(file) => {

@@ -11,7 +11,7 @@ use squall_checker::{OpId, Value, Verdict};
 use squall_engine::trial::record::ViolationLine;
 use squall_engine::trial::run_summary::{complaint, pluralize};
 use squall_pipeline::clocks::saturated;
-use squall_pipeline::story::capitalized;
+use squall_pipeline::explanation::capitalized;
 
 use super::inputs::Compression;
 
@@ -64,7 +64,7 @@ impl CheckedHistory<'_> {
         if recorded.lacks_times() {
             text += "\n  assumed: only the order of each session counts, because no times are recorded";
         }
-        text += &remarks(recorded);
+        text += &notes(recorded);
         for question in recorded.open_questions().filter(|_| outcome.verdict != Verdict::Unknown) {
             text += &format!("\n  open: {question}; the verdict does not depend on it");
         }
@@ -134,7 +134,7 @@ impl CheckedHistory<'_> {
 }
 
 /// Formats the parser's assumptions and the fields it did not use, with a newline before each line.
-pub(super) fn remarks(recorded: &Recording<'_>) -> String {
+pub(super) fn notes(recorded: &Recording<'_>) -> String {
     let mut text: String =
         recorded.assumptions().iter().flat_map(|assumption| ["\n  assumed: ", assumption]).collect();
     let unused = recorded.unused_fields();
@@ -168,11 +168,11 @@ fn initial_value(LikelyInitial { value, is_assumed }: &LikelyInitial) -> String 
 /// Formats a table of the keys whose verdict is not valid, worst first, with a count of the remaining keys. `verbose`
 /// also lists valid keys. Returns an empty string if there is only one key.
 fn table(partitions: &[PartitionOutcome], verbose: bool) -> String {
-    let worth_telling = |partition: &&PartitionOutcome| verbose || partition.verdict != Verdict::Valid;
-    if partitions.len() < 2 || !partitions.iter().any(|partition| worth_telling(&partition)) {
+    let is_listed = |partition: &&PartitionOutcome| verbose || partition.verdict != Verdict::Valid;
+    if partitions.len() < 2 || !partitions.iter().any(|partition| is_listed(&partition)) {
         return String::new();
     }
-    let mut rows: Vec<&PartitionOutcome> = partitions.iter().filter(worth_telling).collect();
+    let mut rows: Vec<&PartitionOutcome> = partitions.iter().filter(is_listed).collect();
     rows.sort_by_key(|partition| {
         (std::cmp::Reverse(partition.verdict), std::cmp::Reverse(partition.operations))
     });

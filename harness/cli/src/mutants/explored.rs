@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use squall_checker::Verdict;
 use squall_cluster::bugs::{Bug, Mode};
-use squall_explore::Story;
+use squall_explore::Explanation;
 
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::experiment::TestedSystem;
@@ -32,7 +32,7 @@ struct ExploredBug {
     mode: Mode,
     cpu_us: u64,
     steps: u64,
-    found: Option<Story>,
+    found: Option<Explanation>,
     /// The timers that fire outside their configured ranges. `None` unless both simulators reproduce the schedule.
     replay: Option<Vec<String>>,
 }
@@ -42,9 +42,10 @@ impl ExploredBug {
         let (budget, steps_max) =
             if bug.is_some() { (BUDGET, u64::MAX) } else { (Duration::MAX, control_steps) };
         let RandomSearch { cpu_us, steps, found } = hunt(bug, mode, budget, steps_max)?;
-        let replay =
-            found.as_ref().and_then(|(origin, story)| Some(confirm(origin, story)?.impossible_timers));
-        Ok(Self { bug, mode, cpu_us, steps, found: found.map(|(_, story)| story), replay })
+        let replay = found
+            .as_ref()
+            .and_then(|(origin, explanation)| Some(confirm(origin, explanation)?.impossible_timers));
+        Ok(Self { bug, mode, cpu_us, steps, found: found.map(|(_, explanation)| explanation), replay })
     }
 
     /// Returns this bug's table row. `by_seeds` is the result of searching for the same bug by seeded simulation.
@@ -62,9 +63,12 @@ impl ExploredBug {
             Some(_) => "with wrong clocks",
         };
         row.extend(match &self.found {
-            Some(story) => {
-                [ms(self.cpu_us), story.steps.len().to_string(), replay.into(), story.explanation().into()]
-            }
+            Some(explanation) => [
+                ms(self.cpu_us),
+                explanation.steps.len().to_string(),
+                replay.into(),
+                explanation.explanation().into(),
+            ],
             None => ["not found", "-", "-", "-"].map(String::from),
         });
         row
@@ -113,7 +117,7 @@ pub(super) fn explore_bugs(
         let (verdict, end) = control
             .found
             .as_ref()
-            .map_or((Verdict::Valid, "nothing wrong"), |story| (Verdict::Invalid, &story.breach));
+            .map_or((Verdict::Valid, "nothing wrong"), |explanation| (Verdict::Invalid, &explanation.breach));
         console.verdict(
             verdict,
             &format!("{verdict}: {} without bugs, {} steps: {end}", control.mode.name(), control.steps),

@@ -55,7 +55,7 @@ pub(super) fn compare(
         |hunt: Hunt| system.experiment(&hunt.requested(&settings.base)).map(|experiment| (experiment, hunt));
     let experiments: Vec<(Experiment, Hunt)> =
         hunts.iter().copied().map(experiment).collect::<Result<_, ExperimentError>>()?;
-    let work = |at: usize| compare_hunt(&experiments[at].1, &experiments[at].0, seeds.start, runs_max);
+    let work = |at: usize| compare_searches(&experiments[at].1, &experiments[at].0, seeds.start, runs_max);
     let bugs = map_in_parallel(settings.jobs, experiments.len(), &work);
     let times_fewer_median = print_comparisons(console, &bugs);
     if json {
@@ -93,7 +93,12 @@ fn print_comparisons(console: &Console, bugs: &[SearchComparison]) -> Option<f64
     median
 }
 
-fn compare_hunt(hunt: &Hunt, experiment: &Experiment, seed_first: u64, runs_max: u64) -> SearchComparison {
+fn compare_searches(
+    hunt: &Hunt,
+    experiment: &Experiment,
+    seed_first: u64,
+    runs_max: u64,
+) -> SearchComparison {
     let runs = |is_guided| -> Vec<Option<u64>> {
         let firsts = (0..REPETITIONS).map(|nth| seed_first + nth * SEED_DISTANCE);
         firsts.map(|first| runs_to_find(experiment, first, runs_max, is_guided)).collect()

@@ -29,11 +29,11 @@ struct BugResultJson<'a> {
     scenario: Option<&'a str>,
     cpu_ms_median: u64,
     cpu_ms_p95: u64,
-    hunts: Vec<HuntJson<'a>>,
+    hunts: Vec<BugSearchJson<'a>>,
 }
 
 #[derive(Serialize)]
-struct HuntJson<'a> {
+struct BugSearchJson<'a> {
     mode: &'a str,
     workload: &'a str,
     simulator: &'a str,
@@ -79,13 +79,13 @@ fn bug_json(bug: &BugResult) -> BugResultJson<'_> {
         scenario: bug.hunts.iter().find_map(|hunt| hunt.hunt.scenario).map(|scenario| scenario.name),
         cpu_ms_median: cpu_us.p50 / 1_000,
         cpu_ms_p95: cpu_us.p95 / 1_000,
-        hunts: bug.hunts.iter().map(hunt_json).collect(),
+        hunts: bug.hunts.iter().map(bug_search_json).collect(),
     }
 }
 
-fn hunt_json(result: &HuntResult) -> HuntJson<'_> {
+fn bug_search_json(result: &HuntResult) -> BugSearchJson<'_> {
     let [seeds, cpu_us] = cost_per_find(std::slice::from_ref(result));
-    HuntJson {
+    BugSearchJson {
         mode: result.hunt.mode,
         workload: result.hunt.workload,
         simulator: result.simulator.name(),

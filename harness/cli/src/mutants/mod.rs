@@ -16,7 +16,7 @@ use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug, parse_mode, parse_simulator};
 use squall_pipeline::mutants::{
     Baseline, Find, Hunt, HuntResult, MutantResults, MutantSettings, QUICK, ShrunkFind, cost_per_find,
-    hunts_of, measure, own_hunts, tasks_on,
+    hunts_of, measure, tasks_on, user_bug_searches,
 };
 use squall_pipeline::report::mutants_page;
 use squall_pipeline::shrink::PlanSize;
@@ -88,7 +88,7 @@ impl MutantsCommand {
     /// Returns the bug searches selected by the flags.
     fn hunts(&self, system: &TestedSystem, requested: &ExperimentConfig) -> anyhow::Result<Vec<Hunt>> {
         if !system.traits().is_in_squall {
-            let mut hunts = own_hunts(&system.experiment(requested)?);
+            let mut hunts = user_bug_searches(&system.experiment(requested)?);
             anyhow::ensure!(!hunts.is_empty(), "this trial has no planted bugs; list them with .mutants(…)");
             hunts
                 .retain(|hunt| requested.bugs.is_empty() || requested.bugs.iter().any(|bug| bug == hunt.bug));

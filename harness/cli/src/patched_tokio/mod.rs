@@ -195,7 +195,7 @@ fn without_escapes(name: &str) -> String {
 
 impl Project {
     /// Returns the target directory for builds with the patched tokio, which is separate from production builds.
-    pub(crate) fn build_folder(&self) -> PathBuf {
+    pub(crate) fn build_directory(&self) -> PathBuf {
         self.target_directory.join("simulation")
     }
 
@@ -217,9 +217,9 @@ impl Project {
         files.insert("host/src/lib.rs".into(), HOST_EXPORTS.replace("KEEPS_MODULES", keeps_modules));
         let mut hasher = SipHasher13::new();
         files.hash(&mut hasher);
-        let folder = self.build_folder().join(format!("patched-{:016x}", hasher.finish()));
-        write_sources(&folder, &files)?;
-        Ok(folder)
+        let directory = self.build_directory().join(format!("patched-{:016x}", hasher.finish()));
+        write_sources(&directory, &files)?;
+        Ok(directory)
     }
 
     fn package(&self, name: &'static str) -> Result<&Package, PatchError> {

@@ -19,7 +19,7 @@ use squall_pipeline::guided::{GuidedRun, GuidedSearch};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, Seeds, SoakConfig, config_of};
 use squall_pipeline::store::{
-    MergedFolder, RunPlace, SoakFolder, SoakPages, SoakSource, Store, read_failures,
+    MergedDirectory, RunPlace, SoakDirectory, SoakPages, SoakSource, Store, read_failures,
 };
 
 use super::SoakJob;
@@ -49,7 +49,7 @@ struct GuidedSummary<'a> {
 
 impl GuidedSummary<'_> {
     /// Prints the summary, and returns it as the text of `summary.json`.
-    fn print(&self, console: &Console, folder: &Path) -> String {
+    fn print(&self, console: &Console, directory: &Path) -> String {
         let Self { verdict, runs, corpus, states, .. } = *self;
         let text = format!(
             "{verdict}: {runs} runs reached {states} states of the cluster; {corpus} plans were kept for mutation"
@@ -58,7 +58,7 @@ impl GuidedSummary<'_> {
         if let Some(table) = self.covered {
             console.say(table.text().trim_end());
         }
-        console.say(format!("  results:   {}", folder.display()));
+        console.say(format!("  results:   {}", directory.display()));
         serde_json::to_string_pretty(self).expect("a summary is plain data") + "\n"
     }
 }
@@ -100,14 +100,14 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
     let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
     let config = SoakConfig { guided: true, vacuous_percent_max: 0.0, ..job.config() };
     let (mut known, mut elapsed_ms) = (BTreeMap::new(), 0_u64);
-    let mut folder = job.open(store, &began, &config, "runs", &mut |text| {
+    let mut directory = job.open(store, &began, &config, "runs", &mut |text| {
         let run: GuidedRun = serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
         elapsed_ms = elapsed_ms.saturating_add(run.elapsed_ms);
         // The object store may hold duplicates of lines that were lost locally and rerun. Such duplicates are
         // identical.
         Ok(known.insert(run.number, run).is_none().into())
     })?;
-    let mut upload = PeriodicUpload::begin(job.console, job.upload, &folder)?;
+    let mut upload = PeriodicUpload::begin(job.console, job.upload, &directory)?;
     let earlier = Duration::from_millis(elapsed_ms) / u32::try_from(job.jobs).expect("bounded");
     let is_over = || job.budget.is_some_and(|budget| earlier + stopwatch.wall() >= budget);
     let is_interrupted = || signals::caught().is_some();
@@ -116,7 +116,7 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
     let (mut tally, runs_max) = (GuidedTally::default(), job.seeds.count());
     while tally.runs < runs_max && (known.contains_key(&tally.runs) || !is_over()) {
         let mut take = |run: &GuidedRun| -> anyhow::Result<()> {
-            folder.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
+            directory.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
             upload.update(stopwatch.wall());
             Ok(())
         };
@@ -128,12 +128,12 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
             tally.add(run.verdict);
             let is_stored = run.verdict == Verdict::Invalid && tally.failures.len() < FAILURES_MAX;
             if is_stored && !is_interrupted() {
-                let failure = store_failure(&job, &experiment, &folder, run.number, candidate.plan)?;
+                let failure = store_failure(&job, &experiment, &directory, run.number, candidate.plan)?;
                 tally.failures.push(failure);
             }
         }
     }
-    finish(&job, folder, upload, &search, &tally)
+    finish(&job, directory, upload, &search, &tally)
 }
 
 /// Runs a failing plan again with full recording, stores and prints it, and returns its directory. An earlier process may have
@@ -141,16 +141,16 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
 fn store_failure(
     job: &SoakJob<'_>,
     experiment: &Experiment,
-    folder: &SoakFolder,
+    directory: &SoakDirectory,
     number: u64,
     plan: RunSpec,
 ) -> anyhow::Result<String> {
     let name = format!("run-{}", number_among_all(&job.seeds, number));
-    if let Some(stored) = folder.failure(&name)? {
+    if let Some(stored) = directory.failure(&name)? {
         return Ok(stored.display().to_string());
     }
     let run = FinishedRun::execute(experiment, plan, false);
-    let stored = run.store(RunPlace::Soak(folder, &name))?.0.display().to_string();
+    let stored = run.store(RunPlace::Soak(directory, &name))?.0.display().to_string();
     print_run(job.console, &run, Some(&stored), None);
     print_not_deterministic(&run);
     Ok(stored)
@@ -159,7 +159,7 @@ fn store_failure(
 /// Prints the summary of a guided search and writes it to `summary.json`.
 fn finish(
     job: &SoakJob<'_>,
-    folder: SoakFolder,
+    directory: SoakDirectory,
     upload: PeriodicUpload<'_>,
     search: &GuidedSearch,
     tally: &GuidedTally,
@@ -176,8 +176,8 @@ fn finish(
         covered: job.system.traits().is_in_squall.then(|| search.covered()),
         failures: &tally.failures,
     };
-    let text = summary.print(job.console, folder.path());
-    let caught = job.finish(folder, upload, SoakPages { summary: Some(text), others: Vec::new() })?;
+    let text = summary.print(job.console, directory.path());
+    let caught = job.finish(directory, upload, SoakPages { summary: Some(text), others: Vec::new() })?;
     if job.json {
         job.console.json(&summary)?;
     }
@@ -207,7 +207,7 @@ pub(crate) fn merge(
     system: &TestedSystem,
     sources: &[SoakSource],
     config: &SoakConfig,
-    (mut folder, path): (MergedFolder, &Path),
+    (mut directory, path): (MergedDirectory, &Path),
 ) -> anyhow::Result<Exit> {
     let (mut runs, mut failures) = (BTreeMap::new(), BTreeMap::new());
     let (mut divisions, mut differing) = (BTreeSet::new(), None);
@@ -236,10 +236,10 @@ pub(crate) fn merge(
         tally.add(run.verdict);
         corpus += usize::from(!run.coverage.states.is_empty());
         states.extend(&run.coverage.states);
-        folder.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
+        directory.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
     }
     for (name, (from, record)) in failures.iter().take(FAILURES_MAX) {
-        let copy = folder.copy_failure_as(name, system.invocation(), from, record)?.display().to_string();
+        let copy = directory.copy_failure_as(name, system.invocation(), from, record)?.display().to_string();
         console.say(format!("  failure:   {copy}"));
         tally.failures.push(copy);
     }
@@ -255,7 +255,7 @@ pub(crate) fn merge(
         covered: None,
         failures,
     };
-    folder.finish(&SoakPages { summary: Some(summary.print(console, path)), others: Vec::new() })?;
+    directory.finish(&SoakPages { summary: Some(summary.print(console, path)), others: Vec::new() })?;
     if is_json {
         console.json(&summary)?;
     }

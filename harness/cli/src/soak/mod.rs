@@ -29,7 +29,7 @@ use squall_pipeline::soak::{
     Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedResult, Seeds, Shard, SoakConfig,
     SoakSettings, SoakSummary, SoakTally, StoredFailure, soak_seeds, stored_failures,
 };
-use squall_pipeline::store::{RunPlace, SoakFolder, SoakPages, Store, StoreError, write_file};
+use squall_pipeline::store::{RunPlace, SoakDirectory, SoakPages, Store, StoreError, write_file};
 
 use super::console::{Console, print_line};
 use super::exit::Exit;
@@ -43,7 +43,7 @@ use super::shrunk_run::{ShrinkFlag, print_not_stored, with_shrink_budget};
 use super::signals;
 use crate::heartbeat::Heartbeat;
 use output::{JUNIT, pages, print_seed, print_summary, publish};
-use squall_pipeline::programs::standings;
+use squall_pipeline::programs::progress_of_runs;
 use upload::{PeriodicUpload, answering_store};
 
 /// The default seed range for a soak without a time budget.
@@ -91,7 +91,7 @@ pub(crate) struct SoakCommand {
     #[arg(long, value_name = "FILE", value_parser = known_causes, conflicts_with = "guided")]
     known: Option<KnownCauses>,
     /// The maximum percentage of vacuous seeds, whose runs have too little activity for a meaningful verdict
-    #[arg(long, value_name = "PERCENT", default_value_t = squall_pipeline::thin_seeds::PERCENT_MAX, value_parser = percent)]
+    #[arg(long, value_name = "PERCENT", default_value_t = squall_pipeline::vacuous_seeds::PERCENT_MAX, value_parser = percent)]
     vacuous_max: f64,
     /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed
     #[arg(long, conflicts_with = "guided")]
@@ -278,7 +278,7 @@ impl SoakJob<'_> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
         let (stopwatch, began) = (Stopwatch::start(), Timestamp::now());
         let (mut tally, mut finished) = (SoakTally::default(), FinishedSeeds::default());
-        let mut folder = self.open(store, &began, &config, "seeds", &mut |text| {
+        let mut directory = self.open(store, &began, &config, "seeds", &mut |text| {
             let line: SeedLine =
                 serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
             let seed = line.run.seed;
@@ -290,9 +290,9 @@ impl SoakJob<'_> {
             }
             Ok(u64::from(is_new))
         })?;
-        let mut upload = PeriodicUpload::begin(self.console, self.upload, &folder)?;
+        let mut upload = PeriodicUpload::begin(self.console, self.upload, &directory)?;
         let earlier = tally.elapsed() / u32::try_from(self.jobs).expect("bounded");
-        let stored = stored_failures(folder.path())?;
+        let stored = stored_failures(directory.path())?;
         let settings = SoakSettings {
             campaign,
             seeds: self.seeds.clone(),
@@ -307,9 +307,9 @@ impl SoakJob<'_> {
         let mut progress = ProgressMeter::new(self.console, "seeds", left);
         let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
             has_failed.fetch_or(report.line.run.verdict == Verdict::Invalid, Ordering::Relaxed);
-            let failure = store_failure(self.system, &mut report, &folder)?;
+            let failure = store_failure(self.system, &mut report, &directory)?;
             let text = serde_json::to_string(&report.line).expect("a line is plain data");
-            folder.add_line(&text)?;
+            directory.add_line(&text)?;
             upload.update(stopwatch.wall());
             progress.suspend(|| print_seed(self.console, &report.line, failure.as_ref()));
             if self.json {
@@ -328,21 +328,22 @@ impl SoakJob<'_> {
         drop(heartbeat);
         progress.finish();
         result?;
-        self.shrink_failures(&folder)?;
-        let stored = stored_failures(folder.path())?;
-        let mut summary = tally.summary(&config, earlier + stopwatch.wall(), &stored, folder.path());
+        self.shrink_failures(&directory)?;
+        let stored = stored_failures(directory.path())?;
+        let mut summary = tally.summary(&config, earlier + stopwatch.wall(), &stored, directory.path());
         self.known.mark(&mut summary.groups);
         if self.requires_assertions {
             summary.require_assertions();
         }
         if summary.seeds == 0 && signals::caught().is_some() {
-            let standing = standings().first().map(|oldest| format!(": {oldest}")).unwrap_or_default();
-            print_line(&format!("the signal came before the end of the first seed{standing}"));
+            let run_progress =
+                progress_of_runs().first().map(|oldest| format!(": {oldest}")).unwrap_or_default();
+            print_line(&format!("the signal came before the end of the first seed{run_progress}"));
         } else {
             print_summary(self.console, &summary);
         }
         self.known.warnings(&summary.groups).iter().for_each(|warning| self.console.say(warning));
-        let caught = self.finish(folder, upload, pages(self.system.invocation(), &summary)?)?;
+        let caught = self.finish(directory, upload, pages(self.system.invocation(), &summary)?)?;
         Ok((summary, caught))
     }
 
@@ -363,20 +364,20 @@ impl SoakJob<'_> {
     /// to resume it, and returns the signal's exit code.
     fn finish(
         &self,
-        folder: SoakFolder,
+        directory: SoakDirectory,
         upload: PeriodicUpload<'_>,
         pages: SoakPages,
     ) -> anyhow::Result<Option<Exit>> {
         let caught = signals::caught();
         let summary = pages.summary.filter(|_| caught.is_none());
-        let (mut others, junit_path) = (pages.others, folder.path().join(JUNIT));
+        let (mut others, junit_path) = (pages.others, directory.path().join(JUNIT));
         let junit = others.iter_mut().find(|(name, _)| *name == JUNIT).map(|(_, xml)| {
             if caught.is_some() {
                 *xml = junit_with_error(xml, "a signal ended the soak early");
             }
             xml.clone()
         });
-        folder.finish(&SoakPages { summary, others })?;
+        directory.finish(&SoakPages { summary, others })?;
         if let Err(error) = upload.finish() {
             junit
                 .map(|xml| write_file(&junit_path, junit_with_error(&xml, &error.to_string()).as_bytes()))
@@ -414,7 +415,7 @@ impl SoakJob<'_> {
         config: &SoakConfig,
         noun: &str,
         recover: &mut dyn FnMut(&str) -> Result<u64, String>,
-    ) -> anyhow::Result<SoakFolder> {
+    ) -> anyhow::Result<SoakDirectory> {
         let config = config.text();
         let _lock = store.lock_choice()?;
         let mut unfinished = if self.anew { None } else { store.resume_soak(&config)? };
@@ -424,26 +425,26 @@ impl SoakJob<'_> {
             store.download_soak(&remote, &config)?;
             unfinished = store.resume_soak(&config)?;
         }
-        let Some(mut folder) = unfinished else { return Ok(store.begin_soak(&began.stamp, &config)?) };
+        let Some(mut directory) = unfinished else { return Ok(store.begin_soak(&began.stamp, &config)?) };
         let mut count = 0;
-        let is_torn = folder.recover_lines(&mut |line| {
+        let is_torn = directory.recover_lines(&mut |line| {
             count += recover(line)?;
             Ok(())
         })?;
-        let path = folder.path().display();
+        let path = directory.path().display();
         self.console.say(format!("resuming the soak in {path}: {count} {noun} are finished"));
         if is_torn {
             self.console.say("  the last line of the stored results is incomplete, so its seed runs again");
         }
-        Ok(folder)
+        Ok(directory)
     }
 
     /// Shrinks the stored failures, round-robin across causes, until the budget runs out.
-    fn shrink_failures(&self, folder: &SoakFolder) -> Result<(), StoreError> {
+    fn shrink_failures(&self, directory: &SoakDirectory) -> Result<(), StoreError> {
         let (stopwatch, before) = (Stopwatch::start(), self.system.usage());
         let limit = self.shrink.unwrap_or_else(|| ShrinkLimit::usual(self.system));
         let mut turns = BTreeMap::new();
-        let mut queue: Vec<_> = stored_failures(folder.path())?
+        let mut queue: Vec<_> = stored_failures(directory.path())?
             .into_iter()
             .map(|failure| {
                 let turn = turns.entry(failure.cause.clone()).or_insert(0);
@@ -455,11 +456,11 @@ impl SoakJob<'_> {
         let is_left = |failure: &StoredFailure| failure.shrunk.is_none() && signals::caught().is_none();
         for (_, failure) in queue.into_iter().filter(|(_, failure)| is_left(failure)) {
             let left = Some(limit.after(Effort::since(self.system, before, stopwatch)));
-            let folder = PathBuf::from(&failure.folder);
-            let Ok(stored) = squall_pipeline::replay::read_for(self.system, &folder) else { continue };
+            let directory = PathBuf::from(&failure.folder);
+            let Ok(stored) = squall_pipeline::replay::read_for(self.system, &directory) else { continue };
             let Some(record) = &stored.record else { continue };
             let shrink = |budget: ShrinkBudget<'_>| {
-                ShrunkRun::new(self.system, &stored.plan, &record.run, &folder, budget)
+                ShrunkRun::new(self.system, &stored.plan, &record.run, &directory, budget)
             };
             let shrunk = with_shrink_budget(self.console, self.jobs, left, shrink);
             let Ok(Some(shrunk)) = shrunk.inspect_err(print_not_stored) else { continue };
@@ -476,12 +477,12 @@ impl SoakJob<'_> {
 fn store_failure(
     system: &TestedSystem,
     report: &mut SeedResult,
-    folder: &SoakFolder,
+    directory: &SoakDirectory,
 ) -> anyhow::Result<Option<FinishedRun>> {
     let Some(failure) = report.failure.take() else { return Ok(None) };
     let ((plan, outcome), line) = (*failure, &mut report.line.run);
     let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
-    let stored = run.store(RunPlace::Soak(folder, &format!("{}-{:#x}", line.mode, line.seed)));
+    let stored = run.store(RunPlace::Soak(directory, &format!("{}-{:#x}", line.mode, line.seed)));
     let (_, record) = stored.inspect_err(|_| print_line(&run.summary(None))).map_err(UnstoredFailure)?;
     (line.results, line.replay) = (record.run.results, record.run.replay);
     Ok(Some(run))
@@ -504,7 +505,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_has_an_index_or_takes_it_from_the_environment() {
+    fn a_shard_has_an_index_or_takes_it_from_the_environment() {
         assert_eq!(shard("3/16"), Ok(ShardFlag::Given(Shard { index: 3, count: 16 })));
         assert_eq!(shard("16"), Ok(ShardFlag::FromEnvironment(16)));
         for wrong in ["0", "16/16", "x", "1/0"] {

@@ -142,7 +142,7 @@ fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
             format!("a seed fails with a probability under {percent} % (95 % confidence)"),
         ));
     }
-    lines.extend(summary.common_remarks.iter().map(|remark| ("in all seeds", remark.clone())));
+    lines.extend(summary.common_remarks.iter().map(|note| ("in all seeds", note.clone())));
     if summary.outside_model > 0 {
         let seeds = pluralize(summary.outside_model, "seed");
         lines.push(("fault model", format!("{seeds} had faults that the mode is not guaranteed to survive")));
@@ -186,7 +186,7 @@ fn failure_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
         let label = if group.is_known { "known cause" } else { "cause" };
         lines.push((label, format!("{}: {}", group.title(), pluralize(group.seeds, "seed"))));
         let Some(example) = group.example.as_ref().filter(|_| !group.is_known) else { continue };
-        lines.extend(group.story().lines().map(|line| ("", line.to_owned())));
+        lines.extend(group.explanation().lines().map(|line| ("", line.to_owned())));
         let shrunk = if example.shrunk.is_some() { "/shrunk" } else { "" };
         lines.push(("", format!("report: {}{shrunk}/report.html", example.results)));
     }

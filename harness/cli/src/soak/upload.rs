@@ -9,28 +9,29 @@ use std::thread;
 use std::time::Duration;
 
 use crate::console::Console;
-use squall_pipeline::store::{RemoteError, RemoteStore, SoakFolder, SoakUpload};
+use squall_pipeline::store::{RemoteError, RemoteStore, SoakDirectory, SoakUpload};
 
 /// The interval between uploads to the object store.
 const INTERVAL: Duration = Duration::from_secs(20);
-/// How long to wait for the object store when a soak starts. `END_PATIENCE` applies when it finishes.
-const START_PATIENCE: Duration = Duration::from_secs(3);
-const END_PATIENCE: Duration = Duration::from_secs(20);
+/// How long to wait for the object store when a soak starts. `END_TIMEOUT` applies when it finishes.
+const START_TIMEOUT: Duration = Duration::from_secs(3);
+const END_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns whether the store responds to a probe request in time, or an error if it rejects the request.
-fn answers(address: &str, patience: Duration) -> Result<bool, RemoteError> {
+fn answers(address: &str, timeout: Duration) -> Result<bool, RemoteError> {
     let (address, (sender, receiver)) = (address.to_owned(), channel());
     thread::spawn(move || drop(sender.send(RemoteStore::open(&address).and_then(|store| store.soaks()))));
-    Ok(receiver.recv_timeout(patience).ok().transpose()?.is_some())
+    Ok(receiver.recv_timeout(timeout).ok().transpose()?.is_some())
 }
 
 /// Opens an object store to look for a soak to resume. Prints a warning and returns `None` if it does not respond.
 pub(super) fn answering_store(console: &Console, address: &str) -> Result<Option<RemoteStore>, RemoteError> {
-    if answers(address, START_PATIENCE)? {
+    if answers(address, START_TIMEOUT)? {
         return RemoteStore::open(address).map(Some);
     }
-    console
-        .say(format!("the object store {address} does not respond, so earlier results there are not resumed"));
+    console.say(format!(
+        "the object store {address} does not respond, so earlier results there are not resumed"
+    ));
     Ok(None)
 }
 
@@ -47,19 +48,19 @@ struct Uploader {
 }
 
 /// Performs one upload. The first upload that reaches the store creates the remote copy.
-fn update(copy: &mut Option<SoakUpload>, address: &str, folder: &Path, is_final: bool) -> Updated {
-    let upload = copy.take().map_or_else(|| RemoteStore::open(address)?.upload(folder), Ok)?;
+fn update(copy: &mut Option<SoakUpload>, address: &str, directory: &Path, is_final: bool) -> Updated {
+    let upload = copy.take().map_or_else(|| RemoteStore::open(address)?.upload(directory), Ok)?;
     if is_final { upload.finish().map(Some) } else { copy.insert(upload).update().map(|()| None) }
 }
 
 impl Uploader {
-    fn start(address: &str, folder: &Path) -> Self {
+    fn start(address: &str, directory: &Path) -> Self {
         let ((requests, requested), (updated, results)) = (channel(), channel());
-        let (of_thread, folder) = (address.to_owned(), folder.to_owned());
+        let (of_thread, directory) = (address.to_owned(), directory.to_owned());
         thread::spawn(move || {
             let mut copy = None;
             for is_final in requested {
-                drop(updated.send(update(&mut copy, &of_thread, &folder, is_final)));
+                drop(updated.send(update(&mut copy, &of_thread, &directory, is_final)));
             }
         });
         Self { address: address.to_owned(), requests, results, is_busy: false }
@@ -71,8 +72,8 @@ impl Uploader {
     }
 
     /// Waits for the result of the pending upload. Returns `None` on timeout.
-    fn result(&mut self, patience: Duration) -> Option<Updated> {
-        let result = self.results.recv_timeout(patience);
+    fn result(&mut self, timeout: Duration) -> Option<Updated> {
+        let result = self.results.recv_timeout(timeout);
         assert!(!matches!(result, Err(RecvTimeoutError::Disconnected)), "the uploads do not panic");
         self.is_busy &= result.is_err();
         result.ok()
@@ -81,11 +82,11 @@ impl Uploader {
     /// Waits for the pending upload for as long as the store keeps responding to probe requests.
     fn awaited_result(&mut self) -> Result<Updated, RemoteError> {
         loop {
-            if let Some(result) = self.result(START_PATIENCE) {
+            if let Some(result) = self.result(START_TIMEOUT) {
                 return Ok(result);
             }
-            if !answers(&self.address, END_PATIENCE)? {
-                let message = format!("no response within {END_PATIENCE:?}");
+            if !answers(&self.address, END_TIMEOUT)? {
+                let message = format!("no response within {END_TIMEOUT:?}");
                 return Err(RemoteError::Refused { action: "write", place: self.address.clone(), message });
             }
         }
@@ -104,13 +105,13 @@ impl<'a> PeriodicUpload<'a> {
     pub(super) fn begin(
         console: &'a Console,
         address: Option<&str>,
-        folder: &SoakFolder,
+        directory: &SoakDirectory,
     ) -> Result<Self, RemoteError> {
-        let mut uploader = address.map(|address| Uploader::start(address, folder.path()));
+        let mut uploader = address.map(|address| Uploader::start(address, directory.path()));
         if let Some(uploader) = &mut uploader {
             // A bad URL or a rejected request fails the soak before its first seed.
             uploader.request(false);
-            uploader.result(START_PATIENCE).transpose()?;
+            uploader.result(START_TIMEOUT).transpose()?;
         }
         Ok(Self { console, uploader, last_update: None })
     }

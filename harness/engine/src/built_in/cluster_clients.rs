@@ -11,7 +11,7 @@ use squall_cluster::situation::ClientEvent;
 use squall_workloads::{Client, OpError};
 
 use crate::system::NodeName;
-use crate::trial::{ConnectClient, OpOf, RetOf, SwitchedBug};
+use crate::trial::{ConnectClient, EnabledBug, OpOf, RetOf};
 
 use super::request_mapping::{AfterReply, ClientContext, RequestMapping};
 use crate::trial::RunningCluster;
@@ -24,7 +24,7 @@ pub(crate) struct ClientSettings {
     /// The time after which a client gives up on an operation.
     pub(crate) timeout: Micros,
     /// The planted bugs that the plan enables.
-    pub(crate) bugs: Vec<SwitchedBug>,
+    pub(crate) bugs: Vec<EnabledBug>,
     /// How clients route requests to servers.
     pub(crate) routing: Routing,
     /// True if all clients try the first server first. Otherwise they are spread across all servers.
@@ -115,7 +115,7 @@ impl<W: RequestMapping> Client<W::Spec> for ClusterClient<W> {
 }
 
 /// Returns the planted bugs that are enabled on `node`.
-pub(super) fn bugs_on(bugs: &[SwitchedBug], node: NodeId) -> Bugs {
+pub(super) fn bugs_on(bugs: &[EnabledBug], node: NodeId) -> Bugs {
     let own = bugs.iter().filter(|bug| bug.except != Some(node));
     let known = own.map(|bug| Bug::parse(&bug.name).expect("plans are checked before they are run"));
     Bugs::new(&known.collect::<Vec<_>>())
@@ -128,8 +128,8 @@ mod tests {
     #[test]
     fn the_exception_is_the_only_node_without_the_bug() {
         let bugs = [
-            SwitchedBug { name: "local-reads".into(), except: Some(NodeId(2)) },
-            SwitchedBug::everywhere("late-reply"),
+            EnabledBug { name: "local-reads".into(), except: Some(NodeId(2)) },
+            EnabledBug::everywhere("late-reply"),
         ];
         let has = |node| [Bug::LocalReads, Bug::LateReply].map(|bug| bugs_on(&bugs, NodeId(node)).has(bug));
         assert_eq!(

@@ -10,15 +10,15 @@ use std::fmt::{self, Display, Formatter, Write};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::nemesis::{
-    Action, Cue, CueEvent, Disturbance, Fault, FaultId, LinkFault, Links, Moment, PlannedDisturbance,
-    ServerFault, Target,
+    Action, Fault, FaultId, FaultSpec, LinkFault, Links, PlannedFaultSpec, ServerFault, Target, TriggerEvent,
+    TriggerPhase, TriggerSpec,
 };
 
 const ACTION_PREFIX: &str = "operator-";
 
 /// A fault and when it happens: one line of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "PlannedDisturbance", into = "PlannedDisturbance")]
+#[serde(from = "PlannedFaultSpec", into = "PlannedFaultSpec")]
 pub struct PlannedFault {
     /// The fault's id, which is unique in the plan and does not change when other faults are removed.
     pub id: FaultId,
@@ -35,12 +35,12 @@ pub struct PlannedFault {
 
 /// A protocol event that triggers a fault, such as `leader-elected nth 2`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "Cue", into = "Cue")]
+#[serde(from = "TriggerSpec", into = "TriggerSpec")]
 pub struct Trigger {
     /// The name of the event, such as `leader-elected`.
     pub event: String,
     /// When the fault starts, relative to the event.
-    pub moment: Moment,
+    pub moment: TriggerPhase,
     /// The server to watch, or `None` for all servers. A role is re-resolved every millisecond.
     pub of: Option<Target>,
     /// Which occurrence of the event fires the fault, starting at 1. Events before the fault's start time are ignored.
@@ -58,14 +58,14 @@ impl PlannedFault {
 impl Trigger {
     /// Creates a trigger for the first occurrence of `event` on any server.
     pub fn first(event: &str) -> Self {
-        Cue::first(event).into()
+        TriggerSpec::first(event).into()
     }
 }
 
 impl Action {
     /// Returns a fault that performs this action on `target`.
     pub fn on(self, target: Target) -> Fault {
-        encoded_fault(Disturbance::Server(self.aimed_at(target)))
+        encoded_fault(FaultSpec::Server(self.targeting(target)))
     }
 
     /// Returns the operator action that `fault` encodes, if any, and its target server.
@@ -80,41 +80,41 @@ impl Action {
 }
 
 /// Decodes a fault from its stable encoding.
-pub(super) fn decoded_fault(fault: Disturbance) -> Disturbance {
-    let Disturbance::Common(common) = &fault else { return fault };
+pub(super) fn decoded_fault(fault: FaultSpec) -> FaultSpec {
+    let FaultSpec::Common(common) = &fault else { return fault };
     if let Fault::Link(LinkFault::Delay { links: Links::From(target), kinds, .. }) = common
         && let [kind, task] = kinds.as_slice()
         && kind.strip_prefix(ACTION_PREFIX) == Some("maintain")
     {
-        return Disturbance::Server(ServerFault::Maintain { target: *target, task: task.clone() });
+        return FaultSpec::Server(ServerFault::Maintain { target: *target, task: task.clone() });
     }
-    Action::of(common).map_or(fault, |(action, target)| Disturbance::Server(action.aimed_at(target)))
+    Action::of(common).map_or(fault, |(action, target)| FaultSpec::Server(action.targeting(target)))
 }
 
 /// Decodes a trigger from its stable encoding.
-fn decoded_cue(cue: Cue) -> Cue {
-    let parts = cue.event.name().and_then(|name| name.strip_suffix('/')?.split_once(" /"));
-    match parts.and_then(|(word, pattern)| CueEvent::with_pattern(word, pattern)) {
-        Some(event) => Cue { event, ..cue },
-        None => cue,
+fn decoded_trigger(trigger: TriggerSpec) -> TriggerSpec {
+    let parts = trigger.event.name().and_then(|name| name.strip_suffix('/')?.split_once(" /"));
+    match parts.and_then(|(word, pattern)| TriggerEvent::with_pattern(word, pattern)) {
+        Some(event) => TriggerSpec { event, ..trigger },
+        None => trigger,
     }
 }
 
 /// Decodes a planned fault and its trigger from their stable encoding.
-pub(super) fn decoded(planned: PlannedDisturbance) -> PlannedDisturbance {
-    PlannedDisturbance { on: planned.on.map(decoded_cue), fault: decoded_fault(planned.fault), ..planned }
+pub(super) fn decoded(planned: PlannedFaultSpec) -> PlannedFaultSpec {
+    PlannedFaultSpec { on: planned.on.map(decoded_trigger), fault: decoded_fault(planned.fault), ..planned }
 }
 
 /// Converts stable faults to the internal type.
-pub(super) fn all_decoded(faults: &[PlannedFault]) -> Vec<PlannedDisturbance> {
+pub(super) fn all_decoded(faults: &[PlannedFault]) -> Vec<PlannedFaultSpec> {
     faults.iter().map(|planned| decoded(planned.clone().into())).collect()
 }
 
 /// Encodes a fault as the stable type.
-pub(super) fn encoded_fault(fault: Disturbance) -> Fault {
+pub(super) fn encoded_fault(fault: FaultSpec) -> Fault {
     match fault {
-        Disturbance::Common(fault) => fault,
-        Disturbance::Server(fault) => {
+        FaultSpec::Common(fault) => fault,
+        FaultSpec::Server(fault) => {
             let mut kinds = vec![format!("{ACTION_PREFIX}{}", fault.name())];
             if let ServerFault::Maintain { task, .. } = &fault {
                 kinds.push(task.clone());
@@ -124,35 +124,35 @@ pub(super) fn encoded_fault(fault: Disturbance) -> Fault {
     }
 }
 
-impl From<Cue> for Trigger {
-    fn from(Cue { event, moment, of, nth }: Cue) -> Self {
+impl From<TriggerSpec> for Trigger {
+    fn from(TriggerSpec { event, moment, of, nth }: TriggerSpec) -> Self {
         Self { event: event.to_string(), moment, of, nth }
     }
 }
 
 /// Copies the event name without decoding it.
-impl From<Trigger> for Cue {
+impl From<Trigger> for TriggerSpec {
     fn from(Trigger { event, moment, of, nth }: Trigger) -> Self {
-        Self { event: CueEvent::Named(event), moment, of, nth }
+        Self { event: TriggerEvent::Named(event), moment, of, nth }
     }
 }
 
-impl From<PlannedDisturbance> for PlannedFault {
-    fn from(PlannedDisturbance { id, at_ms, for_ms, on, fault }: PlannedDisturbance) -> Self {
+impl From<PlannedFaultSpec> for PlannedFault {
+    fn from(PlannedFaultSpec { id, at_ms, for_ms, on, fault }: PlannedFaultSpec) -> Self {
         Self { id, at_ms, for_ms, on: on.map(Trigger::from), fault: encoded_fault(fault) }
     }
 }
 
 /// Leaves the fault and the event in their schema 1 encoding.
-impl From<PlannedFault> for PlannedDisturbance {
+impl From<PlannedFault> for PlannedFaultSpec {
     fn from(PlannedFault { id, at_ms, for_ms, on, fault }: PlannedFault) -> Self {
-        Self { id, at_ms, for_ms, on: on.map(Cue::from), fault: Disturbance::Common(fault) }
+        Self { id, at_ms, for_ms, on: on.map(TriggerSpec::from), fault: FaultSpec::Common(fault) }
     }
 }
 
 impl<'de> Deserialize<'de> for Fault {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Disturbance::deserialize(deserializer).map(encoded_fault)
+        FaultSpec::deserialize(deserializer).map(encoded_fault)
     }
 }
 
@@ -165,7 +165,7 @@ impl Display for Fault {
 
 impl Display for Trigger {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        Cue::from(self.clone()).fmt(f)
+        TriggerSpec::from(self.clone()).fmt(f)
     }
 }
 

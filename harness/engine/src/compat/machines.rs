@@ -4,11 +4,11 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use super::faults::encoded_fault;
-use super::sentences::happening;
-use crate::driven::{Driven, DrivenNode};
-use crate::facts::Happening;
-use crate::nemesis::{Action, DiskEffect, DiskLoss, Disturbance, Fault, FaultId, ServerFault};
-use crate::sim::{MachineNews, ServerMachines};
+use super::sentences::event_kind;
+use crate::facts::ServerEventKind;
+use crate::nemesis::{Action, DiskEffect, DiskLoss, Fault, FaultId, FaultSpec, ServerFault};
+use crate::sans_io::{SansIo, SansIoNode};
+use crate::sim::{MachineEvents, ServerMachines};
 
 /// The machines that the nodes run on, addressed by zero-based index.
 pub trait Machines: Debug + Send + Sync {
@@ -49,7 +49,7 @@ pub trait Machines: Debug + Send + Sync {
 #[non_exhaustive]
 pub struct MachineReport {
     /// True if an ongoing disk fault affected a system call.
-    pub is_disk_disturbed: bool,
+    pub is_disk_fault_hit: bool,
     /// A description of the first error that a disk fault caused.
     pub disk_error: Option<String>,
     /// The thread waits that started, as pairs of a kind (`stall` or `sync`) and a description.
@@ -68,7 +68,7 @@ pub struct MachineReport {
     pub has_renamed: bool,
 }
 
-impl<N: DrivenNode> Driven<N> {
+impl<N: SansIoNode> SansIo<N> {
     /// Sets the machines on which the nodes run programs, for one run.
     #[doc(hidden)]
     #[must_use]
@@ -95,8 +95,8 @@ impl ServerMachines for Arc<dyn Machines> {
         (**self).set_stalls(server, stalls);
     }
 
-    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening> {
-        (**self).crash(server, starts, loss).into_iter().map(|words| happening("lost", words)).collect()
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind> {
+        (**self).crash(server, starts, loss).into_iter().map(|words| event_kind("lost", words)).collect()
     }
 
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
@@ -104,7 +104,7 @@ impl ServerMachines for Arc<dyn Machines> {
     }
 
     fn supports_server_fault(&self, fault: &ServerFault) -> bool {
-        (**self).supports(&encoded_fault(Disturbance::Server(fault.clone())))
+        (**self).supports(&encoded_fault(FaultSpec::Server(fault.clone())))
     }
 
     fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool {
@@ -119,9 +119,9 @@ impl ServerMachines for Arc<dyn Machines> {
         (**self).likely_leader()
     }
 
-    fn take_news(&self, server: usize) -> MachineNews {
+    fn take_machine_events(&self, server: usize) -> MachineEvents {
         let MachineReport {
-            is_disk_disturbed,
+            is_disk_fault_hit,
             disk_error,
             spans,
             has_stalled,
@@ -131,12 +131,12 @@ impl ServerMachines for Arc<dyn Machines> {
             is_syncing,
             has_renamed,
         } = self.take_report(server);
-        MachineNews {
-            disk_error: disk_error.map(|description| Happening::DiskDamage { description }),
-            events: spans.into_iter().map(|(kind, words)| happening(kind, words)).collect(),
+        MachineEvents {
+            disk_error: disk_error.map(|description| ServerEventKind::DiskDamage { description }),
+            events: spans.into_iter().map(|(kind, words)| event_kind(kind, words)).collect(),
             has_unwritten_pages: false,
             has_defect: false,
-            is_disk_disturbed,
+            is_disk_fault_hit,
             has_stalled,
             lines,
             has_begun_sync,

@@ -10,12 +10,12 @@ use crate::nemesis::budget::time_without_service_ms;
 use crate::nemesis::validate::check_contradictions;
 use crate::nemesis::{
     Endpoint, FaultChange, FaultId, Interpreter, Limits, PlanError, ReadError, Selection, Surface, Topology,
-    WrittenPlan, check_plan, draw_plan, read_plan,
+    WrittenPlan, check_plan, generate_fault_plan, read_plan,
 };
 
 /// Generates the fault plan for one run. The result is deterministic and passes [`validate`].
 pub fn generate(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<PlannedFault> {
-    draw_plan(selection, decide, topology).into_iter().map(Into::into).collect()
+    generate_fault_plan(selection, decide, topology).into_iter().map(Into::into).collect()
 }
 
 /// Checks that a plan can run on this cluster.

@@ -10,7 +10,7 @@ use squall_model::ids::TransactionId;
 use squall_model::node::Micros;
 
 use super::sentences;
-use crate::facts::{Happening, ServerEvent, TraceEvent, TraceStep, packed_events};
+use crate::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep, compressed_events};
 use crate::nemesis::{Family, FaultId};
 use crate::sim::{Coverage, MessageCounts};
 use crate::trial::{FaultEpisode, HistoryLine, OperationCounts, RunPhase, RunResult};
@@ -120,7 +120,7 @@ pub struct TraceEntry {
     /// The kind of the message or event, such as `reply` or `executed`.
     pub kind: &'static str,
     /// The client requests that the message or event belongs to.
-    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "as_texts")]
+    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "as_strings")]
     pub requests: Vec<TransactionId>,
     /// The times at which a sent message arrives, in microseconds; empty if it is lost.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -145,13 +145,13 @@ pub struct TraceEntry {
     pub detail: String,
 }
 
-fn as_texts<S: Serializer>(requests: &[TransactionId], serializer: S) -> Result<S::Ok, S::Error> {
+fn as_strings<S: Serializer>(requests: &[TransactionId], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(requests.iter().map(ToString::to_string))
 }
 
 /// Returns a trace as Zstandard-compressed JSON Lines, and the number of entries omitted beyond the 64 MiB limit.
 pub fn packed_trace(trace: &[TraceEntry]) -> (Vec<u8>, u64) {
-    packed_events(&trace.iter().cloned().map(TraceEvent::from).collect::<Vec<_>>())
+    compressed_events(&trace.iter().cloned().map(TraceEvent::from).collect::<Vec<_>>())
 }
 
 impl Outcome {
@@ -213,7 +213,7 @@ impl From<RunResult> for Outcome {
             messages,
             node_states,
             coverage,
-            processor_time,
+            cpu_time,
             is_repeatable,
             calls_digest,
             turmoil_datagrams: _,
@@ -221,7 +221,7 @@ impl From<RunResult> for Outcome {
         Self {
             verdict: findings.verdict(),
             violations: findings.violations().cloned().collect(),
-            remarks: findings.remarks(),
+            remarks: findings.notes_and_unmet_assertions(),
             checks,
             faults: faults.into_iter().map(Into::into).collect(),
             node_events: node_events.into_iter().map(Into::into).collect(),
@@ -237,7 +237,7 @@ impl From<RunResult> for Outcome {
             messages,
             node_states,
             coverage,
-            processor_time,
+            processor_time: cpu_time,
             is_repeatable,
             calls_digest,
         }
@@ -249,7 +249,7 @@ impl From<Outcome> for RunResult {
         let Outcome {
             verdict,
             violations,
-            remarks,
+            remarks: notes,
             mut checks,
             faults,
             node_events,
@@ -265,12 +265,12 @@ impl From<Outcome> for RunResult {
             messages,
             node_states,
             coverage,
-            processor_time,
+            processor_time: cpu_time,
             is_repeatable,
             calls_digest,
         } = outcome;
         Self {
-            findings: sentences::findings(verdict, violations, remarks, &mut checks, &nodes),
+            findings: sentences::findings(verdict, violations, notes, &mut checks, &nodes),
             checks,
             faults: faults.into_iter().map(|fault| fault.episode(nodes.len())).collect(),
             node_events: node_events.into_iter().map(Into::into).collect(),
@@ -286,7 +286,7 @@ impl From<Outcome> for RunResult {
             messages,
             node_states,
             coverage,
-            processor_time,
+            cpu_time,
             is_repeatable,
             calls_digest,
             turmoil_datagrams: 0,
@@ -304,7 +304,7 @@ impl From<FaultEpisode> for FaultRecord {
     fn from(episode: FaultEpisode) -> Self {
         let FaultEpisode {
             fault: _,
-            cue: _,
+            trigger: _,
             id,
             family,
             description,
@@ -323,7 +323,7 @@ impl FaultRecord {
         let Self { id, family, description, targets, start_us, end_us, effective, withheld } = self;
         FaultEpisode {
             fault: sentences::fault(&description, servers),
-            cue: None,
+            trigger: None,
             id,
             family,
             description,
@@ -340,7 +340,7 @@ impl From<ServerEvent> for NodeEvent {
     fn from(ServerEvent { time_us, server, trace_position, what }: ServerEvent) -> Self {
         let detail = what.detail();
         let kind = match what {
-            Happening::Reported { kind, .. } => constant(kind),
+            ServerEventKind::Reported { kind, .. } => constant(kind),
             own => own.own_kind(),
         };
         Self { time: Micros(time_us), server, kind, detail, trace_position }
@@ -349,7 +349,7 @@ impl From<ServerEvent> for NodeEvent {
 
 impl From<NodeEvent> for ServerEvent {
     fn from(NodeEvent { time, server, kind, detail, trace_position }: NodeEvent) -> Self {
-        Self { time_us: time.0, server, trace_position, what: sentences::happening(kind, detail) }
+        Self { time_us: time.0, server, trace_position, what: sentences::event_kind(kind, detail) }
     }
 }
 

@@ -10,17 +10,17 @@ use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 use squall_workloads::{ClientScript, ScriptedStep, Workload};
 
 use super::faults::{PlannedFault, decoded};
-use crate::nemesis::{Limits, Selection, SurvivedDamage, Topology};
+use crate::nemesis::{Limits, Selection, ToleratedCorruption, Topology};
 use crate::sim::{LostMessage, PlannedSchedule};
 use crate::trial::{
-    InvalidPlan, InvalidStep, Minima, OpenSizes, RunSettings, RunSpec, SCHEMA_LATEST, SeedSettings, SpecFile,
-    SwitchedBug, SystemMode, SystemRules,
+    EnabledBug, InvalidPlan, InvalidStep, Minima, OpenSizes, RunSettings, RunSpec, SCHEMA_LATEST,
+    SeedSettings, SpecFile, SystemMode, SystemRules,
 };
 
 /// The schema version of a [`Plan`].
 pub const SCHEMA: u32 = 1;
 /// The schema version of a [`Plan`] with the fields of [`SCHEMA`] but the semantics of schema 3.
-const NEW_MEANING: u32 = 3;
+const SCHEMA_3: u32 = 3;
 
 /// The key count in mode `servers`, unless the keys are write-once.
 const SERVER_KEYS: u32 = 3;
@@ -29,7 +29,7 @@ const SERVER_KEYS: u32 = 3;
 pub const OWN_MODE: &str = "own";
 /// The name of the mode that runs a user's system on Squall's hosts. Its runs differ from those under turmoil.
 pub const HOSTED_MODE: &str = "own-hosts";
-/// The name of the mode in which a user's [sans-IO nodes](crate::driven) run.
+/// The name of the mode in which a user's [sans-IO nodes](crate::sans_io) run.
 pub const DRIVEN_MODE: &str = "driven";
 /// The name of the mode for [programs](crate::nemesis::SystemKind::Program) that speak the Maelstrom protocol.
 pub const MAELSTROM_MODE: &str = "maelstrom";
@@ -80,7 +80,7 @@ pub struct RunConfig {
     /// True if each group in mode `sharded` has one replica instead of three. The shrinker tries this simplification.
     pub unreplicated: bool,
     /// The kinds of disk corruption that the user's system guarantees to survive.
-    pub survives: SurvivedDamage,
+    pub survives: ToleratedCorruption,
     /// The names of the planted bugs that are enabled in the servers.
     pub bugs: Vec<String>,
 }
@@ -135,10 +135,10 @@ fn parse_node(text: &str) -> Option<NodeId> {
 }
 
 /// Parses a planted bug from its schema 1 name.
-pub(super) fn decoded_bug(text: &str) -> SwitchedBug {
+pub(super) fn decoded_bug(text: &str) -> EnabledBug {
     let sparing =
-        |(name, node): (&str, &str)| Some(SwitchedBug { name: name.into(), except: Some(parse_node(node)?) });
-    text.split_once(" except ").and_then(sparing).unwrap_or_else(|| SwitchedBug::everywhere(text))
+        |(name, node): (&str, &str)| Some(EnabledBug { name: name.into(), except: Some(parse_node(node)?) });
+    text.split_once(" except ").and_then(sparing).unwrap_or_else(|| EnabledBug::everywhere(text))
 }
 
 impl RunSettings {
@@ -238,14 +238,14 @@ impl From<RunConfig> for RunSettings {
             unreplicated,
             survives,
         } = config;
-        let bugs = bugs.iter().map(|name| SwitchedBug::everywhere(name)).collect();
+        let bugs = bugs.iter().map(|name| EnabledBug::everywhere(name)).collect();
         Self {
             mode: mode.into(),
             workload,
             workload_settings: WorkloadSettings::default(),
             bugs,
             rules: SystemRules::default(),
-            undone: None,
+            counterfactual: None,
             names: crate::nemesis::ServerNames::default(),
             nemesis,
             nodes,
@@ -339,7 +339,7 @@ impl From<&SeedSettings> for PlanSettings {
 
 impl<T> From<RunSpec<T>> for Plan<T> {
     fn from(spec: RunSpec<T>) -> Self {
-        let schema = if spec.schema() == NEW_MEANING { NEW_MEANING } else { SCHEMA };
+        let schema = if spec.schema() == SCHEMA_3 { SCHEMA_3 } else { SCHEMA };
         let RunSpec { config, faults, seed, key, minima, limits, schedule, lost_messages, script } = spec;
         let faults = faults.into_iter().map(Into::into).collect();
         Self {
@@ -393,7 +393,7 @@ impl<T> Plan<T> {
     /// Returns the plan's fields, encoded for its own schema version.
     #[doc(hidden)]
     pub fn file_fields(&self) -> RunSpec<&T> {
-        if self.schema == NEW_MEANING { self.borrowed().into() } else { self.borrowed().into_fields() }
+        if self.schema == SCHEMA_3 { self.borrowed().into() } else { self.borrowed().into_fields() }
     }
 
     /// Returns a copy of this plan that borrows its steps.
@@ -427,7 +427,7 @@ impl<T> Plan<T> {
     ///
     /// Returns an error for the first invalid part of the plan.
     pub fn check(&self) -> Result<(), InvalidPlan> {
-        if ![SCHEMA, NEW_MEANING].contains(&self.schema) {
+        if ![SCHEMA, SCHEMA_3].contains(&self.schema) {
             return Err(InvalidPlan::Schema { found: self.schema });
         }
         let spec = RunSpec::from(self.borrowed());

@@ -13,8 +13,8 @@ use super::plan::{Plan, RunConfig};
 use crate::trial::record::{RunLine, RunRecord};
 use crate::trial::run_summary::{ResultSummary, failed_check};
 use crate::trial::{
-    CallRecord, Debugger, DebuggerStop, RecordedCall, Recovery, RunContext, RunOptions, RunResult, RunSpec,
-    Story, SystemRules, SystemUnderTest, TrialRules,
+    CallRecord, Debugger, DebuggerStop, Explanation, RecordedCall, Recovery, RunContext, RunOptions,
+    RunResult, RunSpec, SystemRules, SystemUnderTest, TrialRules,
 };
 
 thread_local! {
@@ -160,7 +160,7 @@ pub struct RunSummary<'a> {
     /// A description of the shrunk plan's size, if the plan was shrunk.
     pub shrunk: Option<&'a str>,
     /// The failure explanation. If present, it is shown instead of the violations.
-    pub story: Option<&'a Story>,
+    pub story: Option<&'a Explanation>,
 }
 
 impl RunSummary<'_> {
@@ -175,14 +175,14 @@ impl RunSummary<'_> {
     }
 
     fn convert<R>(&self, read: impl FnOnce(ResultSummary<'_>) -> R) -> R {
-        let Self { config, seed, outcome, results, shrunk, story } = *self;
+        let Self { config, seed, outcome, results, shrunk, story: explanation } = *self;
         read(ResultSummary {
             config: &config.settings(),
             seed,
             outcome: &outcome.clone().into(),
             results,
             shrunk,
-            story,
+            explanation,
         })
     }
 }

@@ -5,10 +5,10 @@
 use squall_checker::{CheckOutcome, Verdict, Violation};
 
 use crate::facts::{
-    Assertion, Content, Excerpt, Finding, Findings, GapCause, Happening, Loss, StallPlace, Stream,
+    Assertion, Content, Excerpt, Finding, Findings, GapCause, Loss, ServerEventKind, StallPlace, Stream,
     TraceEvent, Unmet, Wait, WaitReason,
 };
-use crate::nemesis::{DiskLoss, Disturbance, read_plan};
+use crate::nemesis::{DiskLoss, FaultSpec, read_plan};
 use crate::sim::NEEDS_TURMOIL;
 
 /// The name prefix of a check that represents an assertion. The check is vacuous if the assertion was not met.
@@ -18,25 +18,25 @@ pub const ASSERTION_CHECK: &str = "the assertion ";
 pub fn findings(
     verdict: Verdict,
     violations: Vec<Violation>,
-    mut remarks: Vec<String>,
+    mut notes: Vec<String>,
     checks: &mut Vec<CheckOutcome>,
     servers: &[String],
 ) -> Findings {
     let assertions: Vec<Assertion> = checks.iter().filter_map(assertion).collect();
     checks.retain(|check| assertion(check).is_none());
-    remarks.retain(|remark| assertions.iter().all(|assertion| !remark.starts_with(&assertion.name())));
-    if remarks.is_empty() && matches!(verdict, Verdict::Vacuous | Verdict::Unknown) {
-        remarks.push(format!("the run is {verdict}, but reports no reason"));
+    notes.retain(|note| assertions.iter().all(|assertion| !note.starts_with(&assertion.name())));
+    if notes.is_empty() && matches!(verdict, Verdict::Vacuous | Verdict::Unknown) {
+        notes.push(format!("the run is {verdict}, but reports no reason"));
     }
     let has_violations = !violations.is_empty();
-    let of_remark = |words: String| match verdict {
+    let of_note = |words: String| match verdict {
         Verdict::Unknown if words.contains(NEEDS_TURMOIL) => {
             Finding::Gap { cause: GapCause::NeedsTurmoil, words }
         }
         Verdict::Unknown if has_violations => Finding::Gap { cause: GapCause::NotSimulated, words },
         Verdict::Unknown => Finding::Undecided { words },
         Verdict::Vacuous => Finding::TooLittle { words },
-        Verdict::Valid | Verdict::Invalid => Finding::Remark { words },
+        Verdict::Valid | Verdict::Invalid => Finding::Note { words },
     };
     let of_violation = |violation: Violation| {
         let named = violation.message.split_once(" panicked").map(|(server, _)| server);
@@ -48,7 +48,7 @@ pub fn findings(
     let violations = violations.into_iter().chain(unnamed).map(of_violation);
     Findings(
         violations
-            .chain(remarks.into_iter().map(of_remark))
+            .chain(notes.into_iter().map(of_note))
             .chain(assertions.into_iter().map(Finding::Assertion))
             .collect(),
     )
@@ -64,7 +64,7 @@ fn assertion(check: &CheckOutcome) -> Option<Assertion> {
 }
 
 /// Parses the description of an injected fault, such as `crash n2 losing unsynced (n2 leads)`.
-pub fn fault(description: &str, servers: usize) -> Option<Disturbance> {
+pub fn fault(description: &str, servers: usize) -> Option<FaultSpec> {
     let words = description.split(" (").next()?;
     // In a Maelstrom cluster, the last server may be named n0.
     let last = format!("n{servers}");
@@ -77,36 +77,36 @@ pub fn fault(description: &str, servers: usize) -> Option<Disturbance> {
 }
 
 /// Reconstructs a server event from its kind and description.
-pub fn happening(kind: &'static str, detail: String) -> Happening {
+pub fn event_kind(kind: &'static str, detail: String) -> ServerEventKind {
     let decoded = match kind {
-        "boot" => Some(Happening::Boot {
+        "boot" => Some(ServerEventKind::Boot {
             incarnation: detail.rsplit(' ').next().and_then(|number| number.parse().ok()),
         }),
         "crash" => crash(&detail),
-        "pause" => Some(Happening::Pause),
-        "resume" => Some(Happening::Resume),
-        "disk-failed" => Some(Happening::StoppedByDisk { reason: detail.clone() }),
-        "lost" => Some(
-            loss(&detail)
-                .map_or_else(|| Happening::LostChange { description: detail.clone() }, Happening::Lost),
-        ),
-        "sync" | "stall" => wait(&detail).map(Happening::Wait),
-        "log" => Some(output(&detail).unwrap_or_else(|| Happening::Log { line: detail.clone() })),
+        "pause" => Some(ServerEventKind::Pause),
+        "resume" => Some(ServerEventKind::Resume),
+        "disk-failed" => Some(ServerEventKind::StoppedByDisk { reason: detail.clone() }),
+        "lost" => Some(loss(&detail).map_or_else(
+            || ServerEventKind::LostChange { description: detail.clone() },
+            ServerEventKind::Lost,
+        )),
+        "sync" | "stall" => wait(&detail).map(ServerEventKind::Wait),
+        "log" => Some(output(&detail).unwrap_or_else(|| ServerEventKind::Log { line: detail.clone() })),
         "show" => detail
             .split_once(" = ")
-            .map(|(name, value)| Happening::Show { name: name.into(), value: value.into() }),
+            .map(|(name, value)| ServerEventKind::Show { name: name.into(), value: value.into() }),
         _ => None,
     };
     decoded
         .filter(|decoded| decoded.detail() == detail)
-        .unwrap_or(Happening::Reported { kind: kind.into(), detail })
+        .unwrap_or(ServerEventKind::Reported { kind: kind.into(), detail })
 }
 
-fn crash(detail: &str) -> Option<Happening> {
+fn crash(detail: &str) -> Option<ServerEventKind> {
     let losses = [DiskLoss::Nothing, DiskLoss::Unsynced, DiskLoss::Torn];
     let mut crashes = losses
         .into_iter()
-        .flat_map(|loss| [false, true].map(|has_files| Happening::Crash { loss, has_files }));
+        .flat_map(|loss| [false, true].map(|has_files| ServerEventKind::Crash { loss, has_files }));
     crashes.find(|crash| crash.detail() == detail)
 }
 
@@ -159,11 +159,11 @@ fn stall_place(words: &str) -> Option<StallPlace> {
     call.or(text.map(|text| StallPlace::Output { text: text.into() })).or_else(plain)
 }
 
-fn output(detail: &str) -> Option<Happening> {
+fn output(detail: &str) -> Option<ServerEventKind> {
     let (source, line) = detail.strip_prefix("INFO output: ")?.split_once(": ")?;
     let (program, stream) = source.rsplit_once(' ')?;
     let stream = if stream == "stdout" { Stream::Stdout } else { Stream::Stderr };
-    Some(Happening::Output {
+    Some(ServerEventKind::Output {
         program: program.into(),
         is_of_server: program == "server",
         stream,
@@ -227,7 +227,7 @@ mod tests {
     fn the_sentence_of_an_event_gives_its_fields_back() {
         let name = || "my data/log for n1".to_owned();
         let wait = |reason| {
-            Happening::Wait(Wait {
+            ServerEventKind::Wait(Wait {
                 thread: 7,
                 length_ns: 2_500_000,
                 reason,
@@ -237,19 +237,19 @@ mod tests {
         let events = [
             wait(WaitReason::Sync { file: Some(name()), is_data_directory: false }),
             wait(WaitReason::Stall { is_by_fault: true, before: StallPlace::Call { name: "sendto".into() } }),
-            Happening::Lost(Loss::Bytes { name: name(), first: 3, last: 6, text: "k1: 7".into() }),
-            Happening::Lost(Loss::File { name: name(), bytes: 9, text: String::new() }),
-            Happening::Output {
+            ServerEventKind::Lost(Loss::Bytes { name: name(), first: 3, last: 6, text: "k1: 7".into() }),
+            ServerEventKind::Lost(Loss::File { name: name(), bytes: 9, text: String::new() }),
+            ServerEventKind::Output {
                 program: "server".into(),
                 is_of_server: true,
                 stream: Stream::Stderr,
                 line: "a: b".into(),
             },
-            Happening::Crash { loss: DiskLoss::Torn, has_files: true },
-            Happening::Boot { incarnation: Some(2) },
+            ServerEventKind::Crash { loss: DiskLoss::Torn, has_files: true },
+            ServerEventKind::Boot { incarnation: Some(2) },
         ];
         for event in events {
-            assert_eq!(happening(event.own_kind(), event.detail()), event);
+            assert_eq!(event_kind(event.own_kind(), event.detail()), event);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
-use squall_model::machine::{DiskError, Loss, RareCall, Wait, WaitReason};
+use squall_model::machine::{CrashPoint, DiskError, Loss, Wait, WaitReason};
 
 use crate::nemesis::DiskLoss;
 
@@ -18,13 +18,13 @@ pub struct ServerEvent {
     pub server: usize,
     /// The length of the trace when the event occurred. Orders events within the same millisecond.
     pub trace_position: usize,
-    pub what: Happening,
+    pub what: ServerEventKind,
 }
 
 /// The kind of a server event, with its details.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Happening {
+pub enum ServerEventKind {
     /// The server boots. `incarnation` is its boot count, if the simulation tracks it.
     Boot {
         incarnation: Option<u64>,
@@ -52,7 +52,8 @@ pub enum Happening {
     /// A program's thread fsyncs a file or stalls.
     Wait(Wait),
     /// A program reaches a crash point: a file operation that is infrequent on its machine.
-    RareCall(RareCall),
+    #[serde(rename = "rare-call")]
+    CrashPoint(CrashPoint),
     /// Threads of a Rust system are blocked on locks at the source location `place` until the run ends.
     LockWait {
         threads: usize,
@@ -95,7 +96,7 @@ pub enum Stream {
     Stderr,
 }
 
-impl Happening {
+impl ServerEventKind {
     /// Returns the name of the event kind, as shown in reports and exports.
     pub fn kind(&self) -> &str {
         if let Self::Reported { kind, .. } = self { kind } else { self.own_kind() }
@@ -114,7 +115,7 @@ impl Happening {
             Self::Wait(Wait { reason: WaitReason::Sync { .. }, .. }) => "sync",
             Self::Wait(Wait { reason: WaitReason::Stall { .. }, .. }) => "stall",
             Self::DiskError(_) | Self::DiskDamage { .. } | Self::Output { .. } | Self::Log { .. } => "log",
-            Self::RareCall(_) => "call",
+            Self::CrashPoint(_) => "call",
             Self::LockWait { .. } => "blocked",
             Self::Show { .. } => "show",
             Self::Reported { .. } => "reported",
@@ -127,12 +128,12 @@ impl Happening {
             Self::Boot { incarnation: Some(incarnation) } => format!("incarnation {incarnation}"),
             Self::Boot { incarnation: None } | Self::Pause | Self::Resume => String::new(),
             Self::RestartAfterFailedSync => "after a failed fsync, without a reboot".into(),
-            Self::Crash { loss, has_files } => crash_in_words(*loss, *has_files).into(),
+            Self::Crash { loss, has_files } => describe_crash(*loss, *has_files).into(),
             Self::Lost(loss) => match loss.readable_text() {
                 Some(text) => format!("{loss}: {text}"),
                 None => loss.to_string(),
             },
-            Self::RareCall(call) => call.to_string(),
+            Self::CrashPoint(call) => call.to_string(),
             Self::Wait(wait) => wait.to_string(),
             Self::LockWait { threads, place } => {
                 let who =
@@ -171,7 +172,7 @@ impl Happening {
     }
 }
 
-fn crash_in_words(loss: DiskLoss, has_files: bool) -> &'static str {
+fn describe_crash(loss: DiskLoss, has_files: bool) -> &'static str {
     match (loss, has_files) {
         (DiskLoss::Nothing, false) => "its disk loses nothing",
         (DiskLoss::Unsynced, false) => "its disk loses unsynced records",

@@ -23,7 +23,8 @@ pub enum Finding {
     /// An assertion in a program that must be met in at least one run of a soak.
     Assertion(Assertion),
     /// An informational note that does not affect the verdict.
-    Remark { words: String },
+    #[serde(rename = "remark")]
+    Note { words: String },
 }
 
 /// Why a run is inconclusive.
@@ -88,8 +89,8 @@ impl From<Violation> for Finding {
 }
 
 impl Finding {
-    pub fn remark(words: String) -> Self {
-        Self::Remark { words }
+    pub fn note(words: String) -> Self {
+        Self::Note { words }
     }
 
     pub fn violation(&self) -> Option<&Violation> {
@@ -116,7 +117,7 @@ impl Findings {
             Finding::Violation { .. } => Verdict::Invalid,
             Finding::Gap { .. } | Finding::Undecided { .. } => Verdict::Unknown,
             Finding::TooLittle { .. } => Verdict::Vacuous,
-            Finding::Assertion(_) | Finding::Remark { .. } => Verdict::Valid,
+            Finding::Assertion(_) | Finding::Note { .. } => Verdict::Valid,
         };
         self.0.iter().map(verdict).max().unwrap_or(Verdict::Valid)
     }
@@ -139,8 +140,8 @@ impl Findings {
         self.0.splice(0..0, sentences.into_iter().map(|words| Finding::Gap { cause, words }));
     }
 
-    pub fn add_remarks(&mut self, sentences: impl IntoIterator<Item = String>) {
-        self.0.extend(sentences.into_iter().map(Finding::remark));
+    pub fn add_notes(&mut self, sentences: impl IntoIterator<Item = String>) {
+        self.0.extend(sentences.into_iter().map(Finding::note));
     }
 
     /// Returns the violations, or nothing if a simulation gap makes the run inconclusive.
@@ -169,7 +170,7 @@ impl Findings {
         let (verdict, has_gap) = (self.verdict(), self.has_gap());
         let (gaps, others): (Vec<_>, Vec<_>) = self.0.iter().partition(|finding| finding.is_gap());
         let words = |finding: &Finding| match finding {
-            Finding::Gap { words, .. } | Finding::Remark { words } => Some(words.clone()),
+            Finding::Gap { words, .. } | Finding::Note { words } => Some(words.clone()),
             Finding::Undecided { words } => (!has_gap).then(|| words.clone()),
             Finding::TooLittle { words } => (verdict == Verdict::Vacuous).then(|| words.clone()),
             Finding::Violation { .. } | Finding::Assertion(_) => None,
@@ -178,7 +179,7 @@ impl Findings {
     }
 
     /// Returns the [notes](Self::notes), and a sentence for each assertion that the run has not met.
-    pub fn remarks(&self) -> Vec<String> {
+    pub fn notes_and_unmet_assertions(&self) -> Vec<String> {
         let unmet = |assertion: &Assertion| Some(format!("{} {}", assertion.name(), assertion.unmet?));
         self.notes().into_iter().chain(self.assertions().filter_map(unmet)).collect()
     }
@@ -196,7 +197,7 @@ mod tests {
                 Finding::Assertion(Assertion { message: words(), unmet: Some(Unmet::NeverHeld) }),
                 Verdict::Valid,
             ),
-            (Finding::remark(words()), Verdict::Valid),
+            (Finding::note(words()), Verdict::Valid),
             (Finding::TooLittle { words: words() }, Verdict::Vacuous),
             (Finding::Undecided { words: words() }, Verdict::Unknown),
             (Violation::new("check", "kind", words()).into(), Verdict::Invalid),

@@ -11,9 +11,11 @@ mod trace;
 
 pub use colours::without_colours;
 pub(crate) use event::SERVER_EVENTS_MAX;
-pub use event::{Happening, ServerEvent, Stream};
+pub use event::{ServerEvent, ServerEventKind, Stream};
 pub use finding::{Assertion, Finding, Findings, GapCause, Unmet};
 pub use line_shape::line_shape;
-pub use squall_model::machine::{DiskAct, DiskError, Loss, RareCall, Spared, StallPlace, Wait, WaitReason};
+pub use squall_model::machine::{
+    CrashPoint, DiskError, FileOperation, Loss, Spared, StallPlace, Wait, WaitReason,
+};
 pub(crate) use trace::TRACE_EVENTS_MAX;
-pub use trace::{Content, Excerpt, TraceEvent, TraceStep, packed_events};
+pub use trace::{Content, Excerpt, TraceEvent, TraceStep, compressed_events};

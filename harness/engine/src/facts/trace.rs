@@ -34,8 +34,8 @@ pub struct TraceEvent {
     /// The client requests that the message or event belongs to.
     #[serde(
         skip_serializing_if = "Vec::is_empty",
-        serialize_with = "as_texts",
-        deserialize_with = "from_texts"
+        serialize_with = "as_strings",
+        deserialize_with = "from_strings"
     )]
     pub requests: Vec<TransactionId>,
     /// The times at which a sent message arrives, in microseconds; empty if it is lost.
@@ -129,12 +129,12 @@ impl TraceEvent {
     }
 }
 
-fn as_texts<S: Serializer>(requests: &[TransactionId], serializer: S) -> Result<S::Ok, S::Error> {
+fn as_strings<S: Serializer>(requests: &[TransactionId], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(requests.iter().map(ToString::to_string))
 }
 
 /// Deserializes request ids of the form `CLIENT.CONNECTION:NUMBER`.
-fn from_texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<TransactionId>, D::Error> {
+fn from_strings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<TransactionId>, D::Error> {
     let parse = |text: &str| {
         let (client, seq) = text.split_once(':')?;
         let (client, connection) = client.split_once('.')?;
@@ -149,7 +149,7 @@ fn from_texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Transact
 }
 
 /// Returns a trace as Zstandard-compressed JSON Lines, and the number of entries omitted beyond the 64 MiB limit.
-pub fn packed_events(trace: &[TraceEvent]) -> (Vec<u8>, u64) {
+pub fn compressed_events(trace: &[TraceEvent]) -> (Vec<u8>, u64) {
     let mut text = Vec::new();
     let mut omitted = 0;
     for (index, entry) in trace.iter().enumerate() {

@@ -3,7 +3,7 @@
 //! Downtime has a hard limit: at least 40 % of the chaos phase is free of faults that stop the service. Lost throughput
 //! is a heuristic that leaves most runs enough operations; no verdict depends on it.
 
-use super::disturbance::PlannedDisturbance;
+use super::fault_spec::PlannedFaultSpec;
 use super::model::{Tolerance, Topology};
 use super::target::Target;
 
@@ -61,23 +61,23 @@ pub(super) fn cost_of_slowness_ms(slower_ms: u64, for_ms: u64) -> u64 {
 }
 
 /// Estimates the throughput lost to a fault, expressed as milliseconds of normal service.
-pub(super) fn cost_ms(planned: &PlannedDisturbance, topology: &Topology) -> u64 {
+pub(super) fn cost_ms(planned: &PlannedFaultSpec, topology: &Topology) -> u64 {
     let impact = planned.fault.definition().impact(planned.for_ms, topology);
     impact.cost_ms.min(planned.for_ms + ELECTION_MS)
 }
 
-fn outage(planned: &PlannedDisturbance, topology: &Topology) -> Outage {
+fn outage(planned: &PlannedFaultSpec, topology: &Topology) -> Outage {
     planned.fault.definition().impact(planned.for_ms, topology).outage
 }
 
 /// Returns how long faults may make the service unavailable during the chaos phase, in milliseconds. Causes include a
 /// server that is down, paused or out of disk space, isolated clients, total message loss, and loss of quorum.
 #[doc(hidden)]
-pub fn time_without_service_ms(faults: &[PlannedDisturbance], topology: &Topology) -> u64 {
+pub fn time_without_service_ms(faults: &[PlannedFaultSpec], topology: &Topology) -> u64 {
     // A trigger may fire at any time, so count its fault's full duration.
-    let (triggered, faults): (Vec<&PlannedDisturbance>, Vec<&PlannedDisturbance>) =
+    let (triggered, faults): (Vec<&PlannedFaultSpec>, Vec<&PlannedFaultSpec>) =
         faults.iter().partition(|planned| planned.on.is_some());
-    let loses_voter = |planned: &&&PlannedDisturbance| is_damaging(planned, topology);
+    let loses_voter = |planned: &&&PlannedFaultSpec| is_corrupting(planned, topology);
     let losing_voters = u32::try_from(triggered.iter().filter(loses_voter).count()).expect("faults are few");
     let mut edges: Vec<u64> = faults.iter().flat_map(|planned| [planned.at_ms, planned.end_ms()]).collect();
     edges.push(topology.horizon_ms);
@@ -91,17 +91,17 @@ pub fn time_without_service_ms(faults: &[PlannedDisturbance], topology: &Topolog
         }
     }
     assert!(stopped_ms <= topology.horizon_ms, "the service cannot stop for longer than the run");
-    let stops = |planned: &&&PlannedDisturbance| outage(planned, topology) != Outage::Servers(0);
+    let stops = |planned: &&&PlannedFaultSpec| outage(planned, topology) != Outage::Servers(0);
     stopped_ms += triggered.iter().filter(stops).map(|planned| planned.for_ms).sum::<u64>();
     stopped_ms.min(topology.horizon_ms)
 }
 
 /// Returns true if the faults of a plan may stop the service at `now_ms`.
-fn is_stopped(faults: &[&PlannedDisturbance], losing_voters: u32, topology: &Topology, now_ms: u64) -> bool {
+fn is_stopped(faults: &[&PlannedFaultSpec], losing_voters: u32, topology: &Topology, now_ms: u64) -> bool {
     let mut gone = 0;
-    let mut damaged = losing_voters;
+    let mut corrupted = losing_voters;
     for planned in faults.iter().filter(|planned| planned.at_ms <= now_ms) {
-        damaged += u32::from(is_damaging(planned, topology));
+        corrupted += u32::from(is_corrupting(planned, topology));
         if now_ms >= planned.end_ms() {
             continue;
         }
@@ -111,12 +111,12 @@ fn is_stopped(faults: &[&PlannedDisturbance], losing_voters: u32, topology: &Top
         }
     }
     // At most a minority is ever corrupted, because the interpreter withholds further faults.
-    gone + damaged.min(topology.minority()) > topology.minority()
+    gone + corrupted.min(topology.minority()) > topology.minority()
 }
 
 /// Returns true if the fault leaves a server unable to vote for the rest of the run.
-fn is_damaging(planned: &PlannedDisturbance, topology: &Topology) -> bool {
-    planned.fault.definition().tolerance(topology.promises()) == Tolerance::Minority
+fn is_corrupting(planned: &PlannedFaultSpec, topology: &Topology) -> bool {
+    planned.fault.definition().tolerance(topology.guarantees()) == Tolerance::Minority
 }
 
 pub use crate::compat::nemesis::stopped_ms;

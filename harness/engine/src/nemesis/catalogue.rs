@@ -9,13 +9,13 @@ use std::sync::LazyLock;
 use thiserror::Error;
 
 use super::aliases::{aliases, fold, without_alias};
-use super::draw::{DrawnFault, FaultDraw};
+use super::draw::{FaultSampler, SampledFault};
 use super::faults::link::LinkFault;
 use super::faults::server::ServerFault;
 use super::faults::{Family, Fault};
 use super::line::nearest;
 use super::model::{Mode, Tolerance, Topology};
-use super::system_kind::Reach;
+use super::system_kind::SupportedFaults;
 
 /// A selectable fault name and its random generator.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ pub struct FaultKind {
     /// The minimum cluster size for which the fault is generated.
     pub(super) servers_min: u32,
     /// Generates random parameters and a random duration for the fault.
-    pub(super) draw: fn(&mut FaultDraw<'_>) -> DrawnFault,
+    pub(super) draw: fn(&mut FaultSampler<'_>) -> SampledFault,
 }
 
 /// All fault kinds, grouped by family, in listing order.
@@ -43,7 +43,7 @@ impl FaultKind {
         name: &'static str,
         servers_min: u32,
         summary: &'static str,
-        draw: fn(&mut FaultDraw<'_>) -> DrawnFault,
+        draw: fn(&mut FaultSampler<'_>) -> SampledFault,
     ) -> Self {
         Self { name, summary, fault: fault.clone().into(), servers_min, draw }
     }
@@ -54,13 +54,13 @@ impl FaultKind {
         let has_groups = topology.mode == Mode::Sharded || self.fault.family() != Family::Cluster;
         let is_of_disk = self.fault.family() == Family::Disk;
         let is_supported = match topology.system.traits().reach {
-            Reach::All => true,
-            Reach::AnyMessages => !matches!(self.fault, Fault::Link(LinkFault::Filter { .. })),
-            Reach::AnySoftware => self.fault.suits_any_software(),
-            Reach::AnySoftwareWithoutDisk => self.fault.suits_any_software() && !is_of_disk,
-            Reach::AnySoftwareWithDisk => self.fault.suits_any_software() || is_of_disk,
+            SupportedFaults::All => true,
+            SupportedFaults::AnyMessages => !matches!(self.fault, Fault::Link(LinkFault::Filter { .. })),
+            SupportedFaults::AnySoftware => self.fault.suits_any_software(),
+            SupportedFaults::AnySoftwareWithoutDisk => self.fault.suits_any_software() && !is_of_disk,
+            SupportedFaults::AnySoftwareWithDisk => self.fault.suits_any_software() || is_of_disk,
             // Clients share a host that faults never affect, so with a single server there are no links to disrupt.
-            Reach::Basic => {
+            SupportedFaults::Basic => {
                 self.fault.is_basic() && (topology.servers > 1 || self.fault.family() == Family::Process)
             }
         };
@@ -74,7 +74,7 @@ impl FaultKind {
 
     /// Returns whether, and to what extent, this cluster is guaranteed to tolerate the fault.
     pub(super) fn tolerance(&self, topology: &Topology) -> Tolerance {
-        self.fault.definition().tolerance(topology.promises())
+        self.fault.definition().tolerance(topology.guarantees())
     }
 }
 
@@ -167,7 +167,7 @@ pub enum SelectionError {
     NothingFits {
         /// The selection as the user wrote it.
         selection: String,
-        /// The cluster's mode, such as `paxos`, or `own` or `driven` for a user's system.
+        /// The cluster's mode, such as `paxos`, or `own` or `sans_io` for a user's system.
         mode: &'static str,
         /// The number of servers in the cluster.
         servers: u32,
@@ -244,9 +244,9 @@ impl Selection {
         let is_expected = |kind: &FaultKind| match kind.tolerance(topology) {
             Tolerance::Always => topology.system.traits().survives_restarts || !kind.fault.restarts_servers(),
             Tolerance::Minority => {
-                let is_promised =
+                let is_guaranteed =
                     topology.system.traits().is_protocol_known || topology.survives.contains(kind.name);
-                is_promised && topology.minority() > 0
+                is_guaranteed && topology.minority() > 0
             }
             Tolerance::Never(_) => false,
         };

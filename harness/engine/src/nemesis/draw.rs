@@ -10,11 +10,11 @@ use squall_model::role::Role;
 use squall_workloads::decide::Draw;
 
 use super::catalogue::FaultKind;
-use super::cue::{Cue, CueEvent};
 use super::faults::Fault;
 use super::model::{Mode, SHARD_GROUPS, Topology};
 use super::target::{ClientSide, Target};
-use super::trigger::Moment;
+use super::trigger::TriggerPhase;
+use super::trigger_spec::{TriggerEvent, TriggerSpec};
 
 /// The minimum duration of a generated fault, in milliseconds.
 pub(super) const SHORTEST_MS: u64 = 50;
@@ -31,10 +31,10 @@ pub(super) struct FaultStyle {
 }
 
 /// A fault and its duration in milliseconds.
-pub(super) type DrawnFault = (Fault, u64);
+pub(super) type SampledFault = (Fault, u64);
 
 /// The inputs for generating one fault: a random source, the seed's biases and the cluster topology.
-pub(super) struct FaultDraw<'a> {
+pub(super) struct FaultSampler<'a> {
     pub(super) random: &'a mut Draw,
     pub(super) style: &'a FaultStyle,
     pub(super) topology: &'a Topology,
@@ -46,14 +46,14 @@ pub(super) fn draw_fault(
     random: &mut Draw,
     style: &FaultStyle,
     topology: &Topology,
-) -> DrawnFault {
+) -> SampledFault {
     assert!(kind.fits(topology), "{} does not fit {topology:?}", kind.name);
-    let (fault, for_ms) = (kind.draw)(&mut FaultDraw { random, style, topology });
+    let (fault, for_ms) = (kind.draw)(&mut FaultSampler { random, style, topology });
     assert_eq!(fault.name(), kind.fault.name(), "{} generates the fault that it declares", kind.name);
     (fault, for_ms)
 }
 
-impl FaultDraw<'_> {
+impl FaultSampler<'_> {
     /// Samples a duration from a range, in milliseconds. See [`length_ms`].
     pub(super) fn length_ms(&mut self, range_ms: RangeInclusive<u64>) -> u64 {
         length_ms(self.random, range_ms)
@@ -65,7 +65,7 @@ impl FaultDraw<'_> {
     }
 
     /// Pairs `fault` with a duration sampled from `range_ms`.
-    pub(super) fn lasting(&mut self, fault: impl Into<Fault>, range_ms: RangeInclusive<u64>) -> DrawnFault {
+    pub(super) fn lasting(&mut self, fault: impl Into<Fault>, range_ms: RangeInclusive<u64>) -> SampledFault {
         (fault.into(), self.fault_ms(range_ms))
     }
 
@@ -124,15 +124,20 @@ pub(super) fn small(value: u64) -> u32 {
 pub const PARTIES: [Role; 4] = [Role::Coordinator, Role::Participant, Role::Source, Role::Destination];
 
 /// Generates a random trigger for `fault`, often retargeting the fault at the server that emits the event.
-pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topology) -> Cue {
+pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topology) -> TriggerSpec {
     let (event, is_rare) = *random.pick(topology.events());
-    let moment = *random.pick(&[Moment::After, Moment::BeforeSync, Moment::BeforeSend, Moment::BeforeSend]);
+    let moment = *random.pick(&[
+        TriggerPhase::After,
+        TriggerPhase::BeforeSync,
+        TriggerPhase::BeforeSend,
+        TriggerPhase::BeforeSend,
+    ]);
     // A run has a few elections and hundreds of accepted entries.
     let nth_max = if is_rare { 3 } else { 60 };
     let nth = small(random.range(1..=nth_max).min(random.range(1..=nth_max)));
-    let (is_of_one, strikes_actor) = (random.chance(200_000), random.chance(700_000));
+    let (is_of_one, targets_actor) = (random.chance(200_000), random.chance(700_000));
     let of = is_of_one.then(|| Target::Server(small(random.below(u64::from(topology.servers)))));
-    if strikes_actor && let Some(first) = fault.targets_mut().into_iter().next() {
+    if targets_actor && let Some(first) = fault.targets_mut().into_iter().next() {
         let strikes_other = topology.mode == Mode::Sharded && random.chance(300_000);
         *first = if strikes_other {
             Target::Role { role: *random.pick(&PARTIES), group: None }
@@ -140,5 +145,5 @@ pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topo
             Target::Actor
         };
     }
-    Cue { event: CueEvent::Named(event.to_owned()), moment, of, nth }
+    TriggerSpec { event: TriggerEvent::Named(event.to_owned()), moment, of, nth }
 }

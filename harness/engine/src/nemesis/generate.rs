@@ -9,18 +9,18 @@ use squall_workloads::decide::{Decide, Draw};
 
 use super::budget::{cost_ms, time_without_service_ms};
 use super::catalogue::{FaultKind, Selection};
-use super::cue::Cue;
-use super::disturbance::Disturbance;
-use super::disturbance::PlannedDisturbance;
 use super::draw::{FaultStyle, draw_fault, draw_trigger, length_ms};
+use super::fault_spec::FaultSpec;
+use super::fault_spec::PlannedFaultSpec;
 use super::faults::clock::ClockFault;
 use super::faults::partition::PartitionFault;
 use super::faults::process::{DiskLoss, ProcessFault};
 use super::faults::{Family, Fault};
-use super::inside_steps;
+use super::mid_operation;
 use super::model::Topology;
 use super::patterns::{FaultPattern, PatternPart, patterns};
 use super::target::{ClientSide, Target};
+use super::trigger_spec::TriggerSpec;
 use super::validate::{FAULTS_MAX, check_plan};
 
 /// The maximum percentage of the chaos phase during which faults may stop the service.
@@ -44,14 +44,18 @@ const ATTEMPTS: u64 = 8;
 /// The plan is empty only if the selection is `none` or none of its faults can happen on the cluster (see
 /// [`Selection::check`]). If `all` is selected, at least one fault can change what clients observe.
 #[doc(hidden)]
-pub fn draw_plan(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<PlannedDisturbance> {
+pub fn generate_fault_plan(
+    selection: &Selection,
+    decide: &Decide,
+    topology: &Topology,
+) -> Vec<PlannedFaultSpec> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
     let faults = build(selection, decide, topology).map(PlanBuilder::finish).unwrap_or_default();
     assert_eq!(check_plan(&faults, topology), Ok(()), "generated plans are valid");
     faults
 }
 
-/// The names of the patterns in the plan that [`draw_plan`] returns for the same arguments.
+/// The names of the patterns in the plan that [`generate_fault_plan`] returns for the same arguments.
 #[cfg(test)]
 pub(super) fn patterns_of(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<&'static str> {
     build(selection, decide, topology).map(|plan| plan.placed).unwrap_or_default()
@@ -68,10 +72,10 @@ fn build<'topology>(
     }
     let profile = SeedProfile::draw(&selected, *selection == Selection::All, decide, topology);
     let mut plan = PlanBuilder::new(profile, topology);
-    plan.add_faults_inside_steps(&selected, decide);
+    plan.add_mid_operation_faults(&selected, decide);
     plan.add_lasting_fault(decide);
     plan.add_changes(decide);
-    plan.add_damage(decide);
+    plan.add_corruption(decide);
     for episode in 0..plan.profile.episodes {
         plan.add_episode(episode, decide);
     }
@@ -194,7 +198,7 @@ fn some_kinds(kinds: &[&'static FaultKind], decide: &Decide, topology: &Topology
 struct PlanBuilder<'topology> {
     profile: SeedProfile,
     topology: &'topology Topology,
-    faults: Vec<PlannedDisturbance>,
+    faults: Vec<PlannedFaultSpec>,
     /// The names of the patterns whose faults are in the plan.
     placed: Vec<&'static str>,
     /// The estimated throughput lost so far, expressed as milliseconds of normal service.
@@ -212,12 +216,12 @@ impl<'topology> PlanBuilder<'topology> {
 
     /// For some seeds, adds faults that hit servers mid-operation. They do not count towards the fault limit, but leave
     /// only half of the throughput budget for other faults.
-    fn add_faults_inside_steps(&mut self, selected: &[&'static FaultKind], decide: &Decide) {
+    fn add_mid_operation_faults(&mut self, selected: &[&'static FaultKind], decide: &Decide) {
         if !self.topology.system.traits().has_machines {
             return;
         }
         let is_selected = |name: &str| selected.iter().any(|kind| kind.name == name);
-        for planned in inside_steps::draw_faults(&is_selected, decide, self.topology) {
+        for planned in mid_operation::draw_faults(&is_selected, decide, self.topology) {
             if planned.end_ms() <= self.topology.horizon_ms
                 && self.keeps_service(std::slice::from_ref(&planned))
             {
@@ -243,7 +247,7 @@ impl<'topology> PlanBuilder<'topology> {
         let kind = *draw.pick(&kinds);
         let (fault, _) = draw_fault(kind, &mut draw, &style, self.topology);
         let fault = fault.definition().for_whole_run().expect("faults of this kind can last");
-        let planned = PlannedDisturbance {
+        let planned = PlannedFaultSpec {
             id: 0,
             at_ms: 0,
             for_ms: self.topology.horizon_ms,
@@ -294,13 +298,13 @@ impl<'topology> PlanBuilder<'topology> {
             let (fault, for_ms) = draw_fault(kind, &mut draw, &self.profile.style, self.topology);
             let Some(room_ms) = latest_ms.checked_sub(for_ms) else { continue };
             let at_ms = draw.range(0..=room_ms);
-            self.faults.push(PlannedDisturbance { id: 0, at_ms, for_ms, on: None, fault: fault.into() });
+            self.faults.push(PlannedFaultSpec { id: 0, at_ms, for_ms, on: None, fault: fault.into() });
         }
     }
 
     /// Adds a disk corruption fault if the seed includes a kind that the user's system guarantees to survive. These few
     /// kinds would otherwise be chosen too rarely.
-    fn add_damage(&mut self, decide: &Decide) {
+    fn add_corruption(&mut self, decide: &Decide) {
         let is_survived = |kind: &&FaultKind| self.topology.survives.contains(kind.name);
         let kinds: Vec<&FaultKind> = self.profile.kinds.iter().copied().filter(is_survived).collect();
         if kinds.is_empty() {
@@ -345,13 +349,13 @@ impl<'topology> PlanBuilder<'topology> {
 
     /// Adds a group of faults if they all end in time, avoid the quiet periods and fit the budget. Returns true if
     /// added.
-    fn offer(&mut self, at_ms: u64, parts: Vec<PatternPart>, on: Option<Cue>) -> bool {
+    fn offer(&mut self, at_ms: u64, parts: Vec<PatternPart>, on: Option<TriggerSpec>) -> bool {
         let planned = |(offset_ms, for_ms, fault): PatternPart| {
             let (at_ms, on) = (at_ms + offset_ms, on.clone());
-            PlannedDisturbance { id: 0, at_ms, for_ms, on, fault: fault.into() }
+            PlannedFaultSpec { id: 0, at_ms, for_ms, on, fault: fault.into() }
         };
-        let group: Vec<PlannedDisturbance> = parts.into_iter().map(planned).collect();
-        let is_placed = |planned: &PlannedDisturbance| {
+        let group: Vec<PlannedFaultSpec> = parts.into_iter().map(planned).collect();
+        let is_placed = |planned: &PlannedFaultSpec| {
             let is_clear =
                 |(from_ms, to_ms): &(u64, u64)| planned.end_ms() <= *from_ms || *to_ms <= planned.at_ms;
             planned.end_ms() <= self.topology.horizon_ms && self.profile.quiet.iter().all(is_clear)
@@ -372,8 +376,8 @@ impl<'topology> PlanBuilder<'topology> {
     }
 
     /// Returns true if, with `more` faults, enough of the chaos phase is still free of faults that stop the service.
-    fn keeps_service(&self, more: &[PlannedDisturbance]) -> bool {
-        let all: Vec<PlannedDisturbance> = self.faults.iter().chain(more).cloned().collect();
+    fn keeps_service(&self, more: &[PlannedFaultSpec]) -> bool {
+        let all: Vec<PlannedFaultSpec> = self.faults.iter().chain(more).cloned().collect();
         time_without_service_ms(&all, self.topology) <= self.topology.horizon_ms * STOPPED_PERCENT_MAX / 100
     }
 
@@ -381,9 +385,9 @@ impl<'topology> PlanBuilder<'topology> {
     fn ensure_something_acts(&mut self, decide: &Decide) {
         let topology = self.topology;
         // The event of a trigger may never happen.
-        let acts_surely = |planned: &PlannedDisturbance| {
+        let acts_surely = |planned: &PlannedFaultSpec| {
             planned.on.is_none()
-                && matches!(&planned.fault, Disturbance::Common(fault) if fault.can_act(topology))
+                && matches!(&planned.fault, FaultSpec::Common(fault) if fault.can_act(topology))
         };
         if self.faults.iter().any(acts_surely) {
             return;
@@ -432,7 +436,7 @@ impl<'topology> PlanBuilder<'topology> {
         let for_ms =
             draw.range(recovery_ms * least / 100..=recovery_ms * most / 100).min(horizon_ms / 3).max(1);
         let planned =
-            PlannedDisturbance { id: 0, at_ms: horizon_ms - for_ms, for_ms, on: None, fault: fault.into() };
+            PlannedFaultSpec { id: 0, at_ms: horizon_ms - for_ms, for_ms, on: None, fault: fault.into() };
         while !self.keeps_service(std::slice::from_ref(&planned)) {
             // A chaos phase of one millisecond has no room at all.
             if self.faults.pop().is_none() {
@@ -462,7 +466,7 @@ impl<'topology> PlanBuilder<'topology> {
         }
         let (kind, for_ms) = (*draw.pick(&kinds), self.topology.horizon_ms);
         let faults = (0..self.topology.servers).filter_map(|server| kind.draw_lasting(server, &mut draw));
-        self.faults.extend(faults.map(|fault| PlannedDisturbance {
+        self.faults.extend(faults.map(|fault| PlannedFaultSpec {
             id: 0,
             at_ms: 0,
             for_ms,
@@ -491,7 +495,7 @@ impl<'topology> PlanBuilder<'topology> {
     }
 
     /// Returns the finished plan: its faults, sorted by time and numbered from 1.
-    fn finish(mut self) -> Vec<PlannedDisturbance> {
+    fn finish(mut self) -> Vec<PlannedFaultSpec> {
         assert!(self.keeps_service(&[]), "the service works for long enough");
         self.faults.sort_by_key(|planned| (planned.at_ms, planned.end_ms()));
         for (id, planned) in (1..).zip(&mut self.faults) {

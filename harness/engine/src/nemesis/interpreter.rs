@@ -7,8 +7,8 @@
 
 use squall_model::vec_map::{VecMap, VecSet};
 
-use super::disturbance::Disturbance;
-use super::disturbance::PlannedDisturbance;
+use super::fault_spec::FaultSpec;
+use super::fault_spec::PlannedFaultSpec;
 use super::faults::link::LinkFault;
 use super::faults::{Downtime, Fault};
 use super::model::{Limits, Tolerance, minority};
@@ -28,7 +28,7 @@ pub(crate) enum FaultChange {
     Begin {
         id: FaultId,
         /// The fault, with roles resolved to servers.
-        fault: Disturbance,
+        fault: FaultSpec,
         /// The fault in plan syntax, followed by the current leader if the plan targets a role.
         description: String,
         /// The servers and clients that the fault targets. Empty if it affects the whole network.
@@ -48,7 +48,7 @@ pub(crate) struct Interpreter {
     /// For each server, the faults that keep it down.
     holders: VecMap<usize, VecSet<FaultId>>,
     /// Servers whose disk has lost synced records at any time in the run.
-    damaged: VecSet<usize>,
+    corrupted: VecSet<usize>,
     /// If set, the servers from this index on, and all clients, are exempt from faults.
     spared: Option<usize>,
     outside_model: bool,
@@ -61,7 +61,7 @@ pub(crate) struct Interpreter {
 /// A planned fault and its execution state.
 #[derive(Clone, Debug)]
 struct RunningFault {
-    planned: PlannedDisturbance,
+    planned: PlannedFaultSpec,
     /// The server whose event fired the fault's trigger.
     actor: Option<usize>,
     /// The delay between the trigger firing and the fault starting, in milliseconds.
@@ -86,7 +86,7 @@ enum FaultState {
 #[derive(Clone, Debug)]
 struct ActiveFault {
     /// The fault with its actual start time, and with roles resolved to servers.
-    resolved: PlannedDisturbance,
+    resolved: PlannedFaultSpec,
     steps: Vec<FaultStep>,
     /// The number of steps executed so far.
     done: usize,
@@ -95,7 +95,7 @@ struct ActiveFault {
 /// A fault that may fire now.
 struct PermittedFault {
     /// The fault, with roles resolved to servers.
-    fault: Disturbance,
+    fault: FaultSpec,
     leaves_model: bool,
     /// The current leader, if the plan specifies the target by role.
     leader: Option<usize>,
@@ -103,7 +103,7 @@ struct PermittedFault {
 
 impl Interpreter {
     /// Creates an interpreter for `faults`. Plans read from files must have passed [`check_plan`](super::check_plan).
-    pub(crate) fn new(mut faults: Vec<PlannedDisturbance>, limits: Limits) -> Self {
+    pub(crate) fn new(mut faults: Vec<PlannedFaultSpec>, limits: Limits) -> Self {
         faults.sort_by_key(|planned| (planned.at_ms, planned.id));
         let ids: VecSet<FaultId> = faults.iter().map(|planned| planned.id).collect();
         assert_eq!(ids.len(), faults.len(), "ids of faults are unique: validate the plan first");
@@ -115,7 +115,7 @@ impl Interpreter {
             faults: faults.into_iter().map(running).collect(),
             limits,
             holders: VecMap::new(),
-            damaged: VecSet::new(),
+            corrupted: VecSet::new(),
             spared: None,
             outside_model: false,
             healed: false,
@@ -139,13 +139,13 @@ impl Interpreter {
     /// are delayed too, since they would otherwise take its place.
     pub(crate) fn postponing(mut self, id: FaultId, later_ms: u64) -> Self {
         let first = self.faults.iter().map(|fault| &fault.planned).find(|planned| planned.id == id).cloned();
-        let Some(PlannedDisturbance { at_ms, on: Some(cue), .. }) = first else { return self };
+        let Some(PlannedFaultSpec { at_ms, on: Some(trigger), .. }) = first else { return self };
         for fault in self.faults.iter_mut().filter(|fault| fault.planned.at_ms == at_ms) {
             let follows = fault
                 .planned
                 .on
                 .iter()
-                .any(|own| (&own.event, own.of) == (&cue.event, cue.of) && own.nth > cue.nth);
+                .any(|own| (&own.event, own.of) == (&trigger.event, trigger.of) && own.nth > trigger.nth);
             if follows || fault.planned.id == id {
                 fault.later_ms = later_ms;
             }
@@ -186,7 +186,7 @@ impl Interpreter {
     }
 
     /// Cancels the faults that have not started. Active faults continue as planned.
-    pub(crate) fn call_off(&mut self, surface: &mut dyn Surface) {
+    pub(crate) fn cancel_pending(&mut self, surface: &mut dyn Surface) {
         for fault in self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_))) {
             if matches!(std::mem::replace(&mut fault.state, FaultState::Over), FaultState::Armed) {
                 surface.disarm(fault.planned.id);
@@ -264,7 +264,7 @@ impl Interpreter {
     }
 
     /// Returns the active faults, with roles resolved to servers.
-    pub(crate) fn active(&self) -> impl Iterator<Item = &PlannedDisturbance> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = &PlannedFaultSpec> {
         self.faults.iter().filter_map(|fault| match &fault.state {
             FaultState::Active(active) => Some(&active.resolved),
             _ => None,
@@ -277,7 +277,7 @@ impl Interpreter {
         let id = fault.planned.id;
         let trigger = fault.planned.on.as_ref().expect("only faults with a trigger are armed");
         if surface.emits_events() {
-            surface.await_cue(id, trigger);
+            surface.await_trigger(id, trigger);
             fault.state = FaultState::Armed;
         } else {
             let reason = "this system emits no events".to_owned();
@@ -318,7 +318,7 @@ impl Interpreter {
         match self.permit(&fault.planned.fault, fault.actor, &*surface) {
             Ok(PermittedFault { fault, leaves_model, leader }) => {
                 let planned =
-                    PlannedDisturbance { id, at_ms: now_ms, for_ms: end_ms - now_ms, on: None, fault };
+                    PlannedFaultSpec { id, at_ms: now_ms, for_ms: end_ms - now_ms, on: None, fault };
                 self.outside_model |= leaves_model;
                 self.begin(position, planned, leader, surface);
             }
@@ -336,7 +336,7 @@ impl Interpreter {
     /// Injects a message delay instead of a fault whose window closed before it could fire.
     fn substitute(&mut self, position: usize, now_ms: u64, surface: &mut dyn Surface) {
         let fault = &mut self.faults[position];
-        let PlannedDisturbance { id, for_ms, .. } = fault.planned;
+        let PlannedFaultSpec { id, for_ms, .. } = fault.planned;
         if matches!(fault.state, FaultState::Waiting) {
             let reason = "its window passed between two steps of the run".to_owned();
             self.events.push(FaultChange::Withheld { id, reason });
@@ -344,7 +344,7 @@ impl Interpreter {
         let (min_ms, max_ms) = SUBSTITUTE_MS;
         let delay = Fault::from(LinkFault::Delay { links: Links::All, min_ms, max_ms, kinds: Vec::new() });
         if surface.supports(&delay) {
-            let planned = PlannedDisturbance { id, at_ms: now_ms, for_ms, on: None, fault: delay.into() };
+            let planned = PlannedFaultSpec { id, at_ms: now_ms, for_ms, on: None, fault: delay.into() };
             self.begin(position, planned, None, surface);
         } else {
             fault.state = FaultState::Over;
@@ -355,7 +355,7 @@ impl Interpreter {
     fn begin(
         &mut self,
         position: usize,
-        planned: PlannedDisturbance,
+        planned: PlannedFaultSpec,
         leader: Option<usize>,
         surface: &mut dyn Surface,
     ) {
@@ -432,10 +432,14 @@ impl Interpreter {
             SurfaceCall::Clock { server, change } => surface.clock(id, server, change),
             SurfaceCall::Disk { server, effect } => {
                 if matches!(effect, DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe) {
-                    assert!(!surface.is_up(server), "n{} is down while its disk is being corrupted", server + 1);
+                    assert!(
+                        !surface.is_up(server),
+                        "n{} is down while its disk is being corrupted",
+                        server + 1
+                    );
                 }
                 if effect.takes_synced_data() {
-                    self.damaged.insert(server);
+                    self.corrupted.insert(server);
                 }
                 surface.disk(id, server, effect);
             }
@@ -476,13 +480,13 @@ impl Interpreter {
     /// Returns the reason for withholding the fault.
     fn permit(
         &self,
-        fault: &Disturbance,
+        fault: &FaultSpec,
         actor: Option<usize>,
         surface: &dyn Surface,
     ) -> Result<PermittedFault, String> {
         let is_supported = match fault {
-            Disturbance::Common(fault) => surface.supports(fault),
-            Disturbance::Server(fault) => surface.supports_on_machine(fault),
+            FaultSpec::Common(fault) => surface.supports(fault),
+            FaultSpec::Server(fault) => surface.supports_on_machine(fault),
         };
         if !is_supported {
             return Err("not supported here".to_owned());
@@ -504,37 +508,37 @@ impl Interpreter {
             return Err(format!("{} is down already", Endpoint::Server(server)));
         }
         let Limits { mode, may_leave, .. } = self.limits;
-        let promise = match definition.tolerance(self.limits.promises()) {
+        let guarantee = match definition.tolerance(self.limits.guarantees()) {
             Tolerance::Always => Ok(()),
             Tolerance::Minority => self.check_minority(&resolved, reached),
             Tolerance::Never(reason) => Err(reason.to_owned()),
         };
-        let promise = promise.and_then(|()| match downtime {
+        let guarantee = guarantee.and_then(|()| match downtime {
             None | Some((_, Downtime::Paused)) => Ok(()),
             Some((server, downtime)) => {
-                surface.may_stop(server, downtime == Downtime::FullAndDamaged).map_err(str::to_owned)
+                surface.may_stop(server, downtime == Downtime::FullAndCorrupted).map_err(str::to_owned)
             }
         });
-        if let Err(reason) = &promise
+        if let Err(reason) = &guarantee
             && !may_leave
         {
             return Err(format!("outside the fault model of {}: {reason}", mode.name()));
         }
         let is_by_role = |target: &Target| matches!(target, Target::Leader | Target::Follower(_));
         let leader = leader.filter(|_| fault.targets().iter().any(is_by_role));
-        Ok(PermittedFault { fault: resolved, leaves_model: promise.is_err(), leader })
+        Ok(PermittedFault { fault: resolved, leaves_model: guarantee.is_err(), leader })
     }
 
     /// Checks that a majority of the servers has never lost synced records, even after this fault.
-    fn check_minority(&self, fault: &Disturbance, servers: usize) -> Result<(), String> {
-        let mut damaged = self.damaged.clone();
-        damaged.extend(fault.targets().into_iter().map(Target::server));
-        if damaged.len()
+    fn check_minority(&self, fault: &FaultSpec, servers: usize) -> Result<(), String> {
+        let mut corrupted = self.corrupted.clone();
+        corrupted.extend(fault.targets().into_iter().map(Target::server));
+        if corrupted.len()
             <= minority(self.limits.mode, u32::try_from(servers).expect("servers are few")) as usize
         {
             return Ok(());
         }
-        Err(format!("{} of {servers} servers would have lost what they had synced", damaged.len()))
+        Err(format!("{} of {servers} servers would have lost what they had synced", corrupted.len()))
     }
 }
 

@@ -157,7 +157,7 @@ impl<'a> PlanLine<'a> {
     }
 
     /// Creates an error that points at the last consumed token.
-    pub(super) fn complain(&self, message: String) -> ReadError {
+    pub(super) fn error_at_last_token(&self, message: String) -> ReadError {
         let last = self.taken.checked_sub(1).and_then(|last| self.words.get(last));
         ReadError { line: self.number, column: last.map_or(1, |word| word.column), message }
     }
@@ -204,13 +204,13 @@ impl<'a> PlanLine<'a> {
 
     fn parse_number(&self, text: &str, what: &str, max: u64) -> Result<u64, ReadError> {
         if text.starts_with('-') && text[1..].bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(self.complain(format!("{what} is {text}, but must not be negative")));
+            return Err(self.error_at_last_token(format!("{what} is {text}, but must not be negative")));
         }
         if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(self.complain(format!("{text:?} is not a number; expected {what}")));
+            return Err(self.error_at_last_token(format!("{text:?} is not a number; expected {what}")));
         }
         let number = text.parse().ok().filter(|number| *number <= max);
-        number.ok_or_else(|| self.complain(format!("{what} is {text}, but must be at most {max}")))
+        number.ok_or_else(|| self.error_at_last_token(format!("{what} is {text}, but must be at most {max}")))
     }
 
     fn parse_small(&self, text: &str, what: &str, max: u32) -> Result<u32, ReadError> {
@@ -222,7 +222,7 @@ impl<'a> PlanLine<'a> {
         let text = self.word(what)?;
         match text.strip_prefix(letter) {
             Some(number) => self.parse_small(number, what, INDEX_MAX),
-            None => Err(self.complain(format!("{text:?} is not {what}"))),
+            None => Err(self.error_at_last_token(format!("{text:?} is not {what}"))),
         }
     }
 
@@ -230,7 +230,7 @@ impl<'a> PlanLine<'a> {
     pub(super) fn time(&mut self) -> Result<u64, ReadError> {
         let text = self.word("a time, as in 300ms or 1.2s")?;
         if text.starts_with('-') {
-            return Err(self.complain(format!("the time is {text}, but must not be negative")));
+            return Err(self.error_at_last_token(format!("the time is {text}, but must not be negative")));
         }
         self.parse_time(text, TIME_MS_MAX)
     }
@@ -245,11 +245,13 @@ impl<'a> PlanLine<'a> {
     fn parse_time(&self, text: &str, max_ms: u64) -> Result<u64, ReadError> {
         let (number, unit) = split_unit(text);
         let Some(unit_ms) = milliseconds_in(unit) else {
-            return Err(self.complain(format!("{text:?} is not a time: write 300ms or 1.2s")));
+            return Err(self.error_at_last_token(format!("{text:?} is not a time: write 300ms or 1.2s")));
         };
         let what = "a time in whole milliseconds, as in 300ms or 1.2s";
         let time_ms = self.parse_decimal(number, unit_ms, text, what)?.filter(|time_ms| *time_ms <= max_ms);
-        time_ms.ok_or_else(|| self.complain(format!("{text} is too large: write at most {}", Time(max_ms))))
+        time_ms.ok_or_else(|| {
+            self.error_at_last_token(format!("{text} is too large: write at most {}", Time(max_ms)))
+        })
     }
 
     /// Parses a decimal number and scales it by a power of ten. The result must be an integer. Returns `None` on
@@ -266,7 +268,7 @@ impl<'a> PlanLine<'a> {
         let places = scale.ilog10() as usize;
         let is_decimal = !whole.is_empty() && digits(whole) && digits(fraction) && !number.ends_with('.');
         if !is_decimal || fraction.len() > places {
-            return Err(self.complain(format!("{text:?} is not {what}")));
+            return Err(self.error_at_last_token(format!("{text:?} is not {what}")));
         }
         Ok(format!("{whole}{fraction:0<places$}").parse().ok())
     }
@@ -282,11 +284,11 @@ impl<'a> PlanLine<'a> {
         let what = "a percentage, as in 12.5%";
         let text = self.word(what)?;
         let (number, "%") = split_unit(text) else {
-            return Err(self.complain(format!("{text:?} is not {what}")));
+            return Err(self.error_at_last_token(format!("{text:?} is not {what}")));
         };
         let ppm = self.parse_decimal(number, 10_000, text, what)?.and_then(|ppm| u32::try_from(ppm).ok());
         ppm.filter(|ppm| *ppm <= PPM_ALWAYS)
-            .ok_or_else(|| self.complain(format!("{text} is too large: write at most 100%")))
+            .ok_or_else(|| self.error_at_last_token(format!("{text} is too large: write at most 100%")))
     }
 
     /// Reads `by` and a signed number with this unit, as in `by -20ppm` or `by 250us`.
@@ -294,7 +296,9 @@ impl<'a> PlanLine<'a> {
         self.expect("by")?;
         let text = self.word(&format!("an amount, as in 250{unit}"))?;
         let Some(number) = text.strip_suffix(unit) else {
-            return Err(self.complain(format!("{text:?} does not end in {unit}: write by 250{unit}")));
+            return Err(
+                self.error_at_last_token(format!("{text:?} does not end in {unit}: write by 250{unit}"))
+            );
         };
         let (sign, size) = split_sign(number.trim_end());
         Ok(sign * i64::try_from(self.parse_number(size, "the amount", max)?).expect("bounded"))
@@ -310,7 +314,8 @@ impl<'a> PlanLine<'a> {
             "it" => return Ok(Target::Actor),
             "follower" => {
                 let position = self.number("the follower number", 1_000)?;
-                let error = || self.complain("followers are numbered from 1: write follower 1".to_owned());
+                let error =
+                    || self.error_at_last_token("followers are numbered from 1: write follower 1".to_owned());
                 return position.checked_sub(1).map(Target::Follower).ok_or_else(error);
             }
             _ => {}
@@ -326,12 +331,13 @@ impl<'a> PlanLine<'a> {
             && number.bytes().all(|byte| byte.is_ascii_digit())
             && !number.is_empty()
         {
-            let error = || self.complain("servers are numbered from 1: the first is n1".to_owned());
+            let error =
+                || self.error_at_last_token("servers are numbered from 1: the first is n1".to_owned());
             let number = self.parse_small(number, "the server number", INDEX_MAX)?;
             return number.checked_sub(1).map(Target::Server).ok_or_else(error);
         }
         if !self.names.is_empty() {
-            return Err(self.complain(format!(
+            return Err(self.error_at_last_token(format!(
                 "unknown server {text:?}; write leader, or one of {}",
                 self.names.0.join(", ")
             )));
@@ -339,7 +345,7 @@ impl<'a> PlanLine<'a> {
         let mut names = vec!["n1", "follower 1", "it"];
         names.extend(Role::ALL.map(Role::name));
         let advice = suggestion(text, &names, "write n1, leader or follower 2");
-        Err(self.complain(format!("unknown server {text:?}{advice}")))
+        Err(self.error_at_last_token(format!("unknown server {text:?}{advice}")))
     }
 
     fn group(&mut self) -> Result<u32, ReadError> {
@@ -352,7 +358,8 @@ impl<'a> PlanLine<'a> {
     pub(super) fn servers(&mut self) -> Result<Vec<u32>, ReadError> {
         self.list(|line| match line.target()? {
             Target::Server(server) => Ok(server),
-            role => Err(line.complain(format!("{role} is a role; only servers such as n1 are allowed here"))),
+            role => Err(line
+                .error_at_last_token(format!("{role} is a role; only servers such as n1 are allowed here"))),
         })
     }
 
@@ -376,7 +383,7 @@ impl<'a> PlanLine<'a> {
         let text = self.word("a client, as in c0")?;
         let number = text.strip_prefix('c').filter(|number| number.bytes().all(|byte| byte.is_ascii_digit()));
         let Some(number) = number.filter(|number| !number.is_empty()) else {
-            return Err(self.complain(format!("{text:?} is not a client: the first is c0")));
+            return Err(self.error_at_last_token(format!("{text:?} is not a client: the first is c0")));
         };
         self.parse_small(number, "the client number", INDEX_MAX)
     }
@@ -415,7 +422,9 @@ impl<'a> PlanLine<'a> {
                 "all" => self.expect("links").map(|()| Links::All),
                 "requests" => Ok(Links::Requests),
                 "replies" => Ok(Links::Replies),
-                other => Err(self.complain(format!("unknown links on {other:?}; expected {expected}"))),
+                other => {
+                    Err(self.error_at_last_token(format!("unknown links on {other:?}; expected {expected}")))
+                }
             },
             "between" => self.expect("servers").map(|()| Links::Servers),
             "to" => Ok(Links::To(self.target()?)),
@@ -427,7 +436,7 @@ impl<'a> PlanLine<'a> {
                     Ok(Links::From(from))
                 }
             }
-            other => Err(self.complain(format!("unknown links {other:?}; expected {expected}"))),
+            other => Err(self.error_at_last_token(format!("unknown links {other:?}; expected {expected}"))),
         }
     }
 
@@ -442,7 +451,7 @@ impl<'a> PlanLine<'a> {
                 self.expect("to")?;
                 Ok(ClusterChange::Move { shard, to: self.numbered('g', group)? })
             }
-            other => Err(self.complain(format!("{other:?} is not {expected}"))),
+            other => Err(self.error_at_last_token(format!("{other:?} is not {expected}"))),
         }
     }
 

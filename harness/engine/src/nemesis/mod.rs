@@ -7,15 +7,15 @@
 mod aliases;
 pub mod budget;
 pub mod catalogue;
-mod cue;
-mod disturbance;
 mod draw;
+mod fault_spec;
 pub mod faults;
 pub mod generate;
-mod inside_steps;
 pub mod interpreter;
 mod line;
+mod mid_operation;
 pub mod model;
+mod trigger_spec;
 
 mod patterns;
 pub mod planned;
@@ -45,28 +45,32 @@ pub use faults::{Family, Fault};
 pub use generate::generate;
 pub(crate) use interpreter::{FaultChange, Interpreter};
 pub use interpreter::{Nemesis, NemesisEvent};
-pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SurvivedDamage, SystemKind, Tolerance, Topology};
+pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SystemKind, Tolerance, ToleratedCorruption, Topology};
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
 pub(crate) use model::{RENAMED, REPLY_DURING_SYNC};
 pub use planned::{FaultId, PlannedFault, in_words};
 pub use read::{ParsedPlan, ReadError, read};
 pub use surface::{ClockChange, DiskEffect, Endpoint, LinkEffect, Surface};
 pub use target::{ClientSide, Links, Target};
-pub use trigger::{FiredTrigger, Moment, Trigger};
+pub use trigger::{FiredTrigger, Trigger, TriggerPhase};
 pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError, validate};
 #[doc(hidden)]
 pub use {
-    cue::{Cue, CueEvent},
-    disturbance::{Disturbance, PlannedDisturbance},
+    fault_spec::{FaultSpec, PlannedFaultSpec},
     faults::server::{Action, ServerFault},
-    generate::draw_plan,
-    model::{AFTER_NEW_CALL, AFTER_RARE_CALL, BEFORE_RARE_CALL},
+    generate::generate_fault_plan,
+    model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT},
     model::{SYNC_AFTER_STALL, SYNC_BEGUN},
     read::{WrittenPlan, read_named_plan, read_plan},
     server_names::ServerNames,
     system_kind::KindTraits,
+    trigger_spec::{TriggerEvent, TriggerSpec},
     validate::check_plan,
 };
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{ToleratedCorruption as SurvivedDamage, TriggerPhase as Moment};
 
 #[cfg(test)]
 mod tests;

@@ -78,7 +78,7 @@ pub fn protocol_events(mode: Mode) -> &'static [(&'static str, bool)] {
 pub const REPORTED: &str = "reported";
 
 /// The sans-IO node events that can trigger faults, in the format of [`protocol_events`].
-const DRIVEN_EVENTS: &[(&str, bool)] =
+const SANS_IO_EVENTS: &[(&str, bool)] =
     &[("leader-elected", true), ("step-down", true), ("reply-sent", false), (REPORTED, false)];
 
 /// Emitted when a server starts an fsync.
@@ -94,24 +94,28 @@ pub(crate) const RENAMED: &str = "renamed";
 /// The events just before and after a crash point (an infrequent file operation). The server blocks there until the
 /// fault has started.
 #[doc(hidden)]
-pub const BEFORE_RARE_CALL: &str = "before-rare-call";
+pub const BEFORE_CRASH_POINT: &str = "before-crash-point";
 #[doc(hidden)]
-pub const AFTER_RARE_CALL: &str = "after-rare-call";
+pub const AFTER_CRASH_POINT: &str = "after-crash-point";
 /// Emitted after a server passes a given kind of crash point for the first time.
 #[doc(hidden)]
-pub const AFTER_NEW_CALL: &str = "after-new-call";
+pub const AFTER_NEW_CRASH_POINT: &str = "after-new-crash-point";
 /// The events derived from a server's disk activity. They do not support `before sync` or `before send`.
 pub(super) const DISK_EVENTS: [&str; 7] = [
     SYNC_BEGUN,
     REPLY_DURING_SYNC,
     SYNC_AFTER_STALL,
     RENAMED,
-    BEFORE_RARE_CALL,
-    AFTER_RARE_CALL,
-    AFTER_NEW_CALL,
+    BEFORE_CRASH_POINT,
+    AFTER_CRASH_POINT,
+    AFTER_NEW_CRASH_POINT,
 ];
 
 pub use super::system_kind::SystemKind;
+
+// Former name, kept for compatibility.
+#[doc(hidden)]
+pub use ToleratedCorruption as SurvivedDamage;
 
 /// The cluster and run parameters that a fault plan depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -132,8 +136,8 @@ pub struct Topology {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error_ppm_max: Option<u32>,
     /// The kinds of disk corruption that the user's system guarantees to survive.
-    #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
-    pub survives: SurvivedDamage,
+    #[serde(default, skip_serializing_if = "ToleratedCorruption::is_none")]
+    pub survives: ToleratedCorruption,
     /// The kind of the system under test.
     #[serde(default)]
     pub system: SystemKind,
@@ -145,7 +149,7 @@ impl Topology {
         match self.system.traits().events {
             EventSource::None => &[],
             EventSource::Protocol => protocol_events(self.mode),
-            EventSource::DrivenNodes => DRIVEN_EVENTS,
+            EventSource::SansIoNodes => SANS_IO_EVENTS,
         }
     }
 
@@ -162,8 +166,8 @@ impl Topology {
     }
 
     /// Returns the cluster's fault tolerance guarantees.
-    pub(super) fn promises(&self) -> Promises {
-        Promises { mode: self.mode, clock_error_ppm_max: self.clock_error_ppm_max, survives: self.survives }
+    pub(super) fn guarantees(&self) -> Guarantees {
+        Guarantees { mode: self.mode, clock_error_ppm_max: self.clock_error_ppm_max, survives: self.survives }
     }
 }
 
@@ -177,7 +181,7 @@ pub(super) fn minority(mode: Mode, servers: u32) -> u32 {
 /// Most consensus libraries assume that synced data is never lost, so `all` excludes these faults by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
-pub struct SurvivedDamage {
+pub struct ToleratedCorruption {
     /// Fsyncs report success without making data durable.
     pub lying_sync: bool,
     /// A bit of synced data flips.
@@ -186,7 +190,7 @@ pub struct SurvivedDamage {
     pub wipe: bool,
 }
 
-impl SurvivedDamage {
+impl ToleratedCorruption {
     /// Returns true if the system tolerates none of these faults.
     pub fn is_none(&self) -> bool {
         *self == Self::default()
@@ -194,10 +198,10 @@ impl SurvivedDamage {
 
     /// Returns true if the system guarantees to survive the named fault.
     pub(super) fn contains(mut self, name: &str) -> bool {
-        self.promise(name).is_some_and(|is_promised| *is_promised)
+        self.guarantee(name).is_some_and(|is_guaranteed| *is_guaranteed)
     }
 
-    fn promise(&mut self, name: &str) -> Option<&mut bool> {
+    fn guarantee(&mut self, name: &str) -> Option<&mut bool> {
         match name {
             "lying-sync" => Some(&mut self.lying_sync),
             "bit-flip" => Some(&mut self.bit_flip),
@@ -207,7 +211,7 @@ impl SurvivedDamage {
     }
 }
 
-impl std::str::FromStr for SurvivedDamage {
+impl std::str::FromStr for ToleratedCorruption {
     type Err = String;
 
     /// Parses a comma-separated list of fault names.
@@ -216,7 +220,7 @@ impl std::str::FromStr for SurvivedDamage {
         for name in text.split(',').map(str::trim) {
             let unknown =
                 || format!("{name:?} is not a fault that corrupts a disk: use lying-sync, bit-flip or wipe");
-            *damage.promise(name).ok_or_else(unknown)? = true;
+            *damage.guarantee(name).ok_or_else(unknown)? = true;
         }
         Ok(damage)
     }
@@ -224,10 +228,10 @@ impl std::str::FromStr for SurvivedDamage {
 
 /// The cluster properties that determine its fault model. See [`Topology`] for the fields.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Promises {
+pub(super) struct Guarantees {
     pub(super) mode: Mode,
     pub(super) clock_error_ppm_max: Option<u32>,
-    pub(super) survives: SurvivedDamage,
+    pub(super) survives: ToleratedCorruption,
 }
 
 /// The extent to which a protocol is guaranteed to tolerate a fault.
@@ -242,7 +246,7 @@ pub enum Tolerance {
 }
 
 /// The default reason why a fault is outside the fault model.
-pub(super) const NOT_PROMISED: &str = "the mode does not promise to survive it";
+pub(super) const NOT_GUARANTEED: &str = "the mode does not promise to survive it";
 
 /// Restrictions on which faults may fire. They affect the run, so they are stored with the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -256,14 +260,14 @@ pub struct Limits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error_ppm_max: Option<u32>,
     /// See [`Topology::survives`].
-    #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
-    pub survives: SurvivedDamage,
+    #[serde(default, skip_serializing_if = "ToleratedCorruption::is_none")]
+    pub survives: ToleratedCorruption,
 }
 
 impl Limits {
     /// Returns limits that allow only faults within the mode's fault model.
     pub fn inside(mode: Mode) -> Self {
-        Self { mode, may_leave: false, clock_error_ppm_max: None, survives: SurvivedDamage::default() }
+        Self { mode, may_leave: false, clock_error_ppm_max: None, survives: ToleratedCorruption::default() }
     }
 
     /// Returns limits that allow every fault. [`Nemesis::outside_model`](super::Nemesis::outside_model) reports whether
@@ -273,7 +277,7 @@ impl Limits {
     }
 
     /// Returns the cluster's fault tolerance guarantees.
-    pub(super) fn promises(&self) -> Promises {
-        Promises { mode: self.mode, clock_error_ppm_max: self.clock_error_ppm_max, survives: self.survives }
+    pub(super) fn guarantees(&self) -> Guarantees {
+        Guarantees { mode: self.mode, clock_error_ppm_max: self.clock_error_ppm_max, survives: self.survives }
     }
 }

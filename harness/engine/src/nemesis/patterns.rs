@@ -59,7 +59,7 @@ pub(super) const PATTERNS: &[FaultPattern] = &[
     pattern("frequent elections", 3, &["reordering", "leader-alone"], frequent_elections),
     pattern("one-way leader", 3, &["deaf", "mute"], one_way_leader),
     pattern("torn twice", 1, &["torn-write"], torn_twice),
-    pattern("damaged disk", 3, &["bit-flip", "leader-alone"], damaged_disk),
+    pattern("damaged disk", 3, &["bit-flip", "leader-alone"], corrupted_disk),
     pattern("paused leader", 2, &["pause"], paused_leader),
     pattern("restarting clients", 1, &["client-crash"], restarting_clients),
 ];
@@ -233,7 +233,7 @@ fn torn_twice(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
 /// A bit flips on a server's disk, and soon the server is needed for a majority.
 ///
 /// Exposes corrupt records that are read as valid.
-fn damaged_disk(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
+fn corrupted_disk(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
     let target = Target::Server(small(draw.below(u64::from(topology.servers))));
     let later_ms = draw.range(300..=900);
     let cut = cut_leader(*draw.pick(&[ClientSide::Follow, ClientSide::ReachAll]));

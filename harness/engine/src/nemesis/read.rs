@@ -18,17 +18,17 @@ use squall_model::protocols::EVENT_KINDS;
 
 use super::aliases::{fold, without_alias};
 use super::catalogue::unknown_fault;
-use super::cue::no_pattern;
-use super::cue::{Cue, CueEvent};
-use super::disturbance::Disturbance;
-use super::disturbance::PlannedDisturbance;
+use super::fault_spec::FaultSpec;
+use super::fault_spec::PlannedFaultSpec;
 use super::line::{PlanLine, WHERE_EVENTS, suggestion};
 use super::model::DISK_EVENTS;
 use super::model::Topology;
 use super::planned::FaultId;
 use super::server_names::ServerNames;
 use super::target::Target;
-use super::trigger::{Moment, NTH_MAX};
+use super::trigger::{NTH_MAX, TriggerPhase};
+use super::trigger_spec::no_pattern;
+use super::trigger_spec::{TriggerEvent, TriggerSpec, current_name};
 use super::validate::{FAULTS_MAX, PlanError, check_contradictions, check_plan};
 
 /// An error in a plan's text, with its location.
@@ -48,7 +48,7 @@ pub struct ReadError {
 #[doc(hidden)]
 pub struct WrittenPlan {
     /// The plan's faults, in source order.
-    pub faults: Vec<PlannedDisturbance>,
+    pub faults: Vec<PlannedFaultSpec>,
     pub(crate) lines: BTreeMap<FaultId, usize>,
 }
 
@@ -133,12 +133,12 @@ fn id_in_brackets(line: &mut PlanLine<'_>) -> Result<FaultId, ReadError> {
 }
 
 /// Reads `at TIME: FAULT for TIME` or `on TRIGGER: FAULT for TIME`.
-fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedDisturbance, ReadError> {
+fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedFaultSpec, ReadError> {
     let (at_ms, on) = match line.word("at or on, as in at 1.2s: crash n1 for 300ms")? {
         "at" => (line.time()?, None),
         "on" => trigger(line)?,
         other => {
-            return Err(line.complain(format!(
+            return Err(line.error_at_last_token(format!(
                 "a line begins with `at` or `on`, not {other:?}: write at 1.2s: … or on leader-elected: …"
             )));
         }
@@ -148,60 +148,63 @@ fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedDisturba
     line.expect("for")?;
     let for_ms = line.time()?;
     line.end()?;
-    Ok(PlannedDisturbance { id, at_ms, for_ms, on, fault })
+    Ok(PlannedFaultSpec { id, at_ms, for_ms, on, fault })
 }
 
 /// Reads a fault: its name, then its values, as in `crash n1 losing unsynced`.
-fn fault(line: &mut PlanLine<'_>) -> Result<Disturbance, ReadError> {
+fn fault(line: &mut PlanLine<'_>) -> Result<FaultSpec, ReadError> {
     let name = line.word("a fault, as in crash n1")?;
-    let known = Disturbance::from_name(name).or_else(|| Disturbance::from_name(without_alias(name)));
-    let mut fault = known.ok_or_else(|| line.complain(unknown_fault(name)))?;
+    let known = FaultSpec::from_name(name).or_else(|| FaultSpec::from_name(without_alias(name)));
+    let mut fault = known.ok_or_else(|| line.error_at_last_token(unknown_fault(name)))?;
     fault.fields().into_iter().try_for_each(|field| field.read(line))?;
     Ok(fault)
 }
 
 /// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [from TIME]`. Returns the time and the trigger.
-fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Cue>), ReadError> {
+fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<TriggerSpec>), ReadError> {
     let event = line.word("an event, as in leader-elected")?;
     let known = [EVENT_KINDS, &DISK_EVENTS].concat();
     let mut trigger = match event {
-        _ if CueEvent::with_pattern(event, "").is_some() => {
+        _ if TriggerEvent::with_pattern(event, "").is_some() => {
             let typed = line.typed("a pattern, as in /became leader/")?;
             let pattern = typed.strip_prefix('/').and_then(|rest| rest.strip_suffix('/'));
-            let own = pattern.and_then(|pattern| CueEvent::with_pattern(event, pattern));
-            Cue { event: own.ok_or_else(|| line.complain(no_pattern(typed)))?, ..Cue::first(event) }
+            let own = pattern.and_then(|pattern| TriggerEvent::with_pattern(event, pattern));
+            TriggerSpec {
+                event: own.ok_or_else(|| line.error_at_last_token(no_pattern(typed)))?,
+                ..TriggerSpec::first(event)
+            }
         }
-        _ if known.contains(&event) => Cue::first(event),
+        _ if known.contains(&current_name(event)) => TriggerSpec::first(event),
         _ => {
             let advice = suggestion(event, &known, WHERE_EVENTS);
-            return Err(line.complain(format!("unknown event {event:?}{advice}")));
+            return Err(line.error_at_last_token(format!("unknown event {event:?}{advice}")));
         }
     };
-    trigger.event.pattern().map_err(|words| line.complain(words))?;
+    trigger.event.pattern().map_err(|words| line.error_at_last_token(words))?;
     if line.takes("before") {
         trigger.moment = match line.word("sync or send")? {
-            "sync" => Moment::BeforeSync,
-            "send" => Moment::BeforeSend,
+            "sync" => TriggerPhase::BeforeSync,
+            "send" => TriggerPhase::BeforeSend,
             other => {
-                return Err(
-                    line.complain(format!("unknown trigger phase {other:?}: write before sync or before send"))
-                );
+                return Err(line.error_at_last_token(format!(
+                    "unknown trigger phase {other:?}: write before sync or before send"
+                )));
             }
         };
     }
     if line.takes("of") {
         trigger.of = Some(line.target()?);
         if trigger.of == Some(Target::Actor) {
-            return Err(line.complain(
-                "`of it` is not allowed in a trigger: specify a server or a role, or remove it"
-                    .to_owned(),
+            return Err(line.error_at_last_token(
+                "`of it` is not allowed in a trigger: specify a server or a role, or remove it".to_owned(),
             ));
         }
     }
     if line.takes("nth") {
         trigger.nth = line.number("the event number", NTH_MAX)?;
         if trigger.nth == 0 {
-            return Err(line.complain("events are numbered from 1: write nth 1, or leave it out".to_owned()));
+            return Err(line
+                .error_at_last_token("events are numbered from 1: write nth 1, or leave it out".to_owned()));
         }
     }
     let from_ms = if line.takes("from") { line.time()? } else { 0 };

@@ -3,7 +3,7 @@
 //! Step times are relative to the fault's start, so its timing does not depend on the simulation's step boundaries.
 //! Roles have already been resolved to servers.
 
-use super::disturbance::Disturbance;
+use super::fault_spec::FaultSpec;
 use super::faults::cluster::ClusterChange;
 use super::faults::process::DiskLoss;
 use super::faults::server::ServerFault;
@@ -38,7 +38,7 @@ pub(super) struct Endpoints {
 }
 
 /// Returns the steps of a fault that lasts `for_ms` milliseconds, in chronological order.
-pub(super) fn steps(fault: &Disturbance, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep> {
+pub(super) fn steps(fault: &FaultSpec, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep> {
     assert!(for_ms > 0, "a fault has a length");
     let steps = fault.definition().steps(for_ms, endpoints);
     assert!(!steps.is_empty(), "{fault} does nothing on {} servers", endpoints.servers);

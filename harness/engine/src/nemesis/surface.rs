@@ -9,7 +9,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use squall_model::role::Role;
 
-use super::cue::Cue;
 use super::faults::Fault;
 use super::faults::cluster::ClusterChange;
 use super::faults::process::DiskLoss;
@@ -17,6 +16,7 @@ use super::faults::server::ServerFault;
 use super::planned::FaultId;
 use super::target::Target;
 use super::trigger::{FiredTrigger, Trigger};
+use super::trigger_spec::TriggerSpec;
 
 /// A server or a client, as one end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -159,8 +159,8 @@ pub trait Surface {
     fn arm(&mut self, _fault: FaultId, _trigger: &Trigger) {}
     /// Arms a trigger of the internal type. By default, converts it to the stable type and calls `arm`.
     #[doc(hidden)]
-    fn await_cue(&mut self, fault: FaultId, cue: &Cue) {
-        self.arm(fault, &cue.clone().into());
+    fn await_trigger(&mut self, fault: FaultId, trigger: &TriggerSpec) {
+        self.arm(fault, &trigger.clone().into());
     }
 
     /// Returns true if this system's machines support the operator fault.

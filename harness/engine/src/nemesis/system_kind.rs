@@ -10,7 +10,7 @@ pub enum SystemKind {
     #[default]
     BuiltIn,
     /// A user's sans-IO nodes. All faults apply, but synced records are lost only if the system guarantees to survive
-    /// that. See [`SurvivedDamage`](super::SurvivedDamage).
+    /// that. See [`ToleratedCorruption`](super::ToleratedCorruption).
     Driven,
     /// A user's system on Squall's hosts. All protocol-independent faults apply. See
     /// [`Fault::suits_any_software`](super::Fault::suits_any_software).
@@ -31,7 +31,7 @@ pub struct KindTraits {
     /// The name to use in messages, or `None` to use the mode's name.
     pub name: Option<&'static str>,
     /// The faults that this kind of system supports.
-    pub(super) reach: Reach,
+    pub(super) reach: SupportedFaults,
     /// The events that can trigger generated faults.
     pub(super) events: EventSource,
     /// True if Squall knows the protocol's messages and which kinds of corruption it survives.
@@ -52,7 +52,7 @@ pub struct KindTraits {
 
 /// The set of faults that a kind of system supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum SupportedFaults {
     All,
     /// All faults except those that refer to message kinds.
     AnyMessages,
@@ -73,7 +73,7 @@ pub(super) enum EventSource {
     /// The events of the mode's built-in protocol.
     Protocol,
     /// The events that every sans-IO node emits.
-    DrivenNodes,
+    SansIoNodes,
 }
 
 impl SystemKind {
@@ -82,7 +82,7 @@ impl SystemKind {
     pub fn traits(self) -> KindTraits {
         let usual = KindTraits {
             name: Some("own"),
-            reach: Reach::AnySoftware,
+            reach: SupportedFaults::AnySoftware,
             events: EventSource::None,
             is_protocol_known: false,
             names_own_events: false,
@@ -95,22 +95,22 @@ impl SystemKind {
         match self {
             Self::BuiltIn => KindTraits {
                 name: None,
-                reach: Reach::All,
+                reach: SupportedFaults::All,
                 events: EventSource::Protocol,
                 is_protocol_known: true,
                 ..usual
             },
             Self::Driven => KindTraits {
                 name: Some("driven"),
-                reach: Reach::AnyMessages,
-                events: EventSource::DrivenNodes,
+                reach: SupportedFaults::AnyMessages,
+                events: EventSource::SansIoNodes,
                 names_own_events: true,
                 ..usual
             },
             Self::Hosted => KindTraits { may_hide_faults: true, ..usual },
             Self::Program => KindTraits {
                 name: Some("maelstrom"),
-                reach: Reach::AnySoftwareWithoutDisk,
+                reach: SupportedFaults::AnySoftwareWithoutDisk,
                 has_programs: true,
                 survives_restarts: false,
                 has_leader: false,
@@ -118,12 +118,12 @@ impl SystemKind {
             },
             Self::Server => KindTraits {
                 name: Some("servers"),
-                reach: Reach::AnySoftwareWithDisk,
+                reach: SupportedFaults::AnySoftwareWithDisk,
                 has_programs: true,
                 has_machines: true,
                 ..usual
             },
-            Self::Own => KindTraits { reach: Reach::Basic, events: EventSource::Protocol, ..usual },
+            Self::Own => KindTraits { reach: SupportedFaults::Basic, events: EventSource::Protocol, ..usual },
         }
     }
 }

@@ -8,7 +8,7 @@ use std::fmt::{self, Display, Formatter};
 use serde::{Deserialize, Serialize};
 use squall_model::role::Role;
 
-use super::disturbance::Disturbance;
+use super::fault_spec::FaultSpec;
 use super::steps::Endpoints;
 use super::surface::{Endpoint, Surface};
 use super::words::FaultField;
@@ -136,10 +136,10 @@ impl Display for Links {
 ///
 /// Returns why the fault cannot fire now: no server has a role, or two roles resolve to the same server.
 pub(super) fn resolve(
-    fault: &Disturbance,
+    fault: &FaultSpec,
     surface: &dyn Surface,
     actor: Option<usize>,
-) -> Result<Disturbance, String> {
+) -> Result<FaultSpec, String> {
     let servers = u32::try_from(surface.servers()).expect("servers are few");
     let mut resolved = fault.clone();
     for target in resolved.targets_mut() {
@@ -180,7 +180,7 @@ fn separate(left: &mut Vec<Target>, right: &mut Vec<Target>, servers: u32) -> Re
 }
 
 /// Returns the servers and clients that a fault targets, after [`resolve`]. Empty for a network-wide fault.
-pub(super) fn endpoints_of(fault: &Disturbance, all: &Endpoints) -> Vec<Endpoint> {
+pub(super) fn endpoints_of(fault: &FaultSpec, all: &Endpoints) -> Vec<Endpoint> {
     let mut fault = fault.clone();
     let mut endpoints: Vec<Endpoint> =
         fault.fields().into_iter().flat_map(|field| field.endpoints(all)).collect();

@@ -14,7 +14,7 @@ pub const NTH_MAX: u32 = 1_000_000;
 /// The phase of the triggering event's handling in which a fault starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Moment {
+pub enum TriggerPhase {
     /// After the server has synced its records and sent its messages.
     #[default]
     After,
@@ -34,3 +34,7 @@ pub struct FiredTrigger {
 }
 
 pub use crate::compat::faults::Trigger;
+
+// Former name, kept for compatibility.
+#[doc(hidden)]
+pub use TriggerPhase as Moment;

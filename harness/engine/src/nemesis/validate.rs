@@ -10,14 +10,14 @@ use squall_model::protocols::message_kinds;
 use squall_model::role::Role;
 use thiserror::Error;
 
-use super::cue::{Cue, CueEvent};
-use super::disturbance::PlannedDisturbance;
+use super::fault_spec::PlannedFaultSpec;
 use super::faults::Downtime;
 use super::line::{WHERE_EVENTS, WHERE_MESSAGES, suggestion};
 use super::model::{DISK_EVENTS, Topology};
 use super::planned::FaultId;
 use super::target::{Links, Target};
-use super::trigger::{Moment, NTH_MAX};
+use super::trigger::{NTH_MAX, TriggerPhase};
+use super::trigger_spec::TriggerSpec;
 
 /// The maximum number of faults in a plan.
 pub const FAULTS_MAX: usize = 1_000;
@@ -79,7 +79,7 @@ impl PlanError {
 ///
 /// Returns an error for the first fault that cannot run.
 #[doc(hidden)]
-pub fn check_plan(faults: &[PlannedDisturbance], topology: &Topology) -> Result<(), PlanError> {
+pub fn check_plan(faults: &[PlannedFaultSpec], topology: &Topology) -> Result<(), PlanError> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
     if faults.len() > FAULTS_MAX {
         return Err(PlanError::TooMany { count: faults.len() });
@@ -100,7 +100,7 @@ pub fn check_plan(faults: &[PlannedDisturbance], topology: &Topology) -> Result<
 /// # Errors
 ///
 /// Returns an error for the first fault that can never fire.
-pub(crate) fn check_contradictions(faults: &[PlannedDisturbance]) -> Result<(), PlanError> {
+pub(crate) fn check_contradictions(faults: &[PlannedFaultSpec]) -> Result<(), PlanError> {
     for (position, planned) in faults.iter().enumerate() {
         for (other_position, other) in faults.iter().enumerate().filter(|(other, _)| *other != position) {
             let is_same = (planned.at_ms, planned.for_ms, &planned.on, &planned.fault)
@@ -123,12 +123,12 @@ pub(crate) fn check_contradictions(faults: &[PlannedDisturbance]) -> Result<(), 
 }
 
 /// Returns true if `planned` needs a running server that `other` keeps down from before it begins until after it ends.
-fn keeps_down(other: &PlannedDisturbance, planned: &PlannedDisturbance) -> bool {
+fn keeps_down(other: &PlannedFaultSpec, planned: &PlannedFaultSpec) -> bool {
     if other.on.is_some() || planned.on.is_some() {
         return false;
     }
     let down = match other.fault.definition().downtime() {
-        Some((target @ Target::Server(_), Downtime::Full | Downtime::FullAndDamaged)) => target,
+        Some((target @ Target::Server(_), Downtime::Full | Downtime::FullAndCorrupted)) => target,
         _ => return false,
     };
     let needs_it = planned.fault.definition().downtime().is_some_and(|(target, _)| target == down);
@@ -137,7 +137,7 @@ fn keeps_down(other: &PlannedDisturbance, planned: &PlannedDisturbance) -> bool 
 
 /// Validates one planned fault against the cluster topology.
 pub(super) struct FaultCheck<'plan> {
-    pub(super) planned: &'plan PlannedDisturbance,
+    pub(super) planned: &'plan PlannedFaultSpec,
     pub(super) topology: &'plan Topology,
 }
 
@@ -150,7 +150,7 @@ impl FaultCheck<'_> {
     }
 
     fn window(&self) -> Result<(), PlanError> {
-        let (PlannedDisturbance { at_ms, for_ms, .. }, horizon_ms) = (self.planned, self.topology.horizon_ms);
+        let (PlannedFaultSpec { at_ms, for_ms, .. }, horizon_ms) = (self.planned, self.topology.horizon_ms);
         if *for_ms == 0 {
             return Err(self.problem("it lasts 0 ms, but must last at least 1 ms"));
         }
@@ -188,17 +188,12 @@ impl FaultCheck<'_> {
         Err(self.problem(format!("mode {mode} has no {role}: write {names}, or a server")))
     }
 
-    fn trigger(&self, trigger: &Cue) -> Result<(), PlanError> {
+    fn trigger(&self, trigger: &TriggerSpec) -> Result<(), PlanError> {
         let (event, traits) = (&trigger.event, self.topology.system.traits());
         event.pattern().map_err(|words| self.problem(words))?;
-        let name = match event {
-            CueEvent::Named(name) if traits.names_own_events || !DISK_EVENTS.contains(&name.as_str()) => {
-                Some(name)
-            }
-            CueEvent::Named(_) | CueEvent::Line { .. } | CueEvent::Call { .. } => None,
-        };
+        let name = event.name().filter(|name| traits.names_own_events || !DISK_EVENTS.contains(name));
         if let Some(name) = name {
-            if !traits.names_own_events && !EVENT_KINDS.contains(&name.as_str()) {
+            if !traits.names_own_events && !EVENT_KINDS.contains(&name) {
                 return Err(self.unknown("event", name, EVENT_KINDS, WHERE_EVENTS));
             }
         } else {
@@ -207,17 +202,18 @@ impl FaultCheck<'_> {
                     "the trigger {event} exists only for your own servers, which a cluster file describes"
                 )));
             }
-            if trigger.moment != Moment::After {
-                return Err(
-                    self.problem(format!("a fault can only start after {event}: remove \"before sync\" or \"before send\""))
-                );
+            if trigger.moment != TriggerPhase::After {
+                return Err(self.problem(format!(
+                    "a fault can only start after {event}: remove \"before sync\" or \"before send\""
+                )));
             }
         }
         self.number("nth", u64::from(trigger.nth), 1, u64::from(NTH_MAX))?;
         match trigger.of {
-            Some(Target::Actor) => Err(self.problem(
-                "`of it` is not allowed in a trigger: specify a server or a role, or remove it",
-            )),
+            Some(Target::Actor) => {
+                Err(self
+                    .problem("`of it` is not allowed in a trigger: specify a server or a role, or remove it"))
+            }
             Some(target) => self.target(target),
             None => Ok(()),
         }
@@ -234,7 +230,9 @@ impl FaultCheck<'_> {
             self.servers_min(2)?;
         }
         if kinds.len() > MESSAGE_KINDS_MAX {
-            return Err(self.problem(format!("the fault lists more than {MESSAGE_KINDS_MAX} message kinds; split it into several faults")));
+            return Err(self.problem(format!(
+                "the fault lists more than {MESSAGE_KINDS_MAX} message kinds; split it into several faults"
+            )));
         }
 
         let possible = message_kinds(self.topology.mode);

@@ -100,8 +100,9 @@ impl<'a> FaultField<'a> {
             Self::Time(time_ms) => *time_ms = line.time()?,
             Self::TimeRange(min_ms, max_ms) => (*min_ms, *max_ms) = line.time_range()?,
             Self::ByCost(cost_us) => {
-                *cost_us = u64::try_from(line.by("us", COST_US_MAX)?)
-                    .map_err(|_| line.complain("the cost is negative: write by 250us".to_owned()))?;
+                *cost_us = u64::try_from(line.by("us", COST_US_MAX)?).map_err(|_| {
+                    line.error_at_last_token("the cost is negative: write by 250us".to_owned())
+                })?;
             }
             Self::ByOffset(by_ms) => *by_ms = line.by_time(CLOCK_MS_MAX)?,
             Self::ByRate(ppm) => {

@@ -52,7 +52,7 @@ pub(crate) use world::{ClientsOfWorld, SimulatedWorld, World, WorldConfig};
 #[doc(hidden)]
 pub use {
     node_log::log_output,
-    world::{MachineNews, ServerMachines},
+    world::{MachineEvents, ServerMachines},
 };
 
 #[doc(hidden)]

@@ -66,8 +66,8 @@ fn each_effect_of_a_link_changes_the_delivery_and_names_its_fault() {
     let slow = LinkEffect { delay_min_ms: 50, delay_max_ms: 60, ..LinkEffect::default() };
     let late = send(&mut degraded(slow), 1);
     assert!(first(&late).after_ms > 50 && late.delayed && late.causes == [3]);
-    let damaged = send(&mut degraded(LinkEffect { corrupt_ppm: always, ..LinkEffect::default() }), 1);
-    assert!(first(&damaged).corrupt.is_some() && damaged.causes == [3]);
+    let corrupted = send(&mut degraded(LinkEffect { corrupt_ppm: always, ..LinkEffect::default() }), 1);
+    assert!(first(&corrupted).corrupt.is_some() && corrupted.causes == [3]);
     let held_back = send(&mut degraded(LinkEffect { reorder_ppm: always, ..LinkEffect::default() }), 1);
     assert!(held_back.delayed && held_back.causes == [3]);
 }

@@ -15,7 +15,7 @@ use tracing::subscriber::DefaultGuard;
 use tracing::{Event, Metadata, Subscriber};
 
 use super::panics::from_its_package;
-use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, Stream, TraceEvent, TraceStep};
+use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, Stream, TraceEvent, TraceStep};
 
 thread_local! {
     /// The log of the run on this thread; `None` if it has none.
@@ -80,7 +80,7 @@ impl NodeLog {
     }
 
     /// Records an event for the currently running server.
-    pub(crate) fn add(what: Happening) {
+    pub(crate) fn add(what: ServerEventKind) {
         with_log(|log| {
             let Some(server) = log.server.filter(|_| log.lines.len() < SERVER_EVENTS_MAX) else { return };
             let time_us =
@@ -123,7 +123,12 @@ impl Drop for NodeLog {
 /// Appends a line of program output to the current server's log, unless `SQUALL_LOG` disables the info level.
 pub fn log_output(program: &str, is_of_server: bool, stream: Stream, line: &str) {
     if tracing::enabled!(tracing::Level::INFO) {
-        NodeLog::add(Happening::Output { program: program.into(), is_of_server, stream, line: line.into() });
+        NodeLog::add(ServerEventKind::Output {
+            program: program.into(),
+            is_of_server,
+            stream,
+            line: line.into(),
+        });
     }
 }
 
@@ -204,7 +209,9 @@ impl Subscriber for LogSubscriber {
         let place = metadata.file().zip(metadata.line()).filter(|_| !is_of_program);
         let place = place.map(|(file, line)| format!(" ({}:{line})", from_its_package(file).display()));
         let (level, target, place) = (metadata.level(), metadata.target(), place.unwrap_or_default());
-        NodeLog::add(Happening::Log { line: format!("{level} {target}: {spans}{message}{others}{place}") });
+        NodeLog::add(ServerEventKind::Log {
+            line: format!("{level} {target}: {spans}{message}{others}{place}"),
+        });
     }
 
     fn enter(&self, span: &Id) {

@@ -38,7 +38,7 @@ pub(crate) struct ClientProgress {
     /// True once the system has responded for the first time.
     pub(crate) has_answered: bool,
     /// The number of clients whose warm-up request has not completed.
-    pub(crate) greeting: usize,
+    pub(crate) warming_up: usize,
     /// The time of the last successful operation.
     pub(crate) last_success: Micros,
     /// The time of the first successful operation after all faults had ended.
@@ -73,7 +73,7 @@ pub(super) struct ClientTask {
     /// The index of the server to which this client connects first, and for its final reads.
     pub(crate) home: usize,
     /// True if the client sends a warm-up request to its home server, so that the shared boot includes its program.
-    pub(crate) greets: bool,
+    pub(crate) warms_up: bool,
     /// The time after which an operation or a connection attempt fails.
     pub(crate) timeout: Duration,
     /// The timeout for requests before the chaos phase.
@@ -110,8 +110,8 @@ impl ClientTask {
         if self.client == 0 && !self.rules.has_no_ping {
             self.ping(&mut session).await;
         }
-        if self.greets {
-            self.greet(&mut session).await;
+        if self.warms_up {
+            self.warm_up(&mut session).await;
         }
         let phase = &self.shared.phase;
         phase.reached(RunPhase::Chaos).await;
@@ -205,15 +205,15 @@ impl ClientTask {
     }
 
     /// Sends one warm-up request to the client's home server, once the system has responded.
-    async fn greet(&self, session: &mut Session) {
-        self.shared.progress.borrow_mut().greeting += 1;
+    async fn warm_up(&self, session: &mut Session) {
+        self.shared.progress.borrow_mut().warming_up += 1;
         while !self.shared.progress.borrow().has_answered {
             self.shared.clock.sleep(RETRY_PAUSE).await;
         }
         let ping = self.operations.borrow().ping();
         // Ignore errors, because the server may still become ready later in the run.
         let _ = self.invoke(&ping, session).await;
-        self.shared.progress.borrow_mut().greeting -= 1;
+        self.shared.progress.borrow_mut().warming_up -= 1;
     }
 
     async fn execute_script(&self, session: &mut Session) {

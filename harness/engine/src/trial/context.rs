@@ -35,7 +35,7 @@ pub enum SnapshotUse {
     Boot,
     /// The boot snapshot, plus checkpoints from the last failing run with the same key. Used for variations of that
     /// run.
-    Moments,
+    Checkpoints,
 }
 
 impl From<RunOptions> for RunContext {

@@ -75,7 +75,7 @@ fn add_checks(
         } else {
             "within its bounds".into()
         };
-        found.push(Finding::remark(format!(
+        found.push(Finding::note(format!(
             "the checker's search for an order of {} operations did not end {bound}. Use fewer .clients(…) or a shorter \
              .duration_ms(…), let results reveal the state soon (a queue needs more removals than additions), give the Spec \
              partitions, or raise .check_s(…)",
@@ -99,7 +99,7 @@ fn findings_of(check: &CheckOutcome) -> Vec<Finding> {
         Verdict::Unknown => found.push(Finding::Undecided { words }),
         Verdict::Vacuous => found.push(Finding::TooLittle { words }),
         Verdict::Valid | Verdict::Invalid => {
-            found.extend(check.reason.is_some().then_some(Finding::Remark { words }))
+            found.extend(check.reason.is_some().then_some(Finding::Note { words }))
         }
     }
     found
@@ -114,7 +114,7 @@ fn check<W: Workload>(
     let used = || ThreadTime::try_now().map_or(Duration::ZERO, |now| now.as_duration());
     let (end, is_late) = (trial.check_max.map(|time| used().saturating_add(time)), AtomicBool::new(false));
     let should_stop = || {
-        squall_libc_shim::beat();
+        squall_libc_shim::heartbeat();
         is_late.fetch_or(end.is_some_and(|end| used() > end), Relaxed);
         is_late.load(Relaxed)
     };

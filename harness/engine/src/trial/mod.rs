@@ -1,12 +1,14 @@
 //! Runs: their plans, phases, clients, histories and results.
 
-mod call_kinds;
 mod client_clock;
 mod client_executor;
 mod client_task;
 mod config;
 mod connector;
 mod context;
+mod counterfactual;
+mod crash_point_kinds;
+mod explanation;
 mod hosted_system;
 mod judge;
 mod mode;
@@ -29,12 +31,11 @@ mod settings;
 mod simulated_thread;
 mod spec;
 mod spec_file;
-mod story;
 mod system_under_test;
-mod undoing;
 mod variations;
 
 pub use config::{InvalidPlan, limits};
+pub use explanation::{Explanation, ExplanationStep};
 pub(crate) use hosted_system::{ConnectClient, Service};
 pub use options::{RunOptions, Simulator};
 pub use phase::RunPhase;
@@ -49,21 +50,20 @@ pub(crate) use run::run;
 pub(crate) use running_cluster::RunningCluster;
 pub(crate) use simulated_thread::SimulatedThread;
 pub(crate) use spec_file::SpecFile;
-pub use story::{Story, StoryStep};
 pub use system_under_test::SystemUnderTest;
 pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};
 #[doc(hidden)]
 pub use {
-    call_kinds::CallKinds,
     context::{CallRecord, Debugger, DebuggerStop, RecordedCall, RunContext, SnapshotUse},
+    counterfactual::Counterfactual,
+    crash_point_kinds::CrashPointKinds,
     mode::{ModeTraits, SystemMode},
     result::ServerActivity,
-    result::{FaultEpisode, Futures, RunResult},
+    result::{BranchResults, FaultEpisode, RunResult},
     rules::{Activity, TrialRules},
     run::ONE_THREAD,
-    settings::{RunSettings, SwitchedBug, SystemRules},
+    settings::{EnabledBug, RunSettings, SystemRules},
     spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},
-    undoing::Undoing,
 };
 
 pub use crate::compat::outcome::{FaultRecord, Outcome};
@@ -73,3 +73,7 @@ pub use crate::compat::plan::{
 #[cfg(feature = "built-in")]
 pub use crate::compat::planted_bug::PlantedBug;
 pub use crate::compat::runs::recoveries;
+
+// Former names, kept for compatibility.
+#[doc(hidden)]
+pub use self::{Explanation as Story, ExplanationStep as StoryStep};

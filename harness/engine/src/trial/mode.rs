@@ -21,7 +21,7 @@ pub enum SystemMode {
     /// A Rust system on Squall's hosts. Its runs differ from those under turmoil.
     Hosted,
     /// A user's sans-IO nodes.
-    Driven,
+    SansIo,
     /// Programs that speak Maelstrom's protocol.
     Maelstrom,
     /// Servers that a cluster file describes.
@@ -47,7 +47,7 @@ pub struct ModeTraits {
     /// True if the user code's files and sockets are simulated.
     pub has_simulated_descriptors: bool,
     /// True if the user may declare that the system survives disk corruption.
-    pub may_survive_damage: bool,
+    pub may_survive_corruption: bool,
     /// True if each successful final read resets the final-read timeout, because real servers can be slow.
     pub has_patient_final_reads: bool,
     /// True if inter-node messages are counted and graded, and node logs are printed, as in Maelstrom.
@@ -59,7 +59,7 @@ pub struct ModeTraits {
 impl SystemMode {
     /// Returns the mode with this name.
     pub fn from_name(name: &str) -> Self {
-        let others = [Self::Turmoil, Self::Hosted, Self::Driven, Self::Maelstrom, Self::Servers];
+        let others = [Self::Turmoil, Self::Hosted, Self::SansIo, Self::Maelstrom, Self::Servers];
         let mut known = Mode::ALL.into_iter().map(Self::Cluster).chain(others);
         known.find(|mode| mode.name() == name).unwrap_or_else(|| Self::Other(name.into()))
     }
@@ -70,7 +70,7 @@ impl SystemMode {
             Self::Cluster(mode) => mode.name(),
             Self::Turmoil => "own",
             Self::Hosted => "own-hosts",
-            Self::Driven => "driven",
+            Self::SansIo => "driven",
             Self::Maelstrom => "maelstrom",
             Self::Servers => "servers",
             Self::Other(name) => name,
@@ -88,7 +88,7 @@ impl SystemMode {
             Self::Cluster(_) | Self::Other(_) => SystemKind::BuiltIn,
             Self::Turmoil => SystemKind::Own,
             Self::Hosted => SystemKind::Hosted,
-            Self::Driven => SystemKind::Driven,
+            Self::SansIo => SystemKind::Driven,
             Self::Maelstrom => SystemKind::Program,
             Self::Servers => SystemKind::Server,
         }
@@ -109,7 +109,7 @@ impl SystemMode {
             is_of_a_test: false,
             starts_itself: false,
             has_simulated_descriptors: false,
-            may_survive_damage: false,
+            may_survive_corruption: false,
             has_patient_final_reads: false,
             is_graded: false,
             has_schema_3: false,
@@ -121,10 +121,10 @@ impl SystemMode {
             Self::Hosted => ModeTraits {
                 starts_itself: true,
                 has_simulated_descriptors: true,
-                may_survive_damage: true,
+                may_survive_corruption: true,
                 ..of_test
             },
-            Self::Driven => ModeTraits { has_schema_3: true, may_survive_damage: true, ..of_test },
+            Self::SansIo => ModeTraits { has_schema_3: true, may_survive_corruption: true, ..of_test },
             Self::Maelstrom => ModeTraits {
                 nodes_max: limits::PROGRAMS_MAX,
                 clients_min: 1,
@@ -135,7 +135,7 @@ impl SystemMode {
             },
             Self::Servers => ModeTraits {
                 nodes_max: limits::MACHINES_MAX,
-                may_survive_damage: true,
+                may_survive_corruption: true,
                 has_patient_final_reads: true,
                 has_schema_3: true,
                 ..usual

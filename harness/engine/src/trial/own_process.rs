@@ -18,7 +18,7 @@ use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 use tokio::task::{LocalSet, spawn_local};
 
-use super::planted_bug::switch_on_everywhere;
+use super::planted_bug::enable_bugs_process_wide;
 use crate::system::{NodeContext, NodeName, System};
 
 /// The environment variable that contains a child process's [`Assignment`].
@@ -121,7 +121,7 @@ impl Assignment {
     }
 
     /// Runs the assigned node or clients, and exits the process if they ever finish.
-    pub(super) fn carry_out<S: System<Client: Client<M>>, M: Spec>(
+    pub(super) fn run_assigned<S: System<Client: Client<M>>, M: Spec>(
         &self,
         new_system: impl FnOnce() -> S,
     ) -> ! {
@@ -131,7 +131,7 @@ impl Assignment {
             print(info);
             process::exit(PANIC_STATUS);
         }));
-        switch_on_everywhere(&self.bugs);
+        enable_bugs_process_wide(&self.bugs);
         squall_host::net::resolve_real_names();
         let system = Rc::new(self.construct(new_system).expect("a machine has temporary directories"));
         let runtime = Builder::new_current_thread().enable_all().build().expect("a machine has descriptors");

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::sync::OnceLock;
 
-use super::settings::SwitchedBug;
+use super::settings::EnabledBug;
 
 thread_local! {
     /// The planted bugs enabled for the system running on this thread.
@@ -22,7 +22,7 @@ pub fn has_bug(name: &str) -> bool {
 }
 
 /// Enables planted bugs for the system running on this thread.
-pub(super) fn switch_on(bugs: &[SwitchedBug]) {
+pub(super) fn enable_bugs(bugs: &[EnabledBug]) {
     OWN_BUGS.set(bugs.iter().map(|bug| bug.name.clone()).collect());
 }
 
@@ -33,6 +33,6 @@ pub(super) fn share_bugs() -> impl FnOnce() {
 }
 
 /// Enables planted bugs on all threads of a node process.
-pub(super) fn switch_on_everywhere(bugs: &[String]) {
+pub(super) fn enable_bugs_process_wide(bugs: &[String]) {
     BUGS_OF_PROCESS.get_or_init(|| bugs.into());
 }

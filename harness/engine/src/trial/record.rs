@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use squall_checker::{Cycle, LegalStep, OpId, Verdict, Violation};
 
-use crate::trial::{OperationCounts, RunConfig, RunResult, RunSettings, Story};
+use crate::trial::{Explanation, OperationCounts, RunConfig, RunResult, RunSettings};
 
 /// The schema version of a run's JSON output.
 pub const SCHEMA: u32 = 1;
@@ -129,7 +129,7 @@ pub struct RunRecord {
     pub remarks: Vec<String>,
     /// The explanation of how the failure happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub story: Option<Story>,
+    pub story: Option<Explanation>,
     /// The explanation of each violation, in steps.
     pub explanations: Vec<Vec<String>>,
     /// The times from the end of the faults to the first successful operation and to the last required one, in
@@ -156,7 +156,7 @@ impl RunRecord {
             run,
             config: config.clone().into(),
             outside_model: outcome.outside_model,
-            remarks: outcome.findings.remarks(),
+            remarks: outcome.findings.notes_and_unmet_assertions(),
             story: None,
             explanations: outcome.findings.violations().map(|violation| violation.steps.clone()).collect(),
             recovery_us: outcome.recovery_us,

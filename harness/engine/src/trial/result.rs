@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, Verdict, Violation};
 
 use crate::facts::{Assertion, Findings, ServerEvent, TraceEvent};
-use crate::nemesis::{CueEvent, Disturbance, Family};
+use crate::nemesis::{Family, FaultSpec, TriggerEvent};
 use crate::sim::{Coverage, MessageCounts};
 
-use super::call_kinds::CallKinds;
+use super::counterfactual::Counterfactual;
+use super::crash_point_kinds::CrashPointKinds;
 use super::phase::RunPhase;
 use super::recorder::HistoryLine;
-use super::undoing::Undoing;
 
 /// The result of a run. Its history and its trace are stored in files of their own, and its coverage is not stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ pub struct RunResult {
     pub trace: Vec<TraceEvent>,
     /// The CPU time used by the threads and programs that the run spawned.
     #[serde(skip)]
-    pub processor_time: Duration,
+    pub cpu_time: Duration,
     /// True if the run restored a snapshot or tried to take one. Its result must then be confirmed by a run from boot.
     #[serde(skip)]
     pub uses_snapshots: bool,
@@ -80,15 +80,15 @@ pub struct RunResult {
     pub activity: Option<ServerActivity>,
     /// The counterfactual change that made this failing plan pass, if follow-up runs found one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub proof: Option<Undoing>,
+    pub proof: Option<Counterfactual>,
     /// The results of branching off this failing run at several checkpoints, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub futures: Vec<Futures>,
+    pub futures: Vec<BranchResults>,
 }
 
 /// The results of runs that replay a failure up to a checkpoint, then continue with new randomness and no new faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Futures {
+pub struct BranchResults {
     /// The checkpoint time, in milliseconds since the start of the run.
     pub from_ms: u64,
     /// The number of runs that branched off at the checkpoint.
@@ -106,7 +106,8 @@ pub struct ServerActivity {
     /// The number of individual server crashes.
     pub crashes: u64,
     /// The number of faults that fired at a crash point and had an effect.
-    pub faults_at_rare_calls: u64,
+    #[serde(rename = "faults_at_rare_calls")]
+    pub faults_at_crash_points: u64,
     /// The number of maintenance commands that started.
     pub maintenance_begun: u64,
     /// The number of maintenance commands that succeeded.
@@ -118,11 +119,11 @@ pub struct ServerActivity {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lacks_snapshot: bool,
     /// The crash point kinds that were seen. Tracked only in runs with a crash point trigger.
-    #[serde(skip_serializing_if = "CallKinds::is_empty")]
-    pub calls_seen: CallKinds,
+    #[serde(skip_serializing_if = "CrashPointKinds::is_empty")]
+    pub calls_seen: CrashPointKinds,
     /// The crash point kinds at which a server was crashed.
-    #[serde(skip_serializing_if = "CallKinds::is_empty")]
-    pub calls_crashed: CallKinds,
+    #[serde(skip_serializing_if = "CrashPointKinds::is_empty")]
+    pub calls_crashed: CrashPointKinds,
 }
 
 /// The number of operations that succeeded, failed, and ended with an unknown outcome.
@@ -143,7 +144,7 @@ pub struct FaultEpisode {
     pub id: u32,
     /// The fault with its resolved targets, or as planned if it was withheld. `None` if an old record does not include
     /// it.
-    pub fault: Option<Disturbance>,
+    pub fault: Option<FaultSpec>,
     /// The family to which the fault belongs.
     pub family: Family,
     /// A description with the actual targets, such as the server that was leader when the fault began.
@@ -159,8 +160,8 @@ pub struct FaultEpisode {
     /// Why the fault was withheld, or `None` if it was injected.
     pub withheld: Option<String>,
     /// The fault's trigger event, or `None` for a fault with a fixed start time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cue: Option<CueEvent>,
+    #[serde(default, skip_serializing_if = "Option::is_none", rename = "cue")]
+    pub trigger: Option<TriggerEvent>,
 }
 
 impl RunResult {
@@ -183,7 +184,7 @@ impl RunResult {
             node_states: Vec::new(),
             coverage: Coverage::default(),
             trace: Vec::new(),
-            processor_time: Duration::ZERO,
+            cpu_time: Duration::ZERO,
             uses_snapshots: false,
             stops: 0,
             is_repeatable: true,

@@ -8,9 +8,9 @@ use squall_checker::Verdict;
 
 use squall_workloads::choice::WorkloadChoice;
 
+use super::explanation::Explanation;
 use super::result::RunResult;
 use super::settings::RunSettings;
-use super::story::Story;
 use crate::compat::commands::offered_system;
 
 #[expect(deprecated, reason = "its released path")]
@@ -35,7 +35,7 @@ pub struct ResultSummary<'a> {
     /// A description of the shrunk plan's size, if the plan was shrunk.
     pub shrunk: Option<&'a str>,
     /// The failure explanation. If present, it is shown instead of the violations.
-    pub story: Option<&'a Story>,
+    pub explanation: Option<&'a Explanation>,
 }
 
 /// Formats a count with its noun: `1 fault`, `4 faults`.
@@ -116,7 +116,7 @@ impl ResultSummary<'_> {
         let all: Vec<String> = match self.outcome.verdict() {
             Verdict::Invalid => self.outcome.findings.violations().map(|one| one.message.clone()).collect(),
             Verdict::Valid => Vec::new(),
-            Verdict::Vacuous | Verdict::Unknown => self.outcome.findings.remarks(),
+            Verdict::Vacuous | Verdict::Unknown => self.outcome.findings.notes_and_unmet_assertions(),
         };
         let more = all.len().saturating_sub(SENTENCES_MAX);
         let mut sentences: Vec<String> = all.iter().take(SENTENCES_MAX).map(|text| one_line(text)).collect();
@@ -159,14 +159,15 @@ fn one_line(text: &str) -> String {
 impl Display for ResultSummary<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.headline())?;
-        let story = self.story.map(|story| story.to_string().lines().map(str::to_owned).collect());
-        for line in story.unwrap_or_else(|| self.sentences()) {
+        let explanation =
+            self.explanation.map(|explanation| explanation.to_string().lines().map(str::to_owned).collect());
+        for line in explanation.unwrap_or_else(|| self.sentences()) {
             write!(f, "\n  {line}")?;
         }
-        if let (Some(folder), true) = (self.results, self.outcome.verdict() != Verdict::Valid) {
-            let keep = format!("replay {} --save tests/regressions", shell_quote(folder));
-            write!(f, "\n  report:    {folder}/report.html")?;
-            write!(f, "\n  replay:    {}", replay_command(folder))?;
+        if let (Some(directory), true) = (self.results, self.outcome.verdict() != Verdict::Valid) {
+            let keep = format!("replay {} --save tests/regressions", shell_quote(directory));
+            write!(f, "\n  report:    {directory}/report.html")?;
+            write!(f, "\n  replay:    {}", replay_command(directory))?;
             write!(f, "\n  keep it:   {}", squall_command(&keep))?;
         }
         Ok(())

@@ -10,10 +10,10 @@ use squall_model::protocols::{self, ReadPath};
 use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 
 use super::config::{InvalidPlan, check_bounds, limits};
+use super::counterfactual::Counterfactual;
 use super::mode::{ModeTraits, SystemMode};
-use super::undoing::Undoing;
 use crate::nemesis::{
-    Mode, PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN, ServerNames, SurvivedDamage, Topology,
+    Mode, PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN, ServerNames, ToleratedCorruption, Topology,
 };
 
 /// The settings of a run. All times are in simulated milliseconds.
@@ -71,16 +71,16 @@ pub struct RunSettings {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreplicated: bool,
     /// The kinds of disk corruption that the user's system guarantees to survive.
-    #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
-    pub survives: SurvivedDamage,
+    #[serde(default, skip_serializing_if = "ToleratedCorruption::is_none")]
+    pub survives: ToleratedCorruption,
     /// The enabled planted bugs.
-    pub bugs: Vec<SwitchedBug>,
+    pub bugs: Vec<EnabledBug>,
     /// Options for disk, thread and client behavior, and the time limits for startup and the final reads.
     #[serde(default, skip_serializing_if = "SystemRules::is_usual")]
     pub rules: SystemRules,
     /// For a counterfactual run, the suspected cause of the failure, which this run omits.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub undone: Option<Undoing>,
+    #[serde(default, skip_serializing_if = "Option::is_none", rename = "undone")]
+    pub counterfactual: Option<Counterfactual>,
 }
 
 /// Options for a system's disks, threads and clients, and its time limits for startup and the final reads. `None`
@@ -129,7 +129,7 @@ pub struct SystemRules {
     /// read succeeds, disk faults have only their original form, and threads run until they block. In a plan file, this
     /// is implied by the schema version.
     #[serde(skip)]
-    pub has_old_meaning: bool,
+    pub has_legacy_semantics: bool,
 }
 
 impl SystemRules {
@@ -140,7 +140,7 @@ impl SystemRules {
 
     /// Returns true if all rules have their default values.
     pub fn is_usual(&self) -> bool {
-        Self { has_old_meaning: false, ..*self } == Self::default()
+        Self { has_legacy_semantics: false, ..*self } == Self::default()
     }
 
     /// Returns the time limit for the first response, in milliseconds.
@@ -173,7 +173,7 @@ impl SystemRules {
 /// An enabled planted bug. Exempting one node and rerunning the plan shows whether that node caused the failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "WrittenBug", into = "WrittenBug")]
-pub struct SwitchedBug {
+pub struct EnabledBug {
     /// The name of the bug.
     pub name: String,
     /// The only node without the bug; `None` if all nodes have it.
@@ -192,14 +192,14 @@ enum WrittenBug {
     Sparing { name: String, except: NodeId },
 }
 
-impl SwitchedBug {
+impl EnabledBug {
     /// Enables a bug on all nodes.
     pub fn everywhere(name: &str) -> Self {
         Self { name: name.into(), except: None }
     }
 }
 
-impl From<WrittenBug> for SwitchedBug {
+impl From<WrittenBug> for EnabledBug {
     fn from(bug: WrittenBug) -> Self {
         match bug {
             WrittenBug::Everywhere(name) => Self { name, except: None },
@@ -208,8 +208,8 @@ impl From<WrittenBug> for SwitchedBug {
     }
 }
 
-impl From<SwitchedBug> for WrittenBug {
-    fn from(SwitchedBug { name, except }: SwitchedBug) -> Self {
+impl From<EnabledBug> for WrittenBug {
+    fn from(EnabledBug { name, except }: EnabledBug) -> Self {
         match except {
             None => Self::Everywhere(name),
             Some(except) => Self::Sparing { name, except },
@@ -217,7 +217,7 @@ impl From<SwitchedBug> for WrittenBug {
     }
 }
 
-impl Display for SwitchedBug {
+impl Display for EnabledBug {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)?;
         self.except.map_or(Ok(()), |node| write!(f, " except {node}"))
@@ -244,7 +244,7 @@ impl Default for RunSettings {
             workload: "append".into(),
             workload_settings: WorkloadSettings::default(),
             rules: SystemRules::default(),
-            undone: None,
+            counterfactual: None,
             names: ServerNames::default(),
             nemesis: "all".into(),
             nodes: 5,
@@ -263,7 +263,7 @@ impl Default for RunSettings {
             batch_entries: default_batch_entries(),
             in_flight: default_in_flight(),
             unreplicated: false,
-            survives: SurvivedDamage::default(),
+            survives: ToleratedCorruption::default(),
             bugs: Vec::new(),
         }
     }
@@ -327,12 +327,12 @@ impl RunSettings {
                     .into(),
             );
         }
-        if !self.survives.is_none() && !mode.traits().may_survive_damage {
+        if !self.survives.is_none() && !mode.traits().may_survive_corruption {
             return Some(format!(
                 "survives is for servers, sans-IO nodes and systems on Squall's hosts, not for mode {mode}: remove it"
             ));
         }
-        if self.undone.is_some() && !mode.nodes().has_programs {
+        if self.counterfactual.is_some() && !mode.nodes().has_programs {
             return Some(format!("undone is for programs and servers, not for mode {mode}: remove it"));
         }
         if !self.names.is_empty() && *mode != SystemMode::Servers {

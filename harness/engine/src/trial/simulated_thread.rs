@@ -12,7 +12,7 @@ use crate::facts::{Finding, Findings, GapCause};
 use crate::sim::{NodeLog, PanicRecorder, in_place, open_static_descriptors};
 
 use super::context::RunContext;
-use super::planted_bug::{share_bugs, switch_on};
+use super::planted_bug::{enable_bugs, share_bugs};
 use super::result::RunResult;
 use super::rules::TrialRules;
 use super::settings::RunSettings;
@@ -38,16 +38,16 @@ impl SimulatedThread<'_> {
         let run_simulated = || {
             let _run = squall_libc_shim::Run::enter(key);
             fastrand::seed(key);
-            switch_on(&config.bugs);
+            enable_bugs(&config.bugs);
             let log = NodeLog::start();
             let mut outcome = run();
-            let remark = log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events);
-            outcome.findings.add_remarks(remark);
+            let note = log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events);
+            outcome.findings.add_notes(note);
             outcome
         };
         let run_here = || {
             let mut outcome = run_simulated();
-            outcome.processor_time += ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default();
+            outcome.cpu_time += ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default();
             outcome
         };
         // Nodes that wrap programs are Squall's own code and need access to the real machine.
@@ -63,7 +63,7 @@ impl SimulatedThread<'_> {
         let mut confinement = Confinement::default();
         confinement.allowed.clone_from(&rules.allowed_escapes);
         (confinement.stall_max, confinement.records_places) = (rules.stall_max, options.trace);
-        confinement.preempts = !config.rules.has_old_meaning;
+        confinement.preempts = !config.rules.has_legacy_semantics;
         (confinement.node, confinement.inherit) = (NodeLog::selected, inherit);
         squall_libc_shim::confine(confinement, STACK_BYTES, run_here)
             .unwrap_or_else(|stall| stalled(&stall, nodes(), rules))
@@ -88,7 +88,7 @@ fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> RunResult {
         String::as_str,
     );
     let place = in_place(&stall.place);
-    let remark = match stall.termination {
+    let note = match stall.termination {
         Some(call) => format!(
             "{node} has called {call}{place}. Only a node with threads of its own can end its process; let this code return an error"
         ),
@@ -99,7 +99,7 @@ fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> RunResult {
         ),
     };
     RunResult {
-        findings: Findings(vec![Finding::Gap { cause: GapCause::Stall, words: remark }]),
+        findings: Findings(vec![Finding::Gap { cause: GapCause::Stall, words: note }]),
         is_repeatable: false,
         ..RunResult::empty(nodes)
     }

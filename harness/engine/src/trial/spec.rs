@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use squall_workloads::{ClientScript, Decide, ScriptSize, ScriptedStep, Workload};
 
-use crate::nemesis::{self, Limits, Mode, PlannedDisturbance, Selection};
+use crate::nemesis::{self, Limits, Mode, PlannedFaultSpec, Selection};
 use crate::sim::Timing;
 use crate::sim::{LostMessage, PlannedSchedule};
 
@@ -34,7 +34,7 @@ pub struct RunSpec<T = Value> {
     /// The fault model, and whether faults outside it are allowed.
     pub limits: Limits,
     /// The faults of the run, with their times.
-    pub faults: Vec<PlannedDisturbance>,
+    pub faults: Vec<PlannedFaultSpec>,
     /// An explicit message and timer schedule for part of the chaos phase, if any.
     pub schedule: Option<PlannedSchedule>,
     /// Individual messages to drop, in addition to those that faults drop.
@@ -204,7 +204,7 @@ impl<T> RunSpec<T> {
             steps_per_client: u32::try_from(steps).expect("bounded"),
             pause_ms_mean,
         };
-        let faults = nemesis::draw_plan(&settings.nemesis, &decide, &config.topology());
+        let faults = nemesis::generate_fault_plan(&settings.nemesis, &decide, &config.topology());
         let limits = Limits {
             mode: config.fault_model(),
             may_leave: settings.nemesis.leaves_model(&config.topology()),

@@ -9,7 +9,7 @@ use super::config::InvalidPlan;
 use super::plan::Minima;
 use super::settings::RunSettings;
 use super::spec::{RunSpec, SCHEMA_LATEST};
-use crate::nemesis::{CueEvent, Disturbance, Limits, PlannedDisturbance};
+use crate::nemesis::{FaultSpec, Limits, PlannedFaultSpec, TriggerEvent};
 use crate::sim::{LostMessage, PlannedSchedule};
 
 /// The serialized form of a plan, for all schemas. Schema 2 adds fields and fault kinds to schema 1, and schema 3
@@ -23,7 +23,7 @@ pub(crate) struct SpecFile<T> {
     config: RunSettings,
     minima: Option<Minima>,
     limits: Limits,
-    faults: Vec<PlannedDisturbance>,
+    faults: Vec<PlannedFaultSpec>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     schedule: Option<PlannedSchedule>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -44,7 +44,7 @@ impl<T> SpecFile<T> {
 impl<T> RunSpec<T> {
     /// Returns this plan with the semantics of the given schema version.
     pub(crate) fn of_schema(mut self, schema: u32) -> Self {
-        self.config.rules.has_old_meaning = schema < 3 && self.config.mode.traits().has_schema_3;
+        self.config.rules.has_legacy_semantics = schema < 3 && self.config.mode.traits().has_schema_3;
         self
     }
 
@@ -56,17 +56,17 @@ impl<T> RunSpec<T> {
 
     /// Returns the oldest schema version that can represent this plan without changing its meaning.
     pub fn schema(&self) -> u32 {
-        if self.config.mode.traits().has_schema_3 && !self.config.rules.has_old_meaning {
+        if self.config.mode.traits().has_schema_3 && !self.config.rules.has_legacy_semantics {
             return 3;
         }
-        let is_old = |planned: &PlannedDisturbance| {
-            matches!(planned.fault, Disturbance::Common(_))
-                && planned.on.iter().all(|cue| matches!(cue.event, CueEvent::Named(_)))
+        let is_old = |planned: &PlannedFaultSpec| {
+            matches!(planned.fault, FaultSpec::Common(_))
+                && planned.on.iter().all(|trigger| matches!(trigger.event, TriggerEvent::Named(_)))
         };
-        let RunSettings { workload_settings, bugs, rules, undone, .. } = &self.config;
+        let RunSettings { workload_settings, bugs, rules, counterfactual, .. } = &self.config;
         let has_old_settings = workload_settings.is_empty()
             && rules.is_usual()
-            && undone.is_none()
+            && counterfactual.is_none()
             && bugs.iter().all(|bug| bug.except.is_none());
         let keeps_meaning = self.config.clone().migrated() == self.config;
         if has_old_settings && keeps_meaning && self.faults.iter().all(is_old) { 1 } else { 2 }

@@ -22,7 +22,7 @@ use super::{Outcome, Plan};
 /// Implemented for every closure that returns a [`System`]; each run calls the closure for a new instance.
 /// [`paxos`](crate::built_in::paxos), [`single`](crate::built_in::single),
 /// [`primary_backup`](crate::built_in::primary_backup) and [`sharded`](crate::built_in::sharded) return the built-in
-/// cluster, and [`driven`](crate::driven::driven) returns a system of sans-IO nodes.
+/// cluster, and [`sans_io`](crate::sans_io::sans_io) returns a system of sans-IO nodes.
 pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
     /// Returns the name of the mode in plans; `own-hosts` for a user's system.
     fn mode(&self) -> String;
@@ -69,7 +69,7 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
 
     /// Runs a node or its clients in the current process. Only for systems that have an [outline](Self::outline).
     #[doc(hidden)]
-    fn carry_out(&self, _assignment: &Assignment) -> ! {
+    fn run_assigned(&self, _assignment: &Assignment) -> ! {
         unreachable!("only a system with an outline gets an assignment")
     }
 
@@ -109,8 +109,8 @@ where
         Some(SystemOutline { names, has_checks: has_checks(&system) })
     }
 
-    fn carry_out(&self, assignment: &Assignment) -> ! {
-        assignment.carry_out::<S, W::Spec>(self)
+    fn run_assigned(&self, assignment: &Assignment) -> ! {
+        assignment.run_assigned::<S, W::Spec>(self)
     }
 
     crate::released_run_functions!(W);

@@ -17,7 +17,7 @@ use squall_cluster::situation::{RunningNode, RunningServers, Situation};
 use self::history::History;
 pub use self::history::OPEN_OPERATIONS_MAX;
 use crate::explorer::{Counterexample, Explorer};
-use crate::hosted::{Fact, FactOf, FaultKinds, Hosted, Story, System, TimerPurpose};
+use crate::hosted::{Explanation, Fact, FactOf, FaultKinds, Hosted, System, TimerPurpose};
 use crate::search::{Limits, Progress, Search};
 use crate::walk::{Walk, WalkLimits};
 
@@ -177,7 +177,9 @@ impl<S: BuiltInServer> System for BuiltIn<S> {
                 other => format!("{node} gets the reply: {other:?}"),
             }),
             Fact::Answered(ClientAnswer::Indeterminate) => Some(format!("{node} gives up")),
-            Fact::Answered(ClientAnswer::Failed) => Some(format!("{node} reports that the operation had no effect")),
+            Fact::Answered(ClientAnswer::Failed) => {
+                Some(format!("{node} reports that the operation had no effect"))
+            }
             Fact::Panicked(message) => Some(format!("{node} panics: {message}")),
             Fact::Invoked(_) | Fact::LostRecords => None,
         }
@@ -230,11 +232,11 @@ pub trait ClusterExplorer {
     /// See [`Explorer::walk`].
     fn walk(&mut self, seed: u64, limits: WalkLimits) -> Walk;
     /// See [`Explorer::search`].
-    fn search(&mut self, limits: Limits, goes_on: &mut dyn FnMut(Progress) -> bool) -> Search;
+    fn search(&mut self, limits: Limits, should_continue: &mut dyn FnMut(Progress) -> bool) -> Search;
     /// See [`Explorer::shrink`].
     fn shrink(&mut self, found: Counterexample) -> Counterexample;
-    /// See [`Explorer::story`].
-    fn story(&self, schedule: &Counterexample) -> Story;
+    /// See [`Explorer::explanation`].
+    fn explanation(&self, schedule: &Counterexample) -> Explanation;
     /// See [`Explorer::facts`].
     fn facts(&self) -> Box<dyn Iterator<Item = &ClusterFact> + '_>;
     /// See [`Explorer::steps_computed`].
@@ -250,16 +252,16 @@ impl<S: BuiltInServer> ClusterExplorer for Explorer<Hosted<BuiltIn<S>>> {
         self.walk(seed, limits)
     }
 
-    fn search(&mut self, limits: Limits, goes_on: &mut dyn FnMut(Progress) -> bool) -> Search {
-        self.search(limits, goes_on)
+    fn search(&mut self, limits: Limits, should_continue: &mut dyn FnMut(Progress) -> bool) -> Search {
+        self.search(limits, should_continue)
     }
 
     fn shrink(&mut self, found: Counterexample) -> Counterexample {
         self.shrink(found)
     }
 
-    fn story(&self, schedule: &Counterexample) -> Story {
-        self.story(schedule)
+    fn explanation(&self, schedule: &Counterexample) -> Explanation {
+        self.explanation(schedule)
     }
 
     fn facts(&self) -> Box<dyn Iterator<Item = &ClusterFact> + '_> {

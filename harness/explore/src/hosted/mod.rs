@@ -4,9 +4,9 @@
 //! fsync is equivalent to the inputs never arriving, because a node releases no output until its records are durable.
 //! Downtime is equivalent to delayed messages. A single crash-and-restart action is therefore enough.
 
-mod party;
+mod explanation;
+mod participant;
 mod recovery;
-mod story;
 mod system;
 
 use std::ops::RangeInclusive;
@@ -21,9 +21,9 @@ use squall_model::vec_map::{VecMap, VecSet};
 
 use crate::model::{Choice, Input, Model, Start, Step};
 
-pub use party::{Disk, DiskAfterCrash, Fact, Local, PartyTimer};
-use party::{Event, PartyInput};
-pub use story::{ArmedTimer, Cause, SentMessage, Story, StoryStep};
+pub use explanation::{ArmedTimer, Cause, Explanation, ExplanationStep, SentMessage};
+pub use participant::{Disk, DiskAfterCrash, Fact, Local, PartyTimer};
+use participant::{Event, NodeInput};
 pub use system::{FactOf, MessageOf, RecordOf, System, TimerOf, TimerPurpose};
 
 /// The faults that schedules may contain, in addition to lost and duplicated messages.
@@ -46,7 +46,7 @@ impl Default for FaultKinds {
 /// Choice ids for inputs other than timers.
 const CRASH: u16 = 1_000;
 const LOSE_DISK: u16 = 1_001;
-const DAMAGE_DISK: u16 = 1_002;
+const CORRUPT_DISK: u16 = 1_002;
 const INVOKE: u16 = 1_003;
 
 /// Adapts a [`System`] of servers and clients into a model that can be explored.
@@ -84,13 +84,13 @@ impl<T: System> Hosted<T> {
     /// initial state. If the system violates a property first or never becomes ready, the freshly booted state is used
     /// instead.
     pub fn new(system: T, faults: FaultKinds, disks: Vec<Vec<RecordOf<T>>>) -> Self {
-        let mut hosted = Self::without_parties(system, faults, true);
+        let mut hosted = Self::without_nodes(system, faults, true);
         let booted = hosted.boot_all(disks);
         hosted.start = hosted.prepare(booted.clone()).unwrap_or(booted);
         hosted
     }
 
-    fn without_parties(system: T, faults: FaultKinds, merges_states: bool) -> Self {
+    fn without_nodes(system: T, faults: FaultKinds, merges_states: bool) -> Self {
         let observers = system.observers();
         let start = World { locals: Vec::new(), messages: Vec::new(), observers, armed: VecMap::new() };
         Self { system, faults, merges_states, start, lost: Vec::new() }
@@ -106,15 +106,15 @@ impl<T: System> Hosted<T> {
         servers: Vec<RunningNode<T::Server>>,
         clients: Vec<RunningNode<T::Client>>,
     ) -> Self {
-        let mut hosted = Self::without_parties(system, faults, merges_states);
+        let mut hosted = Self::without_nodes(system, faults, merges_states);
         let World { locals, armed, .. } = &mut hosted.start;
         for (server, RunningNode { config, mut node, disk, timers, incarnation }) in
             servers.into_iter().enumerate()
         {
-            let is_damaged = disk.iter().any(|stored| stored.is_damaged());
+            let is_corrupt = disk.iter().any(|stored| stored.is_corrupt());
             let mut records =
                 disk.into_iter().filter(|stored| stored.intact).filter_map(|stored| stored.record).collect();
-            if merges_states && !is_damaged {
+            if merges_states && !is_corrupt {
                 node.forget_unread(&config);
                 records = T::Server::canonical_disk(&config, records);
             }
@@ -122,7 +122,7 @@ impl<T: System> Hosted<T> {
                 timers.iter().map(|(timer, left)| ((server, PartyTimer::Server(*timer)), *left..=*left)),
             );
             let timers = timers.into_iter().map(|(timer, _)| timer).collect();
-            locals.push(Local::Server { node, disk: Disk { records, is_damaged }, timers, incarnation });
+            locals.push(Local::Server { node, disk: Disk { records, is_corrupt }, timers, incarnation });
         }
         for RunningNode { node, timers, .. } in clients {
             let is_waiting = !timers.is_empty();
@@ -145,10 +145,10 @@ impl<T: System> Hosted<T> {
         &self.system
     }
 
-    /// Returns the address of the node with index `party`.
-    pub fn address(&self, party: usize) -> NodeId {
-        let number = u32::try_from(party).expect("a small system has few nodes");
-        match party.checked_sub(self.servers()) {
+    /// Returns the address of the node with index `participant`.
+    pub fn address(&self, participant: usize) -> NodeId {
+        let number = u32::try_from(participant).expect("a small system has few nodes");
+        match participant.checked_sub(self.servers()) {
             None => NodeId(number + 1),
             Some(client) => NodeId(NodeId::FIRST_CLIENT + u32::try_from(client).expect("few clients")),
         }
@@ -182,10 +182,10 @@ impl<T: System> Hosted<T> {
     fn observe_all(
         &self,
         observers: &mut [T::Observer],
-        party: usize,
+        participant: usize,
         facts: Vec<FactOf<T>>,
     ) -> Result<(), String> {
-        facts.iter().try_for_each(|fact| self.observe(&mut observers[self.observer(fact)], party, fact))
+        facts.iter().try_for_each(|fact| self.observe(&mut observers[self.observer(fact)], participant, fact))
     }
 
     /// Extracts the server states from `locals`. A server that has panicked is `None`.
@@ -210,19 +210,19 @@ impl<T: System> Hosted<T> {
         }
     }
 
-    fn party_input<'a>(
+    fn node_input<'a>(
         &self,
         local: &Local<T::Server, T::Client>,
         input: Input<'a, Envelope<MessageOf<T>>>,
-    ) -> PartyInput<'a, T> {
+    ) -> NodeInput<'a, T> {
         match input {
-            Input::Message(envelope) => PartyInput::Message(envelope),
-            Input::Choice(CRASH) => PartyInput::Crash(DiskAfterCrash::Intact),
-            Input::Choice(DAMAGE_DISK) => PartyInput::Crash(DiskAfterCrash::Damaged),
-            Input::Choice(LOSE_DISK) => PartyInput::Crash(DiskAfterCrash::Empty),
-            Input::Choice(INVOKE) => PartyInput::Invoke,
+            Input::Message(envelope) => NodeInput::Message(envelope),
+            Input::Choice(CRASH) => NodeInput::Crash(DiskAfterCrash::Intact),
+            Input::Choice(CORRUPT_DISK) => NodeInput::Crash(DiskAfterCrash::Damaged),
+            Input::Choice(LOSE_DISK) => NodeInput::Crash(DiskAfterCrash::Empty),
+            Input::Choice(INVOKE) => NodeInput::Invoke,
             Input::Choice(choice) => {
-                PartyInput::Timer(self.timer(local, choice).expect("only armed timers are choices"))
+                NodeInput::Timer(self.timer(local, choice).expect("only armed timers are choices"))
             }
         }
     }
@@ -236,7 +236,7 @@ impl<T: System> Hosted<T> {
         let crash = Choice { number: CRASH, faults: 1, is_guarded: true };
         let crashes = self.faults.crashes.then_some(crash);
         let has_losses = self.faults.disk_losses && !disk.records.is_empty();
-        let losses = [LOSE_DISK, DAMAGE_DISK]
+        let losses = [LOSE_DISK, CORRUPT_DISK]
             .into_iter()
             .filter(|_| has_losses)
             .map(|number| Choice { number, ..crash });
@@ -271,12 +271,12 @@ impl<T: System> Model for Hosted<T> {
         self.system.message_kind(&message.message)
     }
 
-    fn choices(&self, party: usize, local: &Self::Local) -> Vec<Choice> {
+    fn choices(&self, participant: usize, local: &Self::Local) -> Vec<Choice> {
         match local {
             Local::Server { timers, disk, .. } => self.server_choices(timers, disk),
             Local::Client { timers, begun, connection, is_waiting, .. } => {
                 // A client without a script is part of the system, and never abandons an operation.
-                let script = self.system.scripts().get(party - self.servers());
+                let script = self.system.scripts().get(participant - self.servers());
                 let may_connect = script.is_some() && connection + 1 < self.faults.connections;
                 let timer = |(number, timer): (u16, &<T::Client as Node>::Timer)| {
                     let is_possible = may_connect || self.system.purpose(timer) == TimerPurpose::Retry;
@@ -290,9 +290,9 @@ impl<T: System> Model for Hosted<T> {
         }
     }
 
-    fn step(&self, party: usize, local: &Self::Local, input: Input<'_, Self::Message>) -> Step<Self> {
-        let input = self.party_input(local, input);
-        let Event { local, sent, facts, .. } = self.advance(party, local.clone(), input, Micros(0));
+    fn step(&self, participant: usize, local: &Self::Local, input: Input<'_, Self::Message>) -> Step<Self> {
+        let input = self.node_input(local, input);
+        let Event { local, sent, facts, .. } = self.advance(participant, local.clone(), input, Micros(0));
         Step { local, sent, facts }
     }
 
@@ -303,15 +303,22 @@ impl<T: System> Model for Hosted<T> {
         }
     }
 
-    fn observe(&self, state: &mut Self::Observer, party: usize, fact: &Self::Fact) -> Result<(), String> {
+    fn observe(
+        &self,
+        state: &mut Self::Observer,
+        participant: usize,
+        fact: &Self::Fact,
+    ) -> Result<(), String> {
         match fact {
-            Fact::Panicked(message) => Err(format!("panic: {} stopped with: {message}", self.address(party))),
-            _ => self.system.observe(state, self.address(party), fact),
+            Fact::Panicked(message) => {
+                Err(format!("panic: {} stopped with: {message}", self.address(participant)))
+            }
+            _ => self.system.observe(state, self.address(participant), fact),
         }
     }
 
-    fn permits(&self, locals: &[&Self::Local], party: usize, choice: u16) -> bool {
-        self.system.may_stop(&self.nodes(locals.iter().copied()), party, choice != CRASH)
+    fn permits(&self, locals: &[&Self::Local], participant: usize, choice: u16) -> bool {
+        self.system.may_stop(&self.nodes(locals.iter().copied()), participant, choice != CRASH)
     }
 
     fn inspects(&self) -> bool {

@@ -6,7 +6,7 @@ use std::hash::Hash;
 use squall_model::explored::{Explored, name_of};
 use squall_model::node::{ComparableNode, Node, NodeId};
 
-use super::party::{Fact, PartyTimer};
+use super::participant::{Fact, PartyTimer};
 
 /// The message type of system `T`.
 pub type MessageOf<T> = <<T as System>::Server as Node>::Message;

@@ -212,9 +212,9 @@ pub fn check_all_schedules<T: System>(
 
 /// Formats a counterexample, one step per line.
 fn explain<T: System>(explorer: &Explorer<Hosted<T>>, breach: &Counterexample) -> String {
-    let story = explorer.story(breach);
-    let steps = (1..).zip(&story.steps).map(|(number, step)| format!("\n  {number:>2}. {step}"));
-    format!("{}{}", story.breach, steps.collect::<String>())
+    let explanation = explorer.explanation(breach);
+    let steps = (1..).zip(&explanation.steps).map(|(number, step)| format!("\n  {number:>2}. {step}"));
+    format!("{}{}", explanation.breach, steps.collect::<String>())
 }
 
 impl<P: Protocol> Debug for OwnSystem<P> {

@@ -20,7 +20,7 @@ const UNWRITTEN: &str = "which was still in its memory";
 pub type Locate = fn() -> Rc<dyn Display>;
 
 #[derive(Debug)]
-enum Act {
+enum LoggedChange {
     /// A file write. Once an fsync has failed for it, no later fsync makes it durable.
     Write {
         file: Inode,
@@ -37,7 +37,7 @@ enum Act {
 #[derive(Default)]
 pub(super) struct ChangeLog {
     pub(super) locate: Option<Locate>,
-    changes: VecDeque<(u64, Act, Rc<dyn Display>)>,
+    changes: VecDeque<(u64, LoggedChange, Rc<dyn Display>)>,
     /// The total number of changes so far.
     pub(super) last: u64,
     /// The most recent path of each file.
@@ -55,7 +55,7 @@ impl fmt::Debug for ChangeLog {
 }
 
 impl ChangeLog {
-    fn note(&mut self, act: impl FnOnce() -> Act) {
+    fn note(&mut self, act: impl FnOnce() -> LoggedChange) {
         self.last += 1;
         let Some(locate) = self.locate else { return };
         if self.changes.len() == CHANGES_MAX {
@@ -63,18 +63,18 @@ impl ChangeLog {
         }
         let act = act();
         let opening = match &act {
-            Act::Write { file, .. } if self.is_scratch => self.openings.get(file).cloned(),
+            LoggedChange::Write { file, .. } if self.is_scratch => self.openings.get(file).cloned(),
             _ => None,
         };
         self.changes.push_back((self.last, act, opening.unwrap_or_else(locate)));
     }
 
     pub(super) fn note_write(&mut self, file: Inode, bytes: Range<u64>) {
-        self.note(|| Act::Write { file, bytes, has_failed: false });
+        self.note(|| LoggedChange::Write { file, bytes, has_failed: false });
     }
 
     pub(super) fn note_names(&mut self, words: &'static str, path: &str, named: Option<Inode>) {
-        self.note(|| Act::Names { words, path: path.into() });
+        self.note(|| LoggedChange::Names { words, path: path.into() });
         named.into_iter().for_each(|inode| self.note_path(inode, path));
     }
 
@@ -97,7 +97,7 @@ impl ChangeLog {
     /// Records the completion of an fsync that covers writes to the byte range `part`, up to change number `last`.
     pub(super) fn note_sync(&mut self, synced: Inode, part: &Range<u64>, last: u64, is_failure: bool) {
         self.changes.retain_mut(|(number, act, _)| match act {
-            Act::Write { file, bytes, has_failed }
+            LoggedChange::Write { file, bytes, has_failed }
                 if *file == synced
                     && *number <= last
                     && part.start <= bytes.start
@@ -115,7 +115,7 @@ impl ChangeLog {
     pub(super) fn take_lost(&mut self, before: &mut Tree, after: &mut Tree) -> Vec<String> {
         let mut lost = std::mem::take(&mut self.changes);
         lost.retain(|(_, act, _)| match act {
-            Act::Write { file, bytes, .. } => {
+            LoggedChange::Write { file, bytes, .. } => {
                 let read = |content: &Content| {
                     let mut buffer = vec![0; index(bytes.end - bytes.start)];
                     (content.read(bytes.start, &mut buffer), buffer)
@@ -124,7 +124,7 @@ impl ChangeLog {
                     [&*before, &*after].map(|tree| tree.files.get(file).map(|one| read(&one.current)));
                 old != new && before.links(*file) + after.links(*file) > 0
             }
-            Act::Names { path, .. } => before.find(path).ok() != after.find(path).ok(),
+            LoggedChange::Names { path, .. } => before.find(path).ok() != after.find(path).ok(),
         });
         self.describe(lost)
     }
@@ -146,21 +146,21 @@ impl ChangeLog {
     /// Drains a scratch disk's log and describes its writes.
     pub(super) fn take_unwritten(&mut self) -> Vec<String> {
         let mut writes = std::mem::take(&mut self.changes);
-        writes.retain(|(_, act, _)| matches!(act, Act::Write { .. }));
+        writes.retain(|(_, act, _)| matches!(act, LoggedChange::Write { .. }));
         self.describe(writes)
     }
 
-    fn describe(&self, mut lost: VecDeque<(u64, Act, Rc<dyn Display>)>) -> Vec<String> {
+    fn describe(&self, mut lost: VecDeque<(u64, LoggedChange, Rc<dyn Display>)>) -> Vec<String> {
         let mut described = Vec::new();
         while let Some((_, act, place)) = lost.pop_front().filter(|_| described.len() < FILES_MAX) {
             let count = lost.len();
             let path = self.path_of(&act);
-            let is_write = |act: &Act| matches!(act, Act::Write { .. });
+            let is_write = |act: &LoggedChange| matches!(act, LoggedChange::Write { .. });
             lost.retain(|(_, other, _)| self.path_of(other) != path || is_write(other) != is_write(&act));
             // Omit the parent directories, which may have random names.
             let name = path.rsplit('/').next().unwrap_or_default().escape_debug();
             let what = match &act {
-                Act::Write { bytes, .. } => {
+                LoggedChange::Write { bytes, .. } => {
                     let count = bytes.end - bytes.start;
                     format!(
                         "the write of {count} byte{} at offset {} of {name}",
@@ -168,7 +168,7 @@ impl ChangeLog {
                         bytes.start
                     )
                 }
-                Act::Names { words, .. } => format!("{words} {name}"),
+                LoggedChange::Names { words, .. } => format!("{words} {name}"),
             };
             let place = Some(place.to_string()).filter(|place| !place.is_empty());
             let more = Some(count - lost.len()).filter(|more| *more > 0);
@@ -183,10 +183,10 @@ impl ChangeLog {
         described
     }
 
-    fn path_of<'a>(&'a self, act: &'a Act) -> &'a str {
+    fn path_of<'a>(&'a self, act: &'a LoggedChange) -> &'a str {
         match act {
-            Act::Write { file, .. } => self.paths.get(file).map_or("a file", String::as_str),
-            Act::Names { path, .. } => path,
+            LoggedChange::Write { file, .. } => self.paths.get(file).map_or("a file", String::as_str),
+            LoggedChange::Names { path, .. } => path,
         }
     }
 }

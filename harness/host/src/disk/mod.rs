@@ -82,10 +82,10 @@ pub struct Disk {
     /// True if a file's last link may have been removed, so that garbage collection is needed.
     has_garbage: bool,
     /// A lower bound on the free space, in bytes.
-    room_bytes: u64,
+    free_bytes: u64,
     pub(crate) faults: DiskFaults,
-    /// The number of operations affected by a fault since the last call to `take_strikes`.
-    strikes: u64,
+    /// The number of operations affected by a fault since the last call to `take_fault_hits`.
+    fault_hits: u64,
     /// True if the software has received an injected disk error since it started.
     pub(crate) has_failed: bool,
     /// Human-readable descriptions of the changes that the last power loss discarded.
@@ -119,9 +119,9 @@ impl Disk {
             open: BTreeMap::new(),
             deferred: Vec::new(),
             has_garbage: false,
-            room_bytes: 0,
+            free_bytes: 0,
             faults: DiskFaults::default(),
-            strikes: 0,
+            fault_hits: 0,
             has_failed: false,
             lost: Vec::new(),
         }
@@ -143,7 +143,7 @@ impl Disk {
     }
 
     /// Stops recording the source locations of changes. Called when the run is over.
-    pub(crate) fn forget_places(&mut self) {
+    pub(crate) fn stop_recording_locations(&mut self) {
         self.log.locate = None;
     }
 
@@ -212,7 +212,7 @@ impl Disk {
 
     /// Writes at offset `at`, or appends if it is `None`. Returns the offset just past the written bytes.
     pub fn write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<u64> {
-        self.check_room(bytes.len() as u64)?;
+        self.check_free_space(bytes.len() as u64)?;
         self.store(inode, at, bytes)
     }
 
@@ -227,9 +227,9 @@ impl Disk {
         Ok(written.end)
     }
 
-    /// Queues a write, which [`land_writes`](Self::land_writes) later applies to the file.
+    /// Queues a write, which [`apply_deferred_writes`](Self::apply_deferred_writes) later applies to the file.
     pub(crate) fn defer_write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<()> {
-        self.check_room(bytes.len() as u64)?;
+        self.check_free_space(bytes.len() as u64)?;
         self.deferred.push((inode, at, bytes.into()));
         self.log.note_write(inode, {
             let at = at.unwrap_or(self.metadata(inode).length);
@@ -239,7 +239,7 @@ impl Disk {
     }
 
     /// Applies the deferred writes for the file `only`, or for all files if it is `None`.
-    pub(crate) fn land_writes(&mut self, only: Option<Inode>) {
+    pub(crate) fn apply_deferred_writes(&mut self, only: Option<Inode>) {
         // These writes are already logged with their source locations.
         let locate = self.log.locate.take();
         for (inode, at, bytes) in std::mem::take(&mut self.deferred) {
@@ -256,7 +256,7 @@ impl Disk {
     pub fn set_len(&mut self, inode: Inode, length: u64) -> io::Result<()> {
         let before = self.file(inode)?.current.length;
         if length > before {
-            self.check_room(0)?;
+            self.check_free_space(0)?;
         }
         if length != before {
             self.file(inode)?.current.set_len(length);
@@ -265,22 +265,22 @@ impl Disk {
         Ok(())
     }
 
-    fn check_room(&mut self, more: u64) -> io::Result<()> {
+    fn check_free_space(&mut self, more: u64) -> io::Result<()> {
         // A write may begin and end in a new page.
         let more = more + 2 * PAGE_BYTES;
-        if self.room_bytes < more {
+        if self.free_bytes < more {
             self.remove_unreachable();
             let used: u64 = self.tree.files.values().map(|file| file.current.used_bytes()).sum();
-            self.room_bytes = CAPACITY_BYTES.saturating_sub(used);
+            self.free_bytes = CAPACITY_BYTES.saturating_sub(used);
         }
         if self.faults.is_full {
-            self.strikes += 1;
+            self.fault_hits += 1;
             self.has_failed = true;
         }
-        if self.faults.is_full || self.room_bytes < more {
+        if self.faults.is_full || self.free_bytes < more {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "no space left on the simulated disk"));
         }
-        self.room_bytes -= more;
+        self.free_bytes -= more;
         Ok(())
     }
 
@@ -291,7 +291,7 @@ impl Disk {
         bytes: &Range<u64>,
         is_data_only: bool,
     ) -> io::Result<SyncTicket> {
-        self.strikes += u64::from(self.faults.sync_delay_ms > 0);
+        self.fault_hits += u64::from(self.faults.sync_delay_ms > 0);
         let ticket = self.journal.begin_sync(&mut self.tree, inode, bytes, is_data_only)?;
         let bytes = (bytes.start, bytes.end.saturating_add(PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES);
         Ok(SyncTicket { inode, bytes, covers: self.log.last, ticket })
@@ -299,7 +299,7 @@ impl Disk {
 
     /// Completes an fsync. On success, the changes that it covers become durable.
     pub fn finish_sync(&mut self, SyncTicket { inode, bytes, covers, ticket }: SyncTicket) -> io::Result<()> {
-        self.strikes += u64::from(self.faults.syncs_fail || self.faults.syncs_lie);
+        self.fault_hits += u64::from(self.faults.syncs_fail || self.faults.syncs_lie);
         if self.faults.syncs_fail {
             self.journal.fail_sync(ticket);
         } else if self.faults.syncs_lie {
@@ -368,12 +368,12 @@ impl Disk {
     /// Removes everything from the disk. Returns false if software has never written to it.
     pub(crate) fn wipe(&mut self) -> bool {
         let mut empty = Self::with_tree(Tree::new(&self.tree.working_directory), self.journal.rules());
-        (empty.faults, empty.strikes, empty.log.locate) = (self.faults, self.strikes, self.log.locate);
+        (empty.faults, empty.fault_hits, empty.log.locate) = (self.faults, self.fault_hits, self.log.locate);
         std::mem::replace(self, empty).log.last > 0
     }
 
     /// Returns the number of operations affected by faults since the last call, and resets the count.
-    pub(crate) fn take_strikes(&mut self) -> u64 {
-        std::mem::take(&mut self.strikes)
+    pub(crate) fn take_fault_hits(&mut self) -> u64 {
+        std::mem::take(&mut self.fault_hits)
     }
 }

@@ -42,7 +42,7 @@ impl Disk {
             return Err(ErrorKind::AlreadyExists.into());
         }
         let place = self.tree.place(path)?;
-        self.check_room(0)?;
+        self.check_free_space(0)?;
         let inode = create(self);
         self.change_names(NameChange { removed: None, added: Some((place, inode)) }, path, "the creation of");
         Ok(inode)

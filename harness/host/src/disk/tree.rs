@@ -21,13 +21,13 @@ const FIRST_DIRECTORIES: [&str; 5] = ["/", "/tmp", "/var/lib", "/var/log", "/dat
 type Names = BTreeMap<Inode, BTreeMap<String, Inode>>;
 
 /// Identifies a directory entry by its parent inode and file name.
-pub(super) type Place = (Inode, String);
+pub(super) type EntryKey = (Inode, String);
 
 /// An atomic change to directory entries: a removal, an addition, or both.
 #[derive(Clone, Debug)]
 pub(super) struct NameChange {
-    pub(super) removed: Option<Place>,
-    pub(super) added: Option<(Place, Inode)>,
+    pub(super) removed: Option<EntryKey>,
+    pub(super) added: Option<(EntryKey, Inode)>,
 }
 
 /// A file's visible contents and its durable contents.
@@ -116,7 +116,7 @@ impl Tree {
         inode
     }
 
-    fn add_durable_name(&mut self, place: Place, inode: Inode) -> Inode {
+    fn add_durable_name(&mut self, place: EntryKey, inode: Inode) -> Inode {
         let change = NameChange { removed: None, added: Some((place, inode)) };
         self.change(&change);
         self.keep_names(change);
@@ -176,7 +176,7 @@ impl Tree {
     }
 
     /// Returns the inode of a path's parent directory, and the path's final component.
-    pub(super) fn place(&mut self, path: &str) -> io::Result<Place> {
+    pub(super) fn place(&mut self, path: &str) -> io::Result<EntryKey> {
         let name = Path::new(path).file_name().and_then(|name| name.to_str());
         let name = name.ok_or(io::ErrorKind::InvalidInput)?;
         let directory = self.find(Path::new(path).parent().and_then(Path::to_str).unwrap_or("/"))?;

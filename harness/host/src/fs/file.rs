@@ -200,7 +200,7 @@ impl File {
     fn on_disk<R>(&self, act: impl FnOnce(&mut crate::disk::Disk) -> io::Result<R>) -> io::Result<R> {
         kernel::with(|kernel| {
             let disk = kernel.disk_of(self.host);
-            disk.land_writes(Some(self.inode));
+            disk.apply_deferred_writes(Some(self.inode));
             act(disk)
         })?
     }
@@ -277,7 +277,8 @@ impl AsyncSeek for File {
             SeekFrom::Current(offset) => (self.position.load(Relaxed), offset),
             SeekFrom::End(offset) => (self.on_disk(|disk| Ok(disk.metadata(self.inode).length))?, offset),
         };
-        let before = || io::Error::new(io::ErrorKind::InvalidInput, "cannot seek before the start of the file");
+        let before =
+            || io::Error::new(io::ErrorKind::InvalidInput, "cannot seek before the start of the file");
         self.position.store(base.checked_add_signed(offset).ok_or_else(before)?, Relaxed);
         Ok(())
     }

@@ -15,7 +15,7 @@ const WAITING_MAX: usize = 4_096;
 /// The maximum datagram payload, in bytes.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
 /// The errno value for "message too long".
-const TOO_LONG: i32 = if cfg!(target_os = "linux") { 90 } else { 40 };
+const EMSGSIZE: i32 = if cfg!(target_os = "linux") { 90 } else { 40 };
 
 /// A bound UDP socket.
 #[derive(Debug, Default)]
@@ -59,7 +59,7 @@ impl Kernel {
         bytes: &[u8],
     ) -> io::Result<()> {
         if bytes.len() > DATAGRAM_BYTES_MAX {
-            return Err(io::Error::from_raw_os_error(TOO_LONG));
+            return Err(io::Error::from_raw_os_error(EMSGSIZE));
         }
         let receiver = self.host_at(to.ip())?;
         let source = SocketAddr::new(if to.ip().is_loopback() { to.ip() } else { address(from) }, port);

@@ -23,7 +23,7 @@ use streams::{Connection, Listener};
 pub use streams::{ConnectionId, Side};
 
 /// The first port in the ephemeral range.
-const FIRST_FREE_PORT: u16 = 49_152;
+const FIRST_EPHEMERAL_PORT: u16 = 49_152;
 
 thread_local! {
     static KERNEL: RefCell<Option<Rc<RefCell<Kernel>>>> = const { RefCell::new(None) };
@@ -138,7 +138,7 @@ pub(crate) fn start(
     let machine = |name| Machine {
         name,
         power: Power::On,
-        next_port: FIRST_FREE_PORT,
+        next_port: FIRST_EPHEMERAL_PORT,
         disk: Disk::new(disks),
         is_dying: false,
         power_losses: 0,
@@ -190,9 +190,9 @@ impl Kernel {
         (self.now_ms, self.decisions) = (now_ms, 0);
         while let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= now_ms) {
             match next.remove() {
-                Event::Head { connection, side } => self.advance_pipe(connection, side),
+                Event::Head { connection, side } => self.advance_send_queue(connection, side),
                 Event::Reset { connection, side, error } => self.receive_reset(connection, side, error),
-                Event::Writes { host } => self.disk_of(host).land_writes(None),
+                Event::Writes { host } => self.disk_of(host).apply_deferred_writes(None),
                 Event::Datagram { from, to, bytes } => self.receive_datagram(from, to, bytes),
             }
         }
@@ -346,9 +346,9 @@ impl Kernel {
         if wanted != 0 {
             return if is_taken(self, wanted) { Err(io::ErrorKind::AddrInUse.into()) } else { Ok(wanted) };
         }
-        for _ in FIRST_FREE_PORT..=u16::MAX {
+        for _ in FIRST_EPHEMERAL_PORT..=u16::MAX {
             let port = self.machines[self.current].next_port;
-            self.machines[self.current].next_port = port.checked_add(1).unwrap_or(FIRST_FREE_PORT);
+            self.machines[self.current].next_port = port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT);
             if !is_taken(self, port) {
                 return Ok(port);
             }

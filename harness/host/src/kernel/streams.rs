@@ -45,14 +45,14 @@ pub(super) struct Listener {
 
 /// A TCP segment, carrying either data or a control message.
 #[derive(Debug)]
-enum Part {
+enum Segment {
     Connect,
     Accept,
     Data(Vec<u8>),
     End,
 }
 
-impl Part {
+impl Segment {
     fn kind(&self) -> &'static str {
         match self {
             Self::Connect => "tcp-connect",
@@ -69,8 +69,8 @@ impl Part {
 
 /// A segment in flight.
 #[derive(Debug)]
-struct SentPart {
-    part: Part,
+struct SentSegment {
+    segment: Segment,
     /// The time at which the segment arrives or, if it is lost, is retransmitted.
     due_ms: u64,
     is_lost: bool,
@@ -95,7 +95,7 @@ struct End {
     /// The number of bytes that this side has written and the other has not read.
     unread: usize,
     /// The send queue: segments that have not reached the peer yet.
-    pipe: VecDeque<SentPart>,
+    send_queue: VecDeque<SentSegment>,
     /// The number of times that the first segment in the send queue has been lost.
     losses: u32,
     readers: Vec<Waker>,
@@ -114,7 +114,7 @@ impl End {
             has_ended: false,
             is_shut_down: false,
             unread: 0,
-            pipe: VecDeque::new(),
+            send_queue: VecDeque::new(),
             losses: 0,
             readers: Vec::new(),
             writers: Vec::new(),
@@ -213,7 +213,7 @@ impl Kernel {
         let own = SocketAddr::new(if to.ip().is_loopback() { to.ip() } else { address(from) }, port);
         let ends = [End::new(from, own, true), End::new(target, to, false)];
         let id = self.add_connection(ends, false);
-        self.push(id, 0, Part::Connect);
+        self.push(id, 0, Segment::Connect);
         Ok(id)
     }
 
@@ -259,31 +259,31 @@ impl Kernel {
     }
 
     /// Appends a segment to an endpoint's send queue.
-    fn push(&mut self, id: ConnectionId, side: Side, part: Part) {
+    fn push(&mut self, id: ConnectionId, side: Side, segment: Segment) {
         let connection = self.connection(id).expect("only open connections send");
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
-        let arrival = self.transmit(Message { from, to, kind: part.kind(), bytes: part.bytes() });
+        let arrival = self.transmit(Message { from, to, kind: segment.kind(), bytes: segment.bytes() });
         let due_ms = arrival.unwrap_or(self.now_ms + retry_ms(0));
-        let pipe = &mut self.connection(id).expect("it is open").ends[side].pipe;
-        pipe.push_back(SentPart { part, due_ms, is_lost: arrival.is_none() });
-        if pipe.len() == 1 {
+        let send_queue = &mut self.connection(id).expect("it is open").ends[side].send_queue;
+        send_queue.push_back(SentSegment { segment, due_ms, is_lost: arrival.is_none() });
+        if send_queue.len() == 1 {
             self.schedule(due_ms, Event::Head { connection: id, side });
         }
     }
 
     /// Delivers or retransmits the first segment in an endpoint's send queue.
-    pub(super) fn advance_pipe(&mut self, id: ConnectionId, side: Side) {
+    pub(super) fn advance_send_queue(&mut self, id: ConnectionId, side: Side) {
         let now_ms = self.now_ms;
         let Some(connection) = self.connection(id) else { return };
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let end = &mut connection.ends[side];
         // The send queue is cleared when the connection fails.
-        let Some(mut head) = end.pipe.pop_front() else { return };
+        let Some(mut head) = end.send_queue.pop_front() else { return };
         let losses = end.losses;
         if losses > RETRIES_MAX {
-            return self.break_off(id, side, io::ErrorKind::TimedOut);
+            return self.abort_connection(id, side, io::ErrorKind::TimedOut);
         }
-        let message = Message { from, to, kind: head.part.kind(), bytes: head.part.bytes() };
+        let message = Message { from, to, kind: head.segment.kind(), bytes: head.segment.bytes() };
         if head.is_lost {
             let arrival = self.transmit(message);
             head.is_lost = arrival.is_none();
@@ -291,11 +291,11 @@ impl Kernel {
         } else if self.links.arrive(message) && self.machines[to].power == Power::On {
             let end = &mut self.connection(id).expect("it is open").ends[side];
             end.losses = 0;
-            let next_ms = end.pipe.front().map(|next| next.due_ms.max(now_ms));
+            let next_ms = end.send_queue.front().map(|next| next.due_ms.max(now_ms));
             if let Some(due_ms) = next_ms {
                 self.schedule(due_ms, Event::Head { connection: id, side });
             }
-            return self.receive(id, 1 - side, head.part);
+            return self.receive(id, 1 - side, head.segment);
         } else {
             head.is_lost = true;
             head.due_ms = now_ms + retry_ms(losses);
@@ -303,21 +303,21 @@ impl Kernel {
         let due_ms = head.due_ms;
         let end = &mut self.connection(id).expect("it is open").ends[side];
         end.losses += u32::from(head.is_lost);
-        end.pipe.push_front(head);
+        end.send_queue.push_front(head);
         self.schedule(due_ms, Event::Head { connection: id, side });
     }
 
     /// Processes a segment that has arrived at an endpoint.
-    fn receive(&mut self, id: ConnectionId, side: Side, part: Part) {
+    fn receive(&mut self, id: ConnectionId, side: Side, segment: Segment) {
         let connection = self.connection(id).expect("it is open");
         let end = &mut connection.ends[side];
-        match part {
-            Part::Connect => return self.receive_connect(id),
-            Part::End if !end.is_open => return self.forget_if_closed(id),
+        match segment {
+            Segment::Connect => return self.receive_connect(id),
+            Segment::End if !end.is_open => return self.forget_if_closed(id),
             _ if !end.is_open => return self.refuse(id, side, io::ErrorKind::ConnectionReset),
-            Part::Accept => connection.is_established = true,
-            Part::Data(bytes) => end.inbox.push_back(bytes),
-            Part::End => end.has_ended = true,
+            Segment::Accept => connection.is_established = true,
+            Segment::Data(bytes) => end.inbox.push_back(bytes),
+            Segment::End => end.has_ended = true,
         }
         let (mut readers, mut writers) = (std::mem::take(&mut end.readers), Vec::new());
         if connection.is_established && side == 0 {
@@ -345,7 +345,7 @@ impl Kernel {
         let mut acceptors = std::mem::take(&mut listener.acceptors);
         self.woken.append(&mut acceptors);
         self.connection(id).expect("it is open").ends[1].is_open = true;
-        self.push(id, 1, Part::Accept);
+        self.push(id, 1, Segment::Accept);
     }
 
     /// Sends a reset to the peer, because `side` has no socket for the connection.
@@ -369,18 +369,18 @@ impl Kernel {
         }
         let reset = self.reset_message(id, 1 - side);
         if self.links.arrive(reset) {
-            self.break_off(id, side, error);
+            self.abort_connection(id, side, error);
         } else {
             self.schedule(self.now_ms + retry_ms(2), Event::Reset { connection: id, side, error });
         }
     }
 
     /// Aborts one side of a connection with an error.
-    pub(super) fn break_off(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
+    pub(super) fn abort_connection(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
         end.error.get_or_insert(error);
-        end.pipe.clear();
+        end.send_queue.clear();
         let mut woken = std::mem::take(&mut end.readers);
         woken.append(&mut end.writers);
         self.woken.append(&mut woken);
@@ -473,7 +473,7 @@ impl Kernel {
             for buffer in buffers {
                 data.extend_from_slice(&buffer[..buffer.len().min(count - data.len())]);
             }
-            self.push(id, side, Part::Data(data));
+            self.push(id, side, Segment::Data(data));
         }
         Poll::Ready(Ok(count))
     }
@@ -496,7 +496,7 @@ impl Kernel {
         // The sockets of a crashed host are closed before they are dropped.
         if end.is_open && !end.is_shut_down && end.error.is_none() {
             end.is_shut_down = true;
-            self.push(id, side, Part::End);
+            self.push(id, side, Segment::End);
         }
     }
 
@@ -516,7 +516,7 @@ impl Kernel {
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
         if std::mem::replace(&mut end.is_open, false) && !end.inbox.is_empty() {
-            end.pipe.clear();
+            end.send_queue.clear();
             self.refuse(id, side, io::ErrorKind::ConnectionReset);
         }
         self.forget_if_closed(id);
@@ -534,7 +534,7 @@ impl Kernel {
                     continue;
                 }
                 end.is_open = false;
-                end.pipe.clear();
+                end.send_queue.clear();
                 if power == Power::On {
                     self.refuse(id, side, io::ErrorKind::ConnectionReset);
                 }
@@ -545,7 +545,7 @@ impl Kernel {
 
     /// Frees a connection once both endpoints are closed and no segments are in flight.
     fn forget_if_closed(&mut self, id: ConnectionId) {
-        let is_over = |end: &End| !end.is_open && end.pipe.is_empty();
+        let is_over = |end: &End| !end.is_open && end.send_queue.is_empty();
         if self.connection(id).is_some_and(|connection| connection.ends.iter().all(is_over)) {
             self.connections[id.index] = None;
             self.unused.push(id.index);

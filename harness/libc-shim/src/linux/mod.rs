@@ -226,7 +226,7 @@ unsafe extern "C" fn clock_nanosleep(
 pub(crate) fn self_check() -> Result<(), NotSimulated> {
     let linking = |function| Err(NotSimulated::Linking { function });
     let before = std::time::Instant::now();
-    if before.elapsed().as_nanos() != u128::from(simulated::READING_NS) {
+    if before.elapsed().as_nanos() != u128::from(simulated::CLOCK_READ_NS) {
         return linking("clock_gettime");
     }
     if cfg!(all(target_feature = "crt-static", target_env = "musl")) {

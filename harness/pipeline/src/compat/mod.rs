@@ -4,7 +4,7 @@
 //! structured data out of messages.
 
 #[cfg(feature = "soaks")]
-pub(crate) mod assertion_remarks;
+pub(crate) mod assertion_notes;
 pub(crate) mod experiment;
 #[cfg(feature = "built-in")]
 mod implied;

@@ -80,7 +80,9 @@ pub(crate) mod in_store {
     pub use crate::report::history_page;
     pub use crate::report::{report_data, report_page};
     #[cfg(feature = "soaks")]
-    pub use crate::store::RemoteError as DepotError;
+    pub use crate::store::{
+        MergedDirectory as MergedFolder, RemoteError as DepotError, SoakDirectory as SoakFolder,
+    };
     pub use squall_engine::trial::record::{FaultCounts, RunLine, SCHEMA, ViolationLine};
     #[cfg(feature = "soaks")]
     #[deprecated(note = "renamed to `RemoteStore`")]
@@ -92,6 +94,6 @@ pub(crate) mod in_store {
     #[deprecated(note = "renamed to `DownloadedSoaks`")]
     pub type Fetched = crate::store::DownloadedSoaks;
     #[cfg(feature = "soaks")]
-    #[deprecated(note = "renamed to `MergedFolder`")]
-    pub type MergedSoak = crate::store::MergedFolder;
+    #[deprecated(note = "renamed to `MergedDirectory`")]
+    pub type MergedSoak = crate::store::MergedDirectory;
 }

@@ -2,13 +2,13 @@
 
 use squall_checker::{Edge, Violation};
 use squall_engine::compat::sentences;
-use squall_engine::facts::{Happening, ServerEvent, TraceEvent};
-use squall_engine::nemesis::{Disturbance, Family};
+use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent};
+use squall_engine::nemesis::{Family, FaultSpec};
 use squall_engine::trial::record::{RunRecord, ViolationLine};
 use squall_engine::trial::{Actor, FaultEpisode, HistoryLine, RunResult, RunSpec};
 
 /// Describes the parts of a run result that these legacy files do not contain.
-pub(crate) const LACKING: &str = "the phases, server crashes, lost data and message counts";
+pub(crate) const MISSING_PARTS: &str = "the phases, server crashes, lost data and message counts";
 
 /// Reconstructs a run result from the run's legacy files.
 pub(crate) fn result(
@@ -86,12 +86,12 @@ fn faults(plan: &RunSpec, lines: &[HistoryLine], servers: usize) -> Vec<FaultEpi
             let fault = sentences::fault(description, servers);
             let planned = left
                 .iter()
-                .position(|planned| Some(planned.fault.name()) == fault.as_ref().map(Disturbance::name));
+                .position(|planned| Some(planned.fault.name()) == fault.as_ref().map(FaultSpec::name));
             let id = planned.map_or(0, |at| left.remove(at).id);
             faults.push(FaultEpisode {
-                cue: None,
+                trigger: None,
                 id,
-                family: fault.as_ref().map_or(Family::Process, Disturbance::family),
+                family: fault.as_ref().map_or(Family::Process, FaultSpec::family),
                 fault,
                 description: description.into(),
                 targets: line.node.iter().flat_map(|names| names.split(',')).map(str::to_owned).collect(),
@@ -119,8 +119,8 @@ fn logged_event(line: &str, servers: &[String], trace: &[TraceEvent]) -> Option<
         Some((kind, text.strip_prefix("INFO ")?.strip_prefix(kind)?.strip_prefix(": ")?))
     };
     let (kind, detail) = of_wait("sync").or_else(|| of_wait("stall")).unwrap_or(("log", text));
-    let what = match sentences::happening(kind, detail.into()) {
-        Happening::Reported { .. } => Happening::Log { line: text.into() },
+    let what = match sentences::event_kind(kind, detail.into()) {
+        ServerEventKind::Reported { .. } => ServerEventKind::Log { line: text.into() },
         known => known,
     };
     let trace_position = trace.partition_point(|event| event.time <= time_us);

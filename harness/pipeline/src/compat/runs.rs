@@ -1,13 +1,13 @@
 //! Backward-compatible functions that reproduce, describe and report an [`Outcome`].
 
 use squall_engine::trial::{
-    Outcome, Plan, RunConfig, RunContext, RunOptions, RunSpec, Story, SystemUnderTest,
+    Explanation, Outcome, Plan, RunConfig, RunContext, RunOptions, RunSpec, SystemUnderTest,
 };
 use squall_workloads::Workload;
 
 use crate::determinism::{NotDeterministic, rerun_with};
+use crate::explanation::{RunEvent, find_explanation, run_events, run_log};
 use crate::report::{ReportData, Shrinking, page_data, run_page};
-use crate::story::{RunEvent, find_story, run_events, run_log};
 
 /// Runs a plan again with these options. Returns the second outcome if both runs are equal.
 ///
@@ -31,8 +31,8 @@ pub fn rerun<S: SystemUnderTest<W>, W: Workload>(
 }
 
 /// Returns the explanation of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
-pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
-    find_story(&config.settings(), &outcome.clone().into())
+pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Explanation> {
+    find_explanation(&config.settings(), &outcome.clone().into())
 }
 
 /// Returns all events of a run in chronological order. Messages are included only if the run was traced.
@@ -49,11 +49,11 @@ pub fn log_text(config: &RunConfig, outcome: &Outcome) -> String {
 pub fn report_page<T>(
     plan: &Plan<T>,
     outcome: &Outcome,
-    story: Option<Story>,
+    explanation: Option<Explanation>,
     shrinking: Shrinking,
     replay: &str,
 ) -> String {
-    run_page(&without_steps(plan), &outcome.clone().into(), story, shrinking, replay)
+    run_page(&without_steps(plan), &outcome.clone().into(), explanation, shrinking, replay)
 }
 
 /// Builds the report data for a run. `replay` is the command that replays the plan.

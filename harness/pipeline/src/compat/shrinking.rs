@@ -1,7 +1,7 @@
 //! Backward-compatible shrinking types and functions, based on [`ClusterPlan`].
 
 use squall_engine::compat::plan::ClusterPlan;
-use squall_engine::trial::{Outcome, RunSpec, Simulator, Story};
+use squall_engine::trial::{Explanation, Outcome, RunSpec, Simulator};
 
 use crate::experiment::Experiment;
 use crate::shrink::regression::replay_test;
@@ -35,7 +35,7 @@ impl Shrunk {
         &self,
         experiment: &Experiment,
         should_stop: &dyn Fn() -> bool,
-    ) -> Option<(Story, Vec<ChangedPlan>)> {
+    ) -> Option<(Explanation, Vec<ChangedPlan>)> {
         let Self { plan, outcome, cause, runs, is_minimal, simulator, is_own } = self.clone();
         let shrunk = ShrunkPlan {
             plan: plan.into(),
@@ -46,8 +46,8 @@ impl Shrunk {
             simulator,
             is_own,
         };
-        let (story, plans) = shrunk.explain(experiment, should_stop)?;
-        Some((story, plans.into_iter().map(|(name, plan)| (name, plan.into())).collect()))
+        let (explanation, plans) = shrunk.explain(experiment, should_stop)?;
+        Some((explanation, plans.into_iter().map(|(name, plan)| (name, plan.into())).collect()))
     }
 }
 

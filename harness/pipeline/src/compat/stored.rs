@@ -33,9 +33,9 @@ pub struct StoredPlan {
 /// Returns an error if the plan cannot be read, parsed or run.
 #[cfg(feature = "built-in")]
 pub fn read(path: &Path) -> Result<StoredPlan, crate::replay::ReplayError> {
-    let crate::replay::LoadedPlan { path, plan, experiment, record, folder } =
+    let crate::replay::LoadedPlan { path, plan, experiment, record, directory } =
         crate::replay::read_for(&crate::experiment::TestedSystem::implied(), path)?;
-    Ok(StoredPlan { path, plan: plan.into(), experiment, record, folder })
+    Ok(StoredPlan { path, plan: plan.into(), experiment, record, folder: directory })
 }
 
 /// Compares a run with the stored record of the same plan.
@@ -103,13 +103,13 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
-    pub fn write_shrunk(folder: &Path, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
-        run.write(RunPlace::Shrunk(folder), "")
+    pub fn write_shrunk(directory: &Path, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
+        run.write(RunPlace::Shrunk(directory), "")
     }
 }
 
 #[cfg(feature = "soaks")]
-impl crate::store::SoakFolder {
+impl crate::store::SoakDirectory {
     /// Stores a complete failing run in the subdirectory `name`. An existing directory is kept: it holds the same run,
     /// from a soak that was killed before it could write the seed record.
     ///

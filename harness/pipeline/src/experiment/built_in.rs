@@ -6,10 +6,10 @@ use squall_cluster::bugs::{Bug, Mode};
 
 use squall_engine::built_in::{BuiltInCluster, BuiltInWorkload, built_in_workloads};
 use squall_engine::nemesis::{self, Selection};
-use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_engine::trial::{
-    OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
+    EnabledBug, OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
 };
+use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_model::protocols::ReadPath;
 
 use super::config::{ExperimentConfig, steps_per_client};
@@ -90,7 +90,7 @@ impl Subject for BuiltIn {
             requested.operations.map(|total| steps_per_client(total, clients)).transpose()?;
         let duration_of_steps = steps_per_client.map(|steps| (u64::from(steps) + 1) * STEP_MS_MAX);
         let recovery_ms = if mode == Mode::Sharded { 5_000 } else { default.recovery_ms };
-        let bugs = requested.bugs.iter().map(|name| Ok(SwitchedBug::everywhere(parse_bug(name)?.name())));
+        let bugs = requested.bugs.iter().map(|name| Ok(EnabledBug::everywhere(parse_bug(name)?.name())));
         let config = RunSettings {
             mode: SystemMode::Cluster(mode),
             workload: workload_name,

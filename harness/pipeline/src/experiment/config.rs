@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::nemesis::{self};
 use squall_engine::trial::RunSettings;
 use squall_engine::trial::limits;
@@ -65,7 +65,7 @@ impl PlanText {
     }
 
     /// Parses the faults and checks them against the configuration of the run.
-    pub(super) fn faults(&self, config: &RunSettings) -> Result<Vec<PlannedDisturbance>, ExperimentError> {
+    pub(super) fn faults(&self, config: &RunSettings) -> Result<Vec<PlannedFaultSpec>, ExperimentError> {
         let path = self.path.clone();
         if self.is_whole() {
             return Err(ExperimentError::WholePlan { path });

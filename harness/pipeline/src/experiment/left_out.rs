@@ -3,12 +3,12 @@
 
 use squall_engine::nemesis::catalogue::SelectedName;
 
-use squall_engine::nemesis::Disturbance;
+use squall_engine::nemesis::FaultSpec;
 use squall_engine::nemesis::{Family, Selection};
 use squall_engine::trial::RunSettings;
 
 /// Returns true if the fault can be injected into programs that run in real time.
-pub(super) fn happens_in_real_time(fault: &Disturbance) -> bool {
+pub(super) fn happens_in_real_time(fault: &FaultSpec) -> bool {
     !matches!(fault.family(), Family::Disk | Family::Clock)
 }
 
@@ -16,7 +16,7 @@ pub(super) fn happens_in_real_time(fault: &Disturbance) -> bool {
 #[derive(Debug)]
 pub(super) struct LeftOut {
     /// A warning that lists the inapplicable faults and the reason.
-    pub(super) remark: String,
+    pub(super) note: String,
     /// True if none of the selected faults applies.
     pub(super) is_everything: bool,
 }
@@ -44,8 +44,8 @@ impl LeftOut {
             (_, servers) => format!("{servers} servers in mode {}", config.mode),
         };
         let time = if is_in_real_time { " in real time" } else { "" };
-        let remark =
+        let note =
             format!("the faults {} are selected, but cannot happen to {system}{time}", left_out.join(", "));
-        Some(Self { remark, is_everything: left_out.len() == names.len() })
+        Some(Self { note, is_everything: left_out.len() == names.len() })
     }
 }

@@ -24,7 +24,7 @@ use squall_model::protocols::Mode;
 use crate::clocks::thread_cpu_time;
 use crate::compat::experiment::ReleasedConfig;
 use crate::determinism::{ConfirmedRun, confirm};
-use crate::story::prove;
+use crate::explanation::prove;
 use squall_engine::trial::InvalidStep;
 use squall_engine::trial::{Minima, RunOptions, Simulator, SnapshotUse, limits};
 
@@ -33,7 +33,7 @@ pub use error::ExperimentError;
 use left_out::{LeftOut, happens_in_real_time};
 pub use names::{UnknownName, parse_mode, parse_simulator};
 use squall_checker::Verdict;
-use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
 pub use tested_system::{Runner, TestedSystem};
 pub use user_system::TrialSubject;
@@ -70,7 +70,7 @@ pub struct Experiment {
     settings: SeedSettings,
     options: RunOptions,
     /// A fixed fault list that replaces the random faults in every run.
-    faults: Option<Vec<PlannedDisturbance>>,
+    faults: Option<Vec<PlannedFaultSpec>>,
     /// Whether the fixed faults are injected even if they violate the fault model.
     may_leave_model: bool,
     pub(crate) released_config: ReleasedConfig,
@@ -171,7 +171,7 @@ impl Experiment {
 
     /// Runs a variant of a failing plan. Servers resume from the last snapshot taken before the plans diverge.
     pub(crate) fn execute_variation(&self, plan: &RunSpec) -> RunResult {
-        self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Moments, ..self.options.into() })
+        self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Checkpoints, ..self.options.into() })
     }
 
     /// Runs a plan in the given context, which can override options or attach observers.
@@ -183,7 +183,7 @@ impl Experiment {
         drop(usage);
         // A plan without minimum counts was shrunk or hand-written, so its faults are independent of the selection.
         let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
-        outcome.findings.add_remarks(left_out.map(|left_out| left_out.remark));
+        outcome.findings.add_notes(left_out.map(|left_out| left_out.note));
         outcome
     }
 
@@ -204,7 +204,7 @@ impl Experiment {
     pub fn confirm_seed(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
         let (mut outcome, difference) = self.run_again(plan, first, is_repeated);
         if outcome.verdict() == Verdict::Invalid && outcome.stops > PROVED_SEED_STOPS_MAX {
-            outcome.findings.add_remarks([format!(
+            outcome.findings.add_notes([format!(
                 "a soak skips counterfactual runs for a run of more than {PROVED_SEED_STOPS_MAX} \
                  system calls; use `squall shrink` or `squall run` to find the cause"
             )]);
@@ -241,9 +241,9 @@ impl Experiment {
         if !booted.is_repeatable || !resumed.is_repeatable {
             // A failure still counts even if it may not be reproducible.
             if has_failed && booted.verdict() != Verdict::Invalid {
-                resumed.findings.add_remarks([
-                    "this run used a snapshot and could not be reproduced from boot".into(),
-                ]);
+                resumed
+                    .findings
+                    .add_notes(["this run used a snapshot and could not be reproduced from boot".into()]);
                 return (resumed, None);
             }
             return self.run_again(plan, booted, false);
@@ -251,9 +251,9 @@ impl Experiment {
         self.give_up_snapshots(plan);
         // The servers may be nondeterministic even without snapshots.
         let (mut outcome, difference) = self.run_again(plan, booted, true);
-        outcome.findings.add_remarks([
-            "the run from a snapshot differed from this one, which booted the servers".into(),
-        ]);
+        outcome
+            .findings
+            .add_notes(["the run from a snapshot differed from this one, which booted the servers".into()]);
         (outcome, difference)
     }
 

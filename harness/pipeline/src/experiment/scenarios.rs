@@ -6,7 +6,7 @@
 use squall_model::protocols::ReadPath;
 
 use super::names::{UnknownName, find};
-use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::nemesis::{Mode, read_plan};
 
 /// A named list of faults, with the settings under which they reveal bugs.
@@ -124,7 +124,7 @@ const LATE_ANSWERS: &str = "
 
 impl Scenario {
     /// Parses the fixed list of faults. Returns `None` if faults are random.
-    pub fn planned_faults(&self) -> Option<Vec<PlannedDisturbance>> {
+    pub fn planned_faults(&self) -> Option<Vec<PlannedFaultSpec>> {
         let text = (!self.faults.is_empty()).then_some(self.faults)?;
         Some(read_plan(text).expect("scenarios are tested").faults)
     }

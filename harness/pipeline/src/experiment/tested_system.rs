@@ -177,8 +177,8 @@ impl TestedSystem {
     pub fn experiment(&self, requested: &ExperimentConfig) -> Result<Experiment, ExperimentError> {
         let experiment = self.subject.experiment(self, requested)?;
         match LeftOut::find(experiment.settings(), self.is_in_real_time) {
-            Some(LeftOut { remark, is_everything: true }) if self.is_in_real_time => {
-                Err(InvalidPlan::Contradiction(format!("{remark}: select others, or remove --real-time"))
+            Some(LeftOut { note, is_everything: true }) if self.is_in_real_time => {
+                Err(InvalidPlan::Contradiction(format!("{note}: select others, or remove --real-time"))
                     .into())
             }
             _ => Ok(experiment),

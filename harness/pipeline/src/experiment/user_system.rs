@@ -1,4 +1,4 @@
-//! A user's Rust system or programs as a system under test. Each has a single mode, such as `own-hosts` or `driven`,
+//! A user's Rust system or programs as a system under test. Each has a single mode, such as `own-hosts` or `sans_io`,
 //! and a single workload.
 
 use std::fmt;
@@ -8,10 +8,10 @@ use squall_workloads::Workload;
 
 use crate::clocks::charge_thread;
 use squall_engine::nemesis::{self, Selection};
-use squall_engine::trial::{InvalidPlan, RunOptions, SystemUnderTest, TrialRules};
 use squall_engine::trial::{
-    RunContext, RunResult, RunSpec, SeedSettings, SwitchedBug, SystemMode, SystemRules,
+    EnabledBug, RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules,
 };
+use squall_engine::trial::{InvalidPlan, RunOptions, SystemUnderTest, TrialRules};
 use squall_workloads::choice::WorkloadChoice;
 
 use super::config::{ExperimentConfig, steps_per_client};
@@ -65,7 +65,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Send> Runner for TrialSubject<S, W> {
             &plan,
             &RunContext { rules: self.rules.clone(), ..context.clone() },
         );
-        charge_thread(outcome.processor_time);
+        charge_thread(outcome.cpu_time);
         outcome
     }
 }
@@ -185,7 +185,7 @@ impl Subject for UserSystem {
             if !self.runner.bugs().contains(bug) {
                 return Err(ExperimentError::BugNotPlanted { bug: bug.clone() });
             }
-            config.bugs.push(SwitchedBug::everywhere(bug));
+            config.bugs.push(EnabledBug::everywhere(bug));
         }
         config.check()?;
         if let Some(plan) = &requested.plan {

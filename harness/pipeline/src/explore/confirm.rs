@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use squall_checker::Verdict;
-use squall_explore::{Cause, DiskAfterCrash, SentMessage, Story};
+use squall_explore::{Cause, DiskAfterCrash, Explanation, SentMessage};
 use squall_model::node::NodeId;
 use squall_workloads::ScriptedStep;
 
 use crate::experiment::Experiment;
 use crate::experiment::{ClusterPlan, TestedSystem};
-use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::nemesis::{DiskFault, DiskLoss, Fault, ProcessFault, Target};
 use squall_engine::sim::{PlannedAction, PlannedEvent, PlannedSchedule};
 use squall_engine::trial::Outcome;
@@ -46,39 +46,40 @@ fn shows(outcome: &RunResult, rule: &str) -> bool {
 }
 
 /// Runs a counterexample schedule in both simulators. Returns `None` unless both runs violate the same rule.
-pub fn confirm(origin: &Origin, story: &Story) -> Option<Confirmed> {
-    let (experiment, plan, first) = repeat(origin, story)?;
+pub fn confirm(origin: &Origin, explanation: &Explanation) -> Option<Confirmed> {
+    let (experiment, plan, first) = repeat(origin, explanation)?;
     let outcome = experiment.with_simulator(Simulator::Turmoil).execute_traced(&plan);
     (outcome.digest == first.digest).then(|| Confirmed {
         plan: plan.into(),
         outcome: outcome.into(),
-        impossible_timers: impossible_timers(story),
+        impossible_timers: impossible_timers(explanation),
     })
 }
 
 /// Finds a plan that reproduces a counterexample in the event loop. Returns it with its experiment and result.
-pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, RunSpec, RunResult)> {
-    let has_damage = story.steps.iter().any(|step| step.cause == Cause::Crash(DiskAfterCrash::Damaged));
-    (0..if story.is_hang() || has_damage { ATTEMPTS } else { 1 }).find_map(|attempt| {
-        let plan = plan(origin, story, attempt);
+pub(super) fn repeat(origin: &Origin, explanation: &Explanation) -> Option<(Experiment, RunSpec, RunResult)> {
+    let has_corruption =
+        explanation.steps.iter().any(|step| step.cause == Cause::Crash(DiskAfterCrash::Damaged));
+    (0..if explanation.is_hang() || has_corruption { ATTEMPTS } else { 1 }).find_map(|attempt| {
+        let plan = plan(origin, explanation, attempt);
         let experiment = TestedSystem::built_in().experiment_of(&plan).ok()?;
         let outcome = experiment.execute(&plan);
-        shows(&outcome, story.rule()).then_some((experiment, plan, outcome))
+        shows(&outcome, explanation.rule()).then_some((experiment, plan, outcome))
     })
 }
 
 /// Builds a plan that runs up to the starting state and then follows the counterexample's steps.
-fn plan(origin: &Origin, story: &Story, attempt: u32) -> RunSpec {
+fn plan(origin: &Origin, explanation: &Explanation, attempt: u32) -> RunSpec {
     let mut plan = origin.plan.clone();
     // Leave enough time between steps for a restart, an fsync and a message.
     let (settled, step_ms) = (plan.scheduled_ms(), plan.config.sync_max_ms + 4);
-    let times: Vec<u64> = time_steps(story, step_ms).into_iter().map(|ms| settled.end + ms).collect();
+    let times: Vec<u64> = time_steps(explanation, step_ms).into_iter().map(|ms| settled.end + ms).collect();
     let until_ms = times.last().unwrap_or(&settled.end) + step_ms + u64::from(attempt) * ATTEMPT_MS;
     let mut events = Vec::new();
     let mut further: Vec<_> = origin.script.iter().map(|client| client.steps.iter()).collect();
     // The time of each client's last response, where the pause before its next operation starts.
     let mut answered: BTreeMap<usize, u64> = client_events(&origin.plan, &origin.outcome, false).collect();
-    for (at_ms, step) in times.into_iter().zip(&story.steps) {
+    for (at_ms, step) in times.into_iter().zip(&explanation.steps) {
         let client = step.node.0.checked_sub(NodeId::FIRST_CLIENT).map(|client| client as usize);
         match &step.cause {
             Cause::Arrival { message: SentMessage { kind, from, to, nth }, .. } => {
@@ -108,7 +109,7 @@ fn plan(origin: &Origin, story: &Story, attempt: u32) -> RunSpec {
                 let id = (attempt + 1..)
                     .find(|id| plan.faults.iter().all(|fault| fault.id != *id))
                     .expect("few faults");
-                plan.faults.push(PlannedDisturbance { id, at_ms, for_ms: 1, on: None, fault: fault.into() });
+                plan.faults.push(PlannedFaultSpec { id, at_ms, for_ms: 1, on: None, fault: fault.into() });
             }
         }
         answered.extend(client.filter(|_| step.ends_operation).map(|client| (client, at_ms)));

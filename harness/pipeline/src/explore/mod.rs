@@ -2,11 +2,9 @@
 //! built-in cluster.
 
 #[cfg(feature = "built-in")]
+mod bug_search;
+#[cfg(feature = "built-in")]
 mod confirm;
-#[cfg(feature = "built-in")]
-mod hunts;
-#[cfg(feature = "built-in")]
-mod moments;
 #[cfg(feature = "built-in")]
 mod operations;
 #[cfg(feature = "built-in")]
@@ -14,17 +12,16 @@ mod origin;
 #[cfg(feature = "built-in")]
 mod search;
 #[cfg(feature = "built-in")]
+mod start_points;
+#[cfg(feature = "built-in")]
 mod timing;
 
 #[cfg(feature = "built-in")]
 #[doc(hidden)]
+pub use bug_search::{RandomSearch, hunt};
+#[cfg(feature = "built-in")]
+#[doc(hidden)]
 pub use confirm::{Confirmed, confirm};
-#[cfg(feature = "built-in")]
-#[doc(hidden)]
-pub use hunts::{RandomSearch, hunt};
-#[cfg(feature = "built-in")]
-#[doc(hidden)]
-pub use moments::{RecordedRun, RunMoment};
 #[cfg(feature = "built-in")]
 #[doc(hidden)]
 pub use operations::InvalidOperations;
@@ -34,7 +31,14 @@ pub use origin::{Origin, OriginError, SmallCluster};
 pub use squall_explore::{Object, OperationOf, OwnExploration, Protocol, ReplyOf};
 pub use squall_model::explored::Explored;
 pub use squall_model::node;
+#[cfg(feature = "built-in")]
+#[doc(hidden)]
+pub use start_points::{RecordedRun, StartPoint};
 
 #[cfg(feature = "built-in")]
 #[doc(hidden)]
 pub use search::{Exploration, ExploreProgress, ExploreSettings, Walks, earliest_failing, explore};
+
+// Former name, kept for compatibility.
+#[doc(hidden)]
+pub use StartPoint as RunMoment;

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use squall_explore::{
-    ClusterExplorer, ClusterSettings, Counterexample, End, Fact, Limits, Progress, Search, Story, WalkLimits,
+    ClusterExplorer, ClusterSettings, Counterexample, End, Explanation, Fact, Limits, Progress, Search,
+    WalkLimits,
 };
 
 use squall_engine::sim::PanicRecorder;
@@ -70,7 +71,7 @@ pub struct Exploration {
     /// The result of the exhaustive search, if it was started.
     pub search: Option<Search>,
     /// The counterexample, shrunk to as few steps as possible.
-    pub found: Option<Story>,
+    pub found: Option<Explanation>,
     /// True if at least one client received a response. Otherwise the result is vacuous.
     pub has_answered: bool,
     /// The event kinds reached by at least one schedule.
@@ -81,35 +82,36 @@ pub struct Exploration {
     pub most_different_fields: Option<String>,
 }
 
-/// Explores a cluster. `goes_on` is polled periodically and stops the exploration by returning false.
+/// Explores a cluster. `should_continue` is polled periodically and stops the exploration by returning false.
 #[doc(hidden)]
 pub fn explore(
     origin: &Origin,
     settings: &ExploreSettings,
-    goes_on: &mut dyn FnMut(ExploreProgress) -> bool,
+    should_continue: &mut dyn FnMut(ExploreProgress) -> bool,
 ) -> Exploration {
     let mut exploring = match Exploring::new(origin, settings) {
         Ok(exploring) => exploring,
-        Err(story) => return Exploration { found: Some(story), ..Exploration::default() },
+        Err(explanation) => return Exploration { found: Some(explanation), ..Exploration::default() },
     };
     let mut may_go_on = true;
     while may_go_on && exploring.result.walks.schedules < settings.walks {
         if let Some(found) = exploring.walk() {
             let progress = ExploreProgress::Walks(exploring.result.walks.schedules);
-            exploring.result.found = Some(exploring.clearest(origin, found, &mut || goes_on(progress)));
+            exploring.result.found =
+                Some(exploring.clearest(origin, found, &mut || should_continue(progress)));
         }
         may_go_on = exploring.result.found.is_none()
-            && goes_on(ExploreProgress::Walks(exploring.result.walks.schedules));
+            && should_continue(ExploreProgress::Walks(exploring.result.walks.schedules));
     }
     exploring.forget();
     if may_go_on && !settings.only_walks {
         let _recorder = PanicRecorder::start();
         let Exploring { explorer, result, .. } = &mut exploring;
-        let search =
-            explorer.search(settings.limits, &mut |progress| goes_on(ExploreProgress::Search(progress)));
+        let search = explorer
+            .search(settings.limits, &mut |progress| should_continue(ExploreProgress::Search(progress)));
         match &search.end {
             End::Closed => {}
-            End::Breach(breach) => result.found = Some(explorer.story(breach)),
+            End::Breach(breach) => result.found = Some(explorer.explanation(breach)),
             End::Bound => result.most_different_fields = Some(explorer.most_different_fields()),
         }
         result.search = Some(search);
@@ -128,12 +130,14 @@ pub fn explore(
 pub fn earliest_failing(
     mut origins: Vec<Origin>,
     settings: &ExploreSettings,
-    goes_on: &mut dyn FnMut() -> bool,
+    should_continue: &mut dyn FnMut() -> bool,
 ) -> Origin {
     let last = origins.pop().expect("a run has a moment");
     let fails = |origin: &Origin| {
         let Ok(mut exploring) = Exploring::new(origin, settings) else { return true };
-        (0..settings.walks.min(FURTHER_WALKS)).take_while(|_| goes_on()).any(|_| exploring.walk().is_some())
+        (0..settings.walks.min(FURTHER_WALKS))
+            .take_while(|_| should_continue())
+            .any(|_| exploring.walk().is_some())
     };
     origins.into_iter().find(fails).unwrap_or(last)
 }
@@ -147,12 +151,12 @@ pub(super) struct Exploring {
 
 impl Exploring {
     /// Starts an exploration. If the cluster violates a rule during startup, the error is an explanation with no steps.
-    pub(super) fn new(origin: &Origin, settings: &ExploreSettings) -> Result<Self, Story> {
+    pub(super) fn new(origin: &Origin, settings: &ExploreSettings) -> Result<Self, Explanation> {
         let Some(start) = &origin.start else {
             let violation =
                 origin.outcome.findings.violations().last().expect("only a broken rule prevents a start");
             let breach = format!("{}: {}", violation.kind, violation.message);
-            return Err(Story { breach, steps: Vec::new(), armed_before: Vec::new() });
+            return Err(Explanation { breach, steps: Vec::new(), armed_before: Vec::new() });
         };
         let walk = WalkLimits { duplicates: settings.limits.duplicates, ..WALK };
         Ok(Self { explorer: start.explorer(&settings.cluster), walk, result: Exploration::default() })
@@ -177,28 +181,30 @@ impl Exploring {
         &mut self,
         origin: &Origin,
         found: Counterexample,
-        goes_on: &mut dyn FnMut() -> bool,
-    ) -> Story {
-        let mut stories = vec![self.shrunk(found)];
+        should_continue: &mut dyn FnMut() -> bool,
+    ) -> Explanation {
+        let mut explanations = vec![self.shrunk(found)];
         for _ in 0..FURTHER_WALKS {
-            if stories.len() > FURTHER_FINDS || !goes_on() {
+            if explanations.len() > FURTHER_FINDS || !should_continue() {
                 break;
             }
-            stories.extend(self.walk().map(|found| self.shrunk(found)));
+            explanations.extend(self.walk().map(|found| self.shrunk(found)));
         }
-        let cost = |story: &Story| {
-            story.steps.len() + STEPS_PER_WRONG_CLOCK * timing::impossible_timers(story).len()
+        let cost = |explanation: &Explanation| {
+            explanation.steps.len() + STEPS_PER_WRONG_CLOCK * timing::impossible_timers(explanation).len()
         };
-        stories.sort_by_cached_key(cost);
+        explanations.sort_by_cached_key(cost);
         // Some hangs also depend on unlikely timing after their last step. Prefer those that do not.
-        let clear = stories.iter().position(|story| !story.is_hang() || repeat(origin, story).is_some());
-        stories.swap_remove(clear.unwrap_or(0))
+        let clear = explanations
+            .iter()
+            .position(|explanation| !explanation.is_hang() || repeat(origin, explanation).is_some());
+        explanations.swap_remove(clear.unwrap_or(0))
     }
 
-    fn shrunk(&mut self, found: Counterexample) -> Story {
+    fn shrunk(&mut self, found: Counterexample) -> Explanation {
         let _recorder = PanicRecorder::start();
         let shrunk = self.explorer.shrink(found);
-        self.explorer.story(&shrunk)
+        self.explorer.explanation(&shrunk)
     }
 
     /// Merges the coverage of the cached steps into the result, then clears the cache.

@@ -7,27 +7,27 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use squall_explore::{Cause, Story};
+use squall_explore::{Cause, Explanation};
 use squall_model::node::{Micros, NodeId};
 
 /// A constraint that one time point comes at least `ms` milliseconds after another. Point 0 is the start of the
 /// schedule, and point `n` is its `n`-th step.
 #[derive(Clone, Copy, Debug)]
 struct NotBefore {
-    moment: usize,
+    point: usize,
     after: usize,
     ms: i64,
 }
 
 /// Returns the earliest times that satisfy all constraints, or `None` if they are unsatisfiable.
-fn earliest(moments: usize, conditions: &[NotBefore]) -> Option<Vec<i64>> {
-    let mut times = vec![0; moments];
-    for _ in 0..=moments {
+fn earliest(points: usize, conditions: &[NotBefore]) -> Option<Vec<i64>> {
+    let mut times = vec![0; points];
+    for _ in 0..=points {
         let mut has_changed = false;
-        for NotBefore { moment, after, ms } in conditions {
+        for NotBefore { point, after, ms } in conditions {
             let least = times[*after] + ms;
-            if times[*moment] < least {
-                times[*moment] = least;
+            if times[*point] < least {
+                times[*point] = least;
                 has_changed = true;
             }
         }
@@ -46,36 +46,36 @@ fn ms(time: Micros) -> i64 {
 }
 
 /// Returns the timing constraints of each timer, paired with the timer's name.
-fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
+fn timer_conditions(explanation: &Explanation) -> Vec<(String, Vec<NotBefore>)> {
     let mut armed: BTreeMap<(NodeId, String), Armed> = BTreeMap::new();
-    for (node, timer, range) in &story.armed_before {
+    for (node, timer, range) in &explanation.armed_before {
         armed.insert((*node, timer.clone()), (0, range.clone()));
     }
     let mut conditions = Vec::new();
     let name = |(node, timer): &(NodeId, String)| format!("{timer} of {node}");
     // If a timer has not fired by some step, its timeout must reach at least that far.
     let lasts =
-        |(begun, range): &Armed, moment| NotBefore { moment: *begun, after: moment, ms: -ms(*range.end()) };
-    for (moment, step) in (1..).zip(&story.steps) {
+        |(begun, range): &Armed, point| NotBefore { point: *begun, after: point, ms: -ms(*range.end()) };
+    for (point, step) in (1..).zip(&explanation.steps) {
         if let Cause::Timer(timer) = &step.cause
             && let Some(own) = armed.remove(&(step.node, timer.clone()))
         {
-            let begins = NotBefore { moment, after: own.0, ms: ms(*own.1.start()) };
-            conditions.push((name(&(step.node, timer.clone())), vec![begins, lasts(&own, moment)]));
+            let begins = NotBefore { point, after: own.0, ms: ms(*own.1.start()) };
+            conditions.push((name(&(step.node, timer.clone())), vec![begins, lasts(&own, point)]));
         }
         if let Cause::Crash(_) = step.cause {
             let (ended, rest) = armed.into_iter().partition(|((node, _), _)| *node == step.node);
             armed = rest;
             let ended: BTreeMap<(NodeId, String), Armed> = ended;
-            conditions.extend(ended.iter().map(|(timer, own)| (name(timer), vec![lasts(own, moment)])));
+            conditions.extend(ended.iter().map(|(timer, own)| (name(timer), vec![lasts(own, point)])));
         }
         for (timer, range) in &step.timers {
             let timer = (step.node, timer.clone());
             if let Some(own) = armed.remove(&timer) {
-                conditions.push((name(&timer), vec![lasts(&own, moment)]));
+                conditions.push((name(&timer), vec![lasts(&own, point)]));
             }
             if let Some(range) = range {
-                armed.insert(timer, (moment, range.clone()));
+                armed.insert(timer, (point, range.clone()));
             }
         }
         // Ignore timers whose firing changes nothing, and client timers, which only retry a request.
@@ -85,7 +85,7 @@ fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
     }
     // A timer may fire after its server's last step, because the resulting messages can be lost.
     for (timer, own) in &armed {
-        let last = story.steps.iter().rposition(|step| step.node == timer.0);
+        let last = explanation.steps.iter().rposition(|step| step.node == timer.0);
         conditions.extend(last.map(|index| (name(timer), vec![lasts(own, index + 1)])));
     }
     conditions
@@ -93,16 +93,16 @@ fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
 
 /// Returns the earliest time of each step, assuming that a step takes `step_ms`. Timers with unsatisfiable constraints
 /// are ignored, and their names are returned too.
-fn solve(story: &Story, step_ms: i64) -> (Vec<i64>, Vec<String>) {
-    let moments = story.steps.len() + 1;
+fn solve(explanation: &Explanation, step_ms: i64) -> (Vec<i64>, Vec<String>) {
+    let points = explanation.steps.len() + 1;
     let mut conditions: Vec<NotBefore> =
-        (1..moments).map(|moment| NotBefore { moment, after: moment - 1, ms: step_ms }).collect();
-    let mut times = earliest(moments, &conditions).expect("steps can follow each other");
+        (1..points).map(|point| NotBefore { point, after: point - 1, ms: step_ms }).collect();
+    let mut times = earliest(points, &conditions).expect("steps can follow each other");
     let mut impossible = Vec::new();
-    for (timer, own) in timer_conditions(story) {
+    for (timer, own) in timer_conditions(explanation) {
         let before = conditions.len();
         conditions.extend(own);
-        match earliest(moments, &conditions) {
+        match earliest(points, &conditions) {
             Some(later) => times = later,
             None => {
                 conditions.truncate(before);
@@ -116,25 +116,32 @@ fn solve(story: &Story, step_ms: i64) -> (Vec<i64>, Vec<String>) {
 }
 
 /// Returns the time of each step in milliseconds, with at least `step_ms` between two of them.
-pub(super) fn time_steps(story: &Story, step_ms: u64) -> Vec<u64> {
-    solve(story, step_ms.cast_signed()).0.into_iter().skip(1).map(i64::cast_unsigned).collect()
+pub(super) fn time_steps(explanation: &Explanation, step_ms: u64) -> Vec<u64> {
+    solve(explanation, step_ms.cast_signed()).0.into_iter().skip(1).map(i64::cast_unsigned).collect()
 }
 
 /// Returns the timers that fire too early or too late for ordinary clocks, however fast the network and the disks are. An
 /// example is `election of n3`.
-pub(super) fn impossible_timers(story: &Story) -> Vec<String> {
-    solve(story, 0).1
+pub(super) fn impossible_timers(explanation: &Explanation) -> Vec<String> {
+    solve(explanation, 0).1
 }
 
 #[cfg(test)]
 mod tests {
-    use squall_explore::StoryStep;
+    use squall_explore::ExplanationStep;
 
     use super::*;
 
-    fn step(node: u32, cause: Cause) -> StoryStep {
+    fn step(node: u32, cause: Cause) -> ExplanationStep {
         let (timers, idle_timers) = (Vec::new(), Vec::new());
-        StoryStep { node: NodeId(node), cause, timers, idle_timers, ends_operation: false, notes: Vec::new() }
+        ExplanationStep {
+            node: NodeId(node),
+            cause,
+            timers,
+            idle_timers,
+            ends_operation: false,
+            notes: Vec::new(),
+        }
     }
 
     fn election(node: u32) -> (NodeId, String, RangeInclusive<Micros>) {
@@ -144,8 +151,9 @@ mod tests {
     #[test]
     fn a_timer_fires_within_its_range() {
         let steps = vec![step(1, Cause::Invocation("read".into())), step(2, Cause::Timer("election".into()))];
-        let story = Story { breach: String::new(), steps, armed_before: vec![election(2), election(3)] };
-        assert_eq!((time_steps(&story, 5), impossible_timers(&story)), (vec![5, 150], vec![]));
+        let explanation =
+            Explanation { breach: String::new(), steps, armed_before: vec![election(2), election(3)] };
+        assert_eq!((time_steps(&explanation, 5), impossible_timers(&explanation)), (vec![5, 150], vec![]));
     }
 
     #[test]
@@ -154,7 +162,8 @@ mod tests {
         let mut again = fires(2);
         again.timers = vec![("election".into(), Some(election(2).2))];
         let steps = vec![again.clone(), again, fires(2), fires(3)];
-        let story = Story { breach: String::new(), steps, armed_before: vec![election(2), election(3)] };
-        assert_eq!(impossible_timers(&story), ["election of n3"]);
+        let explanation =
+            Explanation { breach: String::new(), steps, armed_before: vec![election(2), election(3)] };
+        assert_eq!(impossible_timers(&explanation), ["election of n3"]);
     }
 }

@@ -6,8 +6,8 @@
 //! the plans are generated directly from seeds, so that the search cannot get stuck. The search depends only on the
 //! experiment and the first seed, not on the thread count.
 
-mod aim;
 mod mutate;
+mod targeting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -23,9 +23,9 @@ use crate::experiment::Experiment;
 use crate::soak::{CoverageTable, Panicked, ReachedEvents, in_parallel_until};
 use squall_engine::sim::Coverage;
 
-use aim::Aims;
-use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::trial::{RunResult, RunSpec};
+use targeting::FaultTargets;
 
 #[doc(hidden)]
 pub use crate::compat::{names::in_guided::*, soaks::Candidate};
@@ -37,14 +37,14 @@ const CORPUS_MAX: usize = 512;
 /// The fraction of plans that are mutated rather than generated from a seed, in parts per million.
 const MUTATED_PPM: u32 = 750_000;
 /// How many protocol steps are targeted with extra faults in a mutated plan.
-const AIMED: RangeInclusive<u64> = 4..=16;
+const TARGETED_STEPS: RangeInclusive<u64> = 4..=16;
 
 /// A plan that is kept in the corpus because it reached new coverage.
 #[derive(Clone, Debug)]
 struct CorpusEntry {
     plan: RunSpec,
     /// The number of events and states that no earlier run had reached.
-    news: usize,
+    new_coverage: usize,
     /// The number of times that the plan was mutated.
     children: u64,
 }
@@ -97,7 +97,7 @@ pub struct GuidedSearch {
     covered: CoverageTable,
     /// Hashes of the abstract states that were reached.
     states: BTreeSet<u64>,
-    aims: Aims,
+    fault_targets: FaultTargets,
 }
 
 impl GuidedSearch {
@@ -105,7 +105,7 @@ impl GuidedSearch {
     pub fn new(experiment: Experiment, seed_first: u64) -> Self {
         Self {
             covered: CoverageTable::new(experiment.mode()),
-            aims: Aims::new(&experiment.settings().topology()),
+            fault_targets: FaultTargets::new(&experiment.settings().topology()),
             experiment,
             decide: Decide::new(seed_first).derive("guided", &[]),
             seed_first,
@@ -130,10 +130,11 @@ impl GuidedSearch {
         }
         let parents = self.parents(&mut draw);
         let topology = drawn.config.topology();
-        let aimed: Vec<PlannedDisturbance> =
-            (0..draw.range(AIMED)).flat_map(|_| self.aims.faults(&topology, &mut draw)).collect();
+        let targeted: Vec<PlannedFaultSpec> = (0..draw.range(TARGETED_STEPS))
+            .flat_map(|_| self.fault_targets.faults(&topology, &mut draw))
+            .collect();
         let parents = parents.map(|(first, second)| (&self.corpus[first].plan, &self.corpus[second].plan));
-        match mutate::mutated(parents, &drawn, &aimed, &self.experiment, &mut draw) {
+        match mutate::mutated(parents, &drawn, &targeted, &self.experiment, &mut draw) {
             Some(plan) => GuidedPlan { plan, is_changed: true },
             None => GuidedPlan { plan: drawn, is_changed: false },
         }
@@ -145,7 +146,7 @@ impl GuidedSearch {
             return None;
         }
         // Pick the least-mutated of three random plans, breaking ties by the most new coverage.
-        let order = |at: &usize| (self.corpus[*at].children, usize::MAX - self.corpus[*at].news, *at);
+        let order = |at: &usize| (self.corpus[*at].children, usize::MAX - self.corpus[*at].new_coverage, *at);
         let picks = (0..3).map(|_| draw.index(self.corpus.len()));
         let first = picks.min_by_key(order).expect("three were picked");
         self.corpus[first].children += 1;
@@ -160,12 +161,12 @@ impl GuidedSearch {
 
     /// Adds the coverage of a run, and keeps its plan if the coverage is new. Runs must be added in the order of their plans.
     fn learn(&mut self, candidate: &GuidedPlan, coverage: &RunCoverage) {
-        let mut news = self.covered.add(coverage.reached);
-        news += coverage.states.iter().filter(|state| self.states.insert(**state)).count();
-        if news == 0 {
+        let mut new_coverage = self.covered.add(coverage.reached);
+        new_coverage += coverage.states.iter().filter(|state| self.states.insert(**state)).count();
+        if new_coverage == 0 {
             return;
         }
-        self.corpus.push(CorpusEntry { plan: candidate.plan.clone(), news, children: 0 });
+        self.corpus.push(CorpusEntry { plan: candidate.plan.clone(), new_coverage, children: 0 });
         if self.corpus.len() > CORPUS_MAX {
             let most = (0..self.corpus.len()).max_by_key(|at| (self.corpus[*at].children, *at));
             self.corpus.swap_remove(most.expect("a full corpus is not empty"));

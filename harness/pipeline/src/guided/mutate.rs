@@ -6,7 +6,7 @@ use squall_workloads::decide::Draw;
 
 use crate::experiment::Experiment;
 use squall_engine::nemesis::FaultId;
-use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::nemesis::budget::time_without_service_ms;
 use squall_engine::nemesis::generate::STOPPED_PERCENT_MAX;
 use squall_engine::trial::RunSpec;
@@ -23,7 +23,7 @@ const ATTEMPTS: usize = 8;
 pub(super) fn mutated(
     parents: Option<(&RunSpec, &RunSpec)>,
     drawn: &RunSpec,
-    aimed: &[PlannedDisturbance],
+    targeted: &[PlannedFaultSpec],
     experiment: &Experiment,
     draw: &mut Draw,
 ) -> Option<RunSpec> {
@@ -39,7 +39,7 @@ pub(super) fn mutated(
             }
         }
         // Each retry adds fewer of the targeted faults.
-        next.faults.extend(aimed[..aimed.len() * left / ATTEMPTS].iter().cloned());
+        next.faults.extend(targeted[..targeted.len() * left / ATTEMPTS].iter().cloned());
         renumber(&mut next.faults);
         let topology = next.config.topology();
         let stopped = time_without_service_ms(&next.faults, &topology) * 100;
@@ -108,7 +108,7 @@ fn mutate(plan: &mut RunSpec, other: &RunSpec, experiment: &Experiment, draw: &m
 
 /// Appends the faults of `other` to `plan`, compressing each plan's faults into half of the duration.
 fn combine(plan: &mut RunSpec, other: &RunSpec) {
-    let halved = |fault: &PlannedDisturbance, from_ms: u64| PlannedDisturbance {
+    let halved = |fault: &PlannedFaultSpec, from_ms: u64| PlannedFaultSpec {
         at_ms: from_ms + fault.at_ms / 2,
         for_ms: fault.for_ms.div_ceil(2),
         ..fault.clone()
@@ -123,7 +123,7 @@ fn combine(plan: &mut RunSpec, other: &RunSpec) {
 
 /// Makes fault ids unique and nonzero. The first fault with a given id keeps it, because the id keys its random
 /// decisions.
-fn renumber(faults: &mut [PlannedDisturbance]) {
+fn renumber(faults: &mut [PlannedFaultSpec]) {
     let mut used = std::collections::BTreeSet::from([0]);
     let mut free: FaultId = faults.iter().map(|fault| fault.id).max().unwrap_or(0) + 1;
     for fault in faults.iter_mut() {

@@ -49,13 +49,13 @@ fn mutated_plans_can_run() {
 #[test]
 fn the_first_plans_have_faults_at_steps_of_the_protocol() {
     let batch = GuidedSearch::new(experiment(SMALL), 3).next_plans();
-    let aims = |candidate: &&GuidedPlan| {
+    let fault_targets = |candidate: &&GuidedPlan| {
         let strikes_actor =
-            |fault: &PlannedDisturbance| fault.on.is_some() && fault.fault.targets().contains(&Target::Actor);
+            |fault: &PlannedFaultSpec| fault.on.is_some() && fault.fault.targets().contains(&Target::Actor);
         candidate.is_changed && candidate.plan.faults.iter().filter(|fault| strikes_actor(fault)).count() > 2
     };
-    let aimed = batch.iter().filter(aims).count();
-    assert!(aimed >= BATCH / 2, "only {aimed} of {BATCH} plans have such faults");
+    let targeted = batch.iter().filter(fault_targets).count();
+    assert!(targeted >= BATCH / 2, "only {targeted} of {BATCH} plans have such faults");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn an_interrupted_search_is_restored_from_its_runs() {
 fn faults_fall_on_every_step_of_the_protocol_before_any_step_gets_a_second_one() {
     for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup, Mode::Sharded] {
         let topology = Topology { mode, ..experiment(SMALL).spec(1).config.topology() };
-        let mut aims = aim::Aims::new(&topology);
+        let mut fault_targets = targeting::FaultTargets::new(&topology);
         let mut draw = Decide::new(1).at("aims", &[]);
         let mut events: BTreeSet<&str> =
             squall_engine::nemesis::model::protocol_events(mode).iter().map(|(event, _)| *event).collect();
@@ -115,15 +115,15 @@ fn faults_fall_on_every_step_of_the_protocol_before_any_step_gets_a_second_one()
         for _ in 0..4 {
             let mut steps = BTreeSet::new();
             for _ in 0..events.len() * 3 {
-                let faults = aims.faults(&topology, &mut draw);
-                let in_time = |fault: &PlannedDisturbance| fault.at_ms + fault.for_ms <= topology.horizon_ms;
+                let faults = fault_targets.faults(&topology, &mut draw);
+                let in_time = |fault: &PlannedFaultSpec| fault.at_ms + fault.for_ms <= topology.horizon_ms;
                 assert!(!faults.is_empty() && faults.iter().all(in_time), "{faults:?}");
-                let is_other = |fault: &PlannedDisturbance| {
+                let is_other = |fault: &PlannedFaultSpec| {
                     fault.fault.targets().iter().any(|target| *target != Target::Actor)
                 };
                 others += u32::from(faults.iter().any(is_other));
                 if let [lost, crash] = &faults[..] {
-                    let nth = |fault: &PlannedDisturbance| fault.on.as_ref().map_or(0, |trigger| trigger.nth);
+                    let nth = |fault: &PlannedFaultSpec| fault.on.as_ref().map_or(0, |trigger| trigger.nth);
                     assert_eq!((lost.fault.name(), crash.fault.name()), ("loss", "crash"));
                     assert!(nth(lost) < nth(crash), "messages are lost before the crash: {faults:?}");
                     pairs += 1;
@@ -132,7 +132,7 @@ fn faults_fall_on_every_step_of_the_protocol_before_any_step_gets_a_second_one()
                 steps.extend(on.map(|trigger| (trigger.event.to_string(), trigger.moment)));
             }
             assert_eq!(steps.len(), events.len() * 3, "each once");
-            assert!(events.iter().all(|event| steps.iter().any(|(aimed, _)| aimed == event)));
+            assert!(events.iter().all(|event| steps.iter().any(|(targeted, _)| targeted == event)));
         }
         assert!(pairs > 0, "{mode:?}: no server crashes while it sends");
         assert_eq!(

@@ -14,22 +14,22 @@ use std::time::Duration;
 use crate::clocks::Stopwatch;
 
 /// The timeout for the first response, which includes program startup and possibly compilation.
-const FIRST_ANSWER_TIME: Duration = Duration::from_secs(60);
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for each later response.
-const ANSWER_TIME: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a program gets to exit after its input or output is closed.
 const EXIT_TIME: Duration = Duration::from_secs(1);
 /// The maximum wait between deadline checks.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The maximum size of a response, in bytes.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// A running model program, which is terminated on drop.
 #[derive(Debug)]
 pub(super) struct ModelProcess {
     child: Child,
     socket: BufReader<UnixStream>,
-    answer_time: Duration,
+    response_timeout: Duration,
     /// The time limit of the whole check.
     timeout: Option<Duration>,
     stopwatch: Stopwatch,
@@ -43,19 +43,19 @@ impl ModelProcess {
         let (input, output) = (OwnedFd::from(other.try_clone()?), OwnedFd::from(other));
         let child = Command::new(&words[0]).args(&words[1..]).stdin(input).stdout(output).spawn()?;
         let (socket, stopwatch) = (BufReader::new(own), Stopwatch::start());
-        Ok(Self { child, socket, answer_time: FIRST_ANSWER_TIME, timeout, stopwatch })
+        Ok(Self { child, socket, response_timeout: FIRST_RESPONSE_TIMEOUT, timeout, stopwatch })
     }
 
     /// Sends a query and returns the response. An error message completes a sentence that starts with "the model
     /// program".
     pub(super) fn ask(&mut self, question: &str) -> Result<String, String> {
-        let time = std::mem::replace(&mut self.answer_time, ANSWER_TIME);
+        let time = std::mem::replace(&mut self.response_timeout, RESPONSE_TIMEOUT);
         let deadline = (self.stopwatch.wall() + time).min(self.timeout.unwrap_or(Duration::MAX));
         match self.exchange([question, "\n"].concat().as_bytes(), deadline) {
             Ok(line) => String::from_utf8(line)
                 .map_err(|_| "responded with bytes that are not UTF-8; expected JSON".to_owned()),
             Err(ErrorKind::OutOfMemory) => Err(format!(
-                "responded with more than {ANSWER_BYTES_MAX} bytes in one line; keep its states smaller"
+                "responded with more than {RESPONSE_BYTES_MAX} bytes in one line; keep its states smaller"
             )),
             Err(ErrorKind::TimedOut) => {
                 self.end(Duration::ZERO);
@@ -66,7 +66,9 @@ impl ModelProcess {
             }
             Err(_) => Err(match self.end(EXIT_TIME) {
                 Some(status) => {
-                    format!("exited without responding ({status}); it must keep responding until its input is closed")
+                    format!(
+                        "exited without responding ({status}); it must keep responding until its input is closed"
+                    )
                 }
                 None => "closed its input and output without responding".to_owned(),
             }),
@@ -79,7 +81,7 @@ impl ModelProcess {
         while line.last() != Some(&b'\n') {
             let moved = match question {
                 _ if self.stopwatch.wall() >= deadline => return Err(ErrorKind::TimedOut),
-                _ if line.len() > ANSWER_BYTES_MAX => return Err(ErrorKind::OutOfMemory),
+                _ if line.len() > RESPONSE_BYTES_MAX => return Err(ErrorKind::OutOfMemory),
                 // Do one read at a time, so that the deadline also applies to a program that never stops writing.
                 [] => {
                     let read =

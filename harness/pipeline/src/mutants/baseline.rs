@@ -99,8 +99,8 @@ impl Baseline {
         // Saturate, because the baseline numbers come from an untrusted file.
         let limit = |factor: u64, then: u64| then.saturating_mul(factor).saturating_add(ADDITIONAL_MAX);
         for then in &self.hunts {
-            let hunted = |line: &&BaselineLine| line.bug == then.bug && line.mode == then.mode;
-            let (Some(line), Some(seeds)) = (now.hunts.iter().find(hunted), then.seeds_median) else {
+            let is_same_search = |line: &&BaselineLine| line.bug == then.bug && line.mode == then.mode;
+            let (Some(line), Some(seeds)) = (now.hunts.iter().find(is_same_search), then.seeds_median) else {
                 continue;
             };
             let name = format!("{} in {}", then.bug, then.mode);
@@ -158,7 +158,11 @@ mod tests {
                 "all together take 25 seeds; they took 6",
             ]
         );
-        assert_eq!(then.regressions(&baseline(&[])), [""; 0], "bugs that were not searched for are not compared");
+        assert_eq!(
+            then.regressions(&baseline(&[])),
+            [""; 0],
+            "bugs that were not searched for are not compared"
+        );
         assert_eq!(baseline(&[Some(u64::MAX); 2]).regressions(&then), [""; 0]);
         assert!(Baseline::parse("{}").is_err());
         assert!(Baseline::parse(&then.text().replace(": 1,", ": 9,")).is_err());

@@ -6,7 +6,7 @@
 
 mod baseline;
 mod bug_setups;
-mod lessons;
+mod tutorials;
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +23,7 @@ use squall_engine::trial::Simulator;
 
 pub use baseline::{Baseline, BaselineError, BaselineLine};
 pub use bug_setups::QUICK;
-pub use lessons::{Lesson, planted_failures};
+pub use tutorials::{Lesson, planted_failures};
 
 /// The number of seeds in each control task.
 const CONTROL_TASK_SEEDS: usize = 10;
@@ -197,7 +197,7 @@ pub fn hunts_of(bug: Bug) -> Vec<Hunt> {
 }
 
 /// Returns the searches for the bugs planted in a user's system.
-pub fn own_hunts(experiment: &Experiment) -> Vec<Hunt> {
+pub fn user_bug_searches(experiment: &Experiment) -> Vec<Hunt> {
     // The names must be `'static`. Leaking them is fine, because a process measures only one system.
     let lasting = |name: &str| &*name.to_owned().leak();
     let (mode, workload) =
@@ -312,7 +312,9 @@ impl MutantTask {
 
     fn run(&self, settings: &MutantSettings) -> TaskResult {
         match self {
-            Self::Hunt(hunt, experiment) => TaskResult::Hunt(Box::new(run_hunt(*hunt, experiment, settings))),
+            Self::Hunt(hunt, experiment) => {
+                TaskResult::Hunt(Box::new(run_search(*hunt, experiment, settings)))
+            }
             Self::Control(flags, experiment, seeds) => {
                 let run = |seed: u64| {
                     let outcome = experiment.execute(&experiment.spec(seed));
@@ -330,7 +332,7 @@ impl MutantTask {
     }
 }
 
-fn run_hunt(hunt: Hunt, experiment: &Experiment, settings: &MutantSettings) -> HuntResult {
+fn run_search(hunt: Hunt, experiment: &Experiment, settings: &MutantSettings) -> HuntResult {
     let mut result = HuntResult {
         hunt,
         find: None,

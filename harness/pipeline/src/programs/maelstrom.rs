@@ -7,7 +7,7 @@ use squall_workloads::decide::Draw;
 use squall_workloads::{Decide, MaelstromTest, MaelstromWorkload};
 
 use crate::experiment::{Experiment, ExperimentError, Runner, TrialSubject};
-use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::nemesis::{ClientSide, FAULTS_MAX, PartitionFault, Selection, Target};
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator, limits};
 use squall_engine::trial::{
@@ -132,7 +132,7 @@ impl Runner for MaelstromSubject {
 /// Generates partitions as Maelstrom does: each starts or heals within twice the interval after the previous change,
 /// and does not affect clients. The first starts in the first half of the run, so every run has one.
 #[expect(clippy::cast_possible_truncation, reason = "the interval is at most an hour")]
-fn partitions(config: &RunSettings, interval_s: f64, decide: &Decide) -> Vec<PlannedDisturbance> {
+fn partitions(config: &RunSettings, interval_s: f64, decide: &Decide) -> Vec<PlannedFaultSpec> {
     let wait_ms_max = ((2_000.0 * interval_s) as u64).max(1);
     let mut draw = decide.at("maelstrom.partitions", &[]);
     let mut at_ms = draw.below(wait_ms_max.min(config.duration_ms.div_ceil(2)));
@@ -142,7 +142,7 @@ fn partitions(config: &RunSettings, interval_s: f64, decide: &Decide) -> Vec<Pla
             break;
         }
         let for_ms = draw.range(1..=wait_ms_max).min(config.duration_ms - at_ms);
-        faults.push(PlannedDisturbance {
+        faults.push(PlannedFaultSpec {
             id,
             at_ms,
             for_ms,

@@ -25,7 +25,7 @@ use squall_tracer::{
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 #[doc(hidden)]
 pub use {
-    squall_programs::{ProcessSystem, WITHOUT_CHECKS, compose_services, standings},
+    squall_programs::{ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs},
     squall_tracer::{check_snapshots, interrupt_programs},
 };
 
@@ -97,7 +97,7 @@ pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
 
 /// Acquires the privileges needed to run programs in simulated time. Must be called before any thread is spawned.
 #[doc(hidden)]
-pub fn gain_rights() {
+pub fn acquire_privileges() {
     gain_network_rights();
 }
 

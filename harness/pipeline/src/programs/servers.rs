@@ -13,7 +13,7 @@ use squall_engine::nemesis::Selection;
 use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings, SystemMode};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall_workloads::choice::WorkloadChoice;
-use squall_workloads::promises::Promise;
+use squall_workloads::guarantees::Guarantee;
 use squall_workloads::test_commands::{HEALTH, health};
 
 /// The number of keys that clients use at a time.
@@ -78,7 +78,7 @@ pub(super) fn experiment_of(
             steps_per_client = Some(COMMANDS_PER_CLIENT);
             (RunSettings { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
         }
-        _ => usual(system, Promise::from_name(name).expect("only guarantee workloads remain")),
+        _ => usual(system, Guarantee::from_name(name).expect("only guarantee workloads remain")),
     };
     let (actions, servers) = system.actions();
     // The failover time cannot be measured in real time or with test commands.
@@ -90,7 +90,7 @@ pub(super) fn experiment_of(
         lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
         actions,
         servers,
-        needs_clocks: Promise::from_name(name) == Some(Promise::Lease),
+        needs_clocks: Guarantee::from_name(name) == Some(Guarantee::Lease),
         has_transactions: ["transactions", "bank"].contains(&name),
         boot_targets: system.boot_targets(),
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
@@ -123,7 +123,7 @@ fn choose(
         return Err(UnknownName::new("level", level, &known).into());
     }
     let Some((name, lacking)) = all.iter().find(|(name, _)| *name == asked) else {
-        if Promise::from_name(asked).is_some() {
+        if Guarantee::from_name(asked).is_some() {
             let reason = format!("the workload {asked} needs a [client] of kind = \"command\"");
             return Err(cluster.error(reason).into());
         }

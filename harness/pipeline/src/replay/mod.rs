@@ -46,13 +46,13 @@ pub struct LoadedPlan {
     /// The contents of `run.json` in the same directory, if the file exists.
     pub record: Option<RunRecord>,
     /// The run directory that contains the plan and its record, or `None` for a standalone plan file.
-    pub folder: Option<PathBuf>,
+    pub directory: Option<PathBuf>,
 }
 
 impl LoadedPlan {
     /// Compares a replay with the stored run. If they differ, the plan may be run once more.
     pub fn compare(&self, outcome: &RunResult) -> Comparison {
-        let stored = self.record.as_ref().zip(self.folder.as_deref());
+        let stored = self.record.as_ref().zip(self.directory.as_deref());
         compare_with_stored(self.experiment.system(), stored, outcome, &|| {
             self.experiment.execute(&self.plan)
         })
@@ -136,10 +136,10 @@ pub enum Comparison {
 pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, ReplayError> {
     let (path, mut plan, record) = read_files(path)?;
     system.add_rules_to(&mut plan);
-    let folder = record.as_ref().and(path.parent()).map(Path::to_owned);
+    let directory = record.as_ref().and(path.parent()).map(Path::to_owned);
     let is_of_a_test = plan.config.mode.traits().is_of_a_test;
     match system.experiment_of(&plan) {
-        Ok(experiment) => Ok(LoadedPlan { path, plan, experiment, record, folder }),
+        Ok(experiment) => Ok(LoadedPlan { path, plan, experiment, record, directory }),
         // Only the user's test binary contains this system.
         Err(_) if is_of_a_test => {
             let command = match record {
@@ -157,10 +157,11 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
 pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
     let plan = read_plan(&path)?;
-    let folder = path.parent().unwrap_or(Path::new(""));
+    let directory = path.parent().unwrap_or(Path::new(""));
     // A record belongs to the file `plan.json`, not to other plans in the same directory.
     let has_record = path.file_name().is_some_and(|name| name == "plan.json");
-    let record_path = has_record.then(|| below(folder, "run.json")).transpose()?.filter(|path| path.exists());
+    let record_path =
+        has_record.then(|| below(directory, "run.json")).transpose()?.filter(|path| path.exists());
     let record = record_path.map(|path| read_json(&path, "the record of a run")).transpose()?;
     Ok((path, plan, record))
 }
@@ -184,7 +185,7 @@ pub fn assert_valid(plan: &str) {
         outcome: &outcome,
         results: None,
         shrunk: None,
-        story: None,
+        explanation: None,
     };
     assert!(outcome.verdict() == Verdict::Valid, "{account}");
 }
@@ -229,8 +230,8 @@ pub fn compare_with_stored(
     outcome: &RunResult,
     run_again: &dyn Fn() -> RunResult,
 ) -> Comparison {
-    let Some((record, folder)) = stored else { return Comparison::NothingStored };
-    let changes = || host_changes(folder, outcome);
+    let Some((record, directory)) = stored else { return Comparison::NothingStored };
+    let changes = || host_changes(directory, outcome);
     match compare_for(system, Some(record), outcome) {
         Comparison::NotDeterministic(text) if run_again().digest != outcome.digest => {
             Comparison::NotDeterministic(text)
@@ -251,9 +252,9 @@ pub fn compare_with_stored(
 
 /// Lists what has changed on the host since a run of programs was stored. Older releases did not store host
 /// information.
-fn host_changes(folder: &Path, outcome: &RunResult) -> Vec<String> {
+fn host_changes(directory: &Path, outcome: &RunResult) -> Vec<String> {
     let stored =
-        below(folder, HOST).ok().and_then(|path| read_json::<HostFacts>(&path, "facts about a host").ok());
+        below(directory, HOST).ok().and_then(|path| read_json::<HostFacts>(&path, "facts about a host").ok());
     stored.map(|stored| HostFacts::new(&outcome.files_read).changes_since(&stored)).unwrap_or_default()
 }
 

@@ -29,8 +29,8 @@ pub struct Recording {
 
 impl Recording {
     /// Returns true if the directory contains a full run result.
-    pub fn is_in(folder: &Path) -> bool {
-        folder.join(RESULT).symlink_metadata().is_ok()
+    pub fn is_in(directory: &Path) -> bool {
+        directory.join(RESULT).symlink_metadata().is_ok()
     }
 }
 
@@ -78,41 +78,53 @@ impl From<WrittenLine> for HistoryLine {
 /// # Errors
 ///
 /// Returns an error if a file is corrupt or belongs to a different run.
-pub fn read_recording(folder: &Path, plan: &RunSpec, record: &RunRecord) -> Result<Recording, ReplayError> {
-    let history = read_below(folder, HISTORY)?;
-    let lines = json_lines::<WrittenLine>(&folder.join(HISTORY), &history, "a history")?
+pub fn read_recording(
+    directory: &Path,
+    plan: &RunSpec,
+    record: &RunRecord,
+) -> Result<Recording, ReplayError> {
+    let history = read_below(directory, HISTORY)?;
+    let lines = json_lines::<WrittenLine>(&directory.join(HISTORY), &history, "a history")?
         .into_iter()
         .map(Into::into)
         .collect();
-    let trace: Vec<TraceEvent> =
-        json_lines(&folder.join(TRACE), &unpacked(folder, TRACE)?.unwrap_or_default(), "a trace")?;
+    let trace: Vec<TraceEvent> = json_lines(
+        &directory.join(TRACE),
+        &read_decompressed(directory, TRACE)?.unwrap_or_default(),
+        "a trace",
+    )?;
     let mut lacking = Vec::new();
     if trace.is_empty() {
         lacking.push("its messages".into());
     } else if record.trace_omitted > 0 {
         lacking.push(format!("the last {} messages and events", record.trace_omitted));
     }
-    let (result, is_complete) = match unpacked(folder, RESULT)? {
-        Some(bytes) => (RunResult { lines, trace, ..read_result(folder, &bytes)? }, true),
+    let (result, is_complete) = match read_decompressed(directory, RESULT)? {
+        Some(bytes) => (RunResult { lines, trace, ..read_result(directory, &bytes)? }, true),
         None => {
-            let log =
-                if below(folder, "log.txt")?.exists() { read_below(folder, "log.txt")? } else { Vec::new() };
-            lacking.push(old_recording::LACKING.into());
+            let log = if below(directory, "log.txt")?.exists() {
+                read_below(directory, "log.txt")?
+            } else {
+                Vec::new()
+            };
+            lacking.push(old_recording::MISSING_PARTS.into());
             (old_recording::result(plan, record, lines, trace, &String::from_utf8_lossy(&log)), false)
         }
     };
     match contradiction(&result, record) {
-        Some(problem) => Err(damaged(folder, &format!("its files are not from the same run: {problem}"))),
+        Some(problem) => {
+            Err(corrupt_file(directory, &format!("its files are not from the same run: {problem}")))
+        }
         None => Ok(Recording { result, is_complete, lacking }),
     }
 }
 
-fn read_result(folder: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
+fn read_result(directory: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
     #[derive(Deserialize)]
     struct Head {
         schema: u32,
     }
-    let path = &folder.join(RESULT);
+    let path = &directory.join(RESULT);
     if let Ok(Head { schema }) = serde_json::from_slice(bytes)
         && schema != RESULT_SCHEMA
     {
@@ -123,10 +135,10 @@ fn read_result(folder: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
     }
     let file: ResultFile<'_> = serde_json::from_slice(bytes)
         .map_err(|error| ReplayError::malformed(path, &error, "the result of a run"))?;
-    if file.plan_checksum != plan_checksum(&read_below(folder, "plan.json")?) {
+    if file.plan_checksum != plan_checksum(&read_below(directory, "plan.json")?) {
         let problem =
             "the plan was changed after its run; to run it, copy it to another directory and name the copy";
-        return Err(damaged(&folder.join("plan.json"), problem));
+        return Err(corrupt_file(&directory.join("plan.json"), problem));
     }
     Ok(file.result.into_owned())
 }
@@ -162,7 +174,7 @@ fn contradiction(result: &RunResult, record: &RunRecord) -> Option<&'static str>
         .then_some("an event refers to an unknown server")
 }
 
-fn damaged(path: &Path, problem: &str) -> ReplayError {
+fn corrupt_file(path: &Path, problem: &str) -> ReplayError {
     ReplayError::Malformed {
         path: path.to_owned(),
         line: 1,
@@ -173,20 +185,20 @@ fn damaged(path: &Path, problem: &str) -> ReplayError {
 }
 
 /// Reads and decompresses a Zstandard file. Returns `None` if it does not exist.
-fn unpacked(folder: &Path, name: &str) -> Result<Option<Vec<u8>>, ReplayError> {
-    let path = below(folder, name)?;
+fn read_decompressed(directory: &Path, name: &str) -> Result<Option<Vec<u8>>, ReplayError> {
+    let path = below(directory, name)?;
     if !path.exists() {
         return Ok(None);
     }
-    let (packed, mut bytes) = (read_below(folder, name)?, Vec::new());
-    let decoder = StreamingDecoder::new(packed.as_slice())
-        .map_err(|error| damaged(&path, &format!("it is not compressed by Zstandard: {error}")))?;
+    let (compressed, mut bytes) = (read_below(directory, name)?, Vec::new());
+    let decoder = StreamingDecoder::new(compressed.as_slice())
+        .map_err(|error| corrupt_file(&path, &format!("it is not compressed by Zstandard: {error}")))?;
     decoder
         .take(BYTES_MAX + 1)
         .read_to_end(&mut bytes)
-        .map_err(|error| damaged(&path, &format!("it is corrupt: {error}")))?;
+        .map_err(|error| corrupt_file(&path, &format!("it is corrupt: {error}")))?;
     if bytes.len() as u64 > BYTES_MAX {
-        return Err(damaged(&path, &format!("it holds more than {BYTES_MAX} bytes")));
+        return Err(corrupt_file(&path, &format!("it holds more than {BYTES_MAX} bytes")));
     }
     Ok(Some(bytes))
 }

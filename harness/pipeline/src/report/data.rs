@@ -6,9 +6,9 @@
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, OpId, ProcessId, Verdict, Violation};
 
+use crate::explanation::RunEvent;
 use crate::shrink::PlanSize;
-use crate::story::RunEvent;
-use squall_engine::trial::{OperationCounts, Story};
+use squall_engine::trial::{Explanation, OperationCounts};
 
 #[doc(hidden)]
 pub use crate::compat::names::in_report_data::*;
@@ -31,7 +31,7 @@ pub struct ReportData {
     pub nodes: Vec<String>,
     /// The failure explanation, or `None` if the run did not fail.
     #[serde(default)]
-    pub story: Option<Story>,
+    pub story: Option<Explanation>,
     /// The messages and steps around the failure; absent if the run did not fail, or was recorded elsewhere.
     #[serde(default)]
     pub picture: Option<Picture>,

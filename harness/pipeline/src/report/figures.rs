@@ -6,7 +6,7 @@ use askama::Template;
 use super::html::PlotSection;
 use crate::figures::Figures;
 use squall_engine::trial::Actor;
-use squall_engine::trial::Futures;
+use squall_engine::trial::BranchResults;
 use squall_engine::trial::RunResult;
 
 /// The size of the plot area, in SVG user units.
@@ -51,7 +51,7 @@ pub(super) fn section(figures: &Figures, outcome: &RunResult) -> PlotSection {
 pub(super) fn futures_section(outcome: &RunResult) -> Option<PlotSection> {
     let width = WIDTH.checked_div(outcome.futures.len() as u64)?;
     // Checkpoints may be only a millisecond apart, so space them evenly.
-    let bar = |(nth, &Futures { from_ms, runs, failing }): (u64, _)| {
+    let bar = |(nth, &BranchResults { from_ms, runs, failing }): (u64, _)| {
         let height = scaled(failing.into(), runs.into(), HEIGHT).clamp(1, HEIGHT);
         (
             [nth * width, HEIGHT - height, width, height],
@@ -59,7 +59,8 @@ pub(super) fn futures_section(outcome: &RunResult) -> Option<PlotSection> {
         )
     };
     let (marks, labels) = (0..).zip(&outcome.futures).map(bar).unzip();
-    let title = "Runs that still fail when resumed from a checkpoint with new timing and no further faults".into();
+    let title =
+        "Runs that still fail when resumed from a checkpoint with new timing and no further faults".into();
     Some(rendered(
         &[("figures", "The point of no return")],
         vec![Plot { title, top: "100 %".into(), marks, labels }],
@@ -136,7 +137,7 @@ fn availability(figures: &Figures, outcome: &RunResult) -> Plot {
         let height = scaled(ok, all, HEIGHT).max(1);
         (all > 0).then_some([nth * width, HEIGHT - height, width - 1, height])
     };
-    let title = format!("Availability: {} of the operations succeeded", figures.availability_in_words());
+    let title = format!("Availability: {} of the operations succeeded", figures.format_availability());
     Plot {
         title,
         top: "100 %".into(),

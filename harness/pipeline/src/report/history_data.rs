@@ -93,7 +93,8 @@ pub(super) fn history_data(
     };
     let faults = recorded_faults::spans(&surroundings.faults, &nodes, &time_us);
     let first = outcome.violations.first().filter(|_| timed);
-    let story = first.and_then(|violation| recorded_faults::story(violation, &operations, &faults));
+    let explanation =
+        first.and_then(|violation| recorded_faults::explanation(violation, &operations, &faults));
     ReportData {
         meta: Meta {
             schema: SCHEMA,
@@ -124,7 +125,7 @@ pub(super) fn history_data(
         node_events: Vec::new(),
         nodes,
         violations: outcome.violations.clone(),
-        story,
+        story: explanation,
         picture: None,
         statistics: Statistics::default(),
     }

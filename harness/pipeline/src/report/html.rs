@@ -12,7 +12,7 @@ use hmac_sha256::Hash;
 use serde::Serialize;
 use squall_checker::Violation;
 
-use squall_engine::trial::Story;
+use squall_engine::trial::Explanation;
 
 use super::columns::{Columns, columns};
 use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportData, SCHEMA, Statistics};
@@ -56,7 +56,8 @@ pub(super) struct PlotSection {
 
 /// Returns the sections for which a report has data.
 fn sections<'a>(data: &ReportData, figures: Option<&'a PlotSection>) -> Vec<Section<'a>> {
-    let story = Section { links: &[("story", "How it happened")], markup: include_str!("page/story.html") };
+    let explanation =
+        Section { links: &[("story", "How it happened")], markup: include_str!("page/story.html") };
     let picture =
         Section { links: &[("happened", "What happened")], markup: include_str!("page/picture.html") };
     let why = Section { links: &[("why", "Why it is wrong")], markup: include_str!("page/why.html") };
@@ -69,7 +70,7 @@ fn sections<'a>(data: &ReportData, figures: Option<&'a PlotSection>) -> Vec<Sect
         markup: include_str!("page/operations.html"),
     };
     let all = [
-        data.story.is_some().then_some(story),
+        data.story.is_some().then_some(explanation),
         data.picture.is_some().then_some(picture),
         (!data.violations.is_empty()).then_some(why),
         (!data.operations.is_empty()).then_some(operations),
@@ -86,7 +87,8 @@ struct EmbeddedData<'a> {
     /// The [`LargeParts`] as zlib-compressed, base64-encoded JSON.
     packed: String,
     nodes: &'a [String],
-    story: Option<&'a Story>,
+    #[serde(rename = "story")]
+    explanation: Option<&'a Explanation>,
     statistics: &'a Statistics,
 }
 
@@ -175,7 +177,7 @@ fn page(data: &ReportData, figures: Option<PlotSection>, notes: Option<&serde_js
         heading: heading(data),
         packed: packed(data, notes),
         nodes: &data.nodes,
-        story: data.story.as_ref(),
+        explanation: data.story.as_ref(),
         statistics: &data.statistics,
     };
     let style = [STYLE, include_str!("page/picture.css")].concat();

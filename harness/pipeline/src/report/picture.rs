@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::story::{EventType, LAST_WRITE, RunEvent, main_operations, run_events};
-use squall_engine::trial::Story;
+use crate::explanation::{EventType, LAST_WRITE, RunEvent, main_operations, run_events};
+use squall_engine::trial::Explanation;
 use squall_engine::trial::{RunResult, RunSettings};
 
 use super::data::{Picture, ReportOperation};
@@ -26,13 +26,13 @@ const TAKEOVERS: [&str; 4] =
 pub(super) fn picture(
     config: &RunSettings,
     outcome: &RunResult,
-    story: &Story,
+    explanation: &Explanation,
     operations: &[ReportOperation],
 ) -> Picture {
     let main = main_operations(config, outcome);
     let key = main.last().and_then(|id| operations.get(*id)?.key.clone());
     let mut all = run_events(config, outcome);
-    let mut times: BTreeSet<u64> = story.steps.iter().map(|step| step.at_us).collect();
+    let mut times: BTreeSet<u64> = explanation.steps.iter().map(|step| step.at_us).collect();
     for event in &mut all {
         let is_end = matches!(event.event_type, EventType::Invoke | EventType::Complete);
         times.extend((is_end && main.contains(&event.operations[0])).then_some(event.at_us));
@@ -48,7 +48,7 @@ pub(super) fn picture(
     }
     Picture {
         omitted: count - all.len(),
-        limits: outcome.findings.remarks(),
+        limits: outcome.findings.notes_and_unmet_assertions(),
         events: all,
         operations: main,
         key,

@@ -6,8 +6,8 @@
 use squall_checker::Violation;
 use squall_checker::format::FaultEvent;
 
-use crate::story::{capitalized, duration, name_of_violation};
-use squall_engine::trial::{Story, StoryStep};
+use crate::explanation::{capitalized, duration, name_of_violation};
+use squall_engine::trial::{Explanation, ExplanationStep};
 
 use super::data::{FaultSpan, OperationOutcome, ReportOperation};
 
@@ -99,11 +99,11 @@ pub(super) fn spans(
 
 /// Explains a violation by its last operations and the faults just before them. Returns `None` if no fault precedes
 /// them.
-pub(super) fn story(
+pub(super) fn explanation(
     violation: &Violation,
     operations: &[ReportOperation],
     faults: &[FaultSpan],
-) -> Option<Story> {
+) -> Option<Explanation> {
     let mut named: Vec<&ReportOperation> =
         violation.operations.iter().map(|id| &operations[id.index()]).collect();
     named.sort_by_key(|operation| operation.invoke);
@@ -113,19 +113,19 @@ pub(super) fn story(
     let fault = earlier.last()?;
     let gap = Some(duration(last.invoke.time_us - fault.start_us)).filter(|gap| !gap.is_empty());
     let gap = gap.unwrap_or_else(|| "less than 1 ms".into());
-    let of_fault = |fault: &&FaultSpan| StoryStep {
+    let of_fault = |fault: &&FaultSpan| ExplanationStep {
         at_us: fault.start_us,
         text: format!("fault: {}", fault.description),
     };
-    let mut steps: Vec<StoryStep> = earlier.iter().rev().take(STEPS_MAX).map(of_fault).collect();
+    let mut steps: Vec<ExplanationStep> = earlier.iter().rev().take(STEPS_MAX).map(of_fault).collect();
     steps.extend(named.iter().rev().take(STEPS_MAX).map(|operation| step(operation)));
     steps.sort();
-    Some(Story {
+    Some(Explanation {
         name: name_of_violation(&violation.check, &violation.kind),
         headline: capitalized(&violation.message),
         cause: Some(capitalized(&format!("{} began {gap} after \"{}\"", call(last), fault.description))),
         steps,
-        ..Story::default()
+        ..Explanation::default()
     })
 }
 
@@ -136,7 +136,7 @@ fn call(operation: &ReportOperation) -> String {
     format!("{} of process {}", parts.join(" "), operation.process.0)
 }
 
-fn step(operation: &ReportOperation) -> StoryStep {
+fn step(operation: &ReportOperation) -> ExplanationStep {
     let (node, call) = (operation.node.as_deref().unwrap_or("the system"), call(operation));
     let result: String =
         operation.output.as_deref().unwrap_or("done").chars().take(VALUE_CHARS_MAX).collect();
@@ -145,5 +145,5 @@ fn step(operation: &ReportOperation) -> StoryStep {
         OperationOutcome::Fail => format!("{call} fails"),
         OperationOutcome::Info => format!("{call} gets no response"),
     };
-    StoryStep { at_us: operation.complete.unwrap_or(operation.invoke).time_us, text }
+    ExplanationStep { at_us: operation.complete.unwrap_or(operation.invoke).time_us, text }
 }

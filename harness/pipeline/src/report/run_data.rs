@@ -8,12 +8,12 @@ use serde_json::Value;
 use squall_checker::{OpId, ProcessId, Violation};
 use squall_model::breach::breach_name;
 
+use crate::explanation::{attempts, fault_in_words, shown_detail, with_clients};
 use crate::shrink::PlanSize;
-use crate::story::{attempts, fault_in_words, shown_detail, with_clients};
 use squall_engine::facts::ServerEvent;
-use squall_engine::nemesis::Disturbance;
+use squall_engine::nemesis::FaultSpec;
 use squall_engine::trial::run_summary::pluralize;
-use squall_engine::trial::{Actor, HistoryLine, Story};
+use squall_engine::trial::{Actor, Explanation, HistoryLine};
 use squall_engine::trial::{FaultEpisode, RunResult, RunSpec};
 
 use super::data::{
@@ -39,13 +39,14 @@ pub enum Shrinking {
 pub fn run_page(
     plan: &RunSpec,
     outcome: &RunResult,
-    story: Option<Story>,
+    explanation: Option<Explanation>,
     shrinking: Shrinking,
     replay: &str,
 ) -> String {
     let mut data = page_data(plan, outcome, replay);
-    data.picture = story.as_ref().map(|story| picture(&plan.config, outcome, story, &data.operations));
-    data.story = story;
+    data.picture =
+        explanation.as_ref().map(|explanation| picture(&plan.config, outcome, explanation, &data.operations));
+    data.story = explanation;
     match shrinking {
         Shrinking::None => {}
         Shrinking::Original => data.meta.has_shrunk_run = true,
@@ -127,7 +128,7 @@ fn faults(outcome: &RunResult) -> Vec<FaultSpan> {
     let span = |fault: &FaultEpisode| FaultSpan {
         id: fault.id,
         family: fault.family.name().into(),
-        kind: fault.fault.as_ref().map_or("fault", Disturbance::name).into(),
+        kind: fault.fault.as_ref().map_or("fault", FaultSpec::name).into(),
         description: if fault.withheld.is_some() {
             fault.description.clone()
         } else {
@@ -180,7 +181,7 @@ fn operations(lines: &[HistoryLine], clients: u64) -> Vec<ReportOperation> {
         let outcome = match line.kind {
             "invoke" => {
                 open.insert(process, operations.len());
-                let own = crate::story::own_operation(line);
+                let own = crate::explanation::own_operation(line);
                 operations.push(ReportOperation {
                     id: OpId(u32::try_from(operations.len()).expect("histories are bounded")),
                     process: ProcessId(process),

@@ -39,7 +39,7 @@ pub(super) fn ended_at(plan: &RunSpec, end_ms: u64) -> RunSpec {
 }
 
 /// Returns plans that keep only the steps near the violation's witness operations, with increasing margins.
-pub(super) fn around_the_proof(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
+pub(super) fn around_the_witness(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     let times =
         |(client, at): &(usize, usize)| timetable.operations.get(*client).and_then(|steps| steps.get(*at));
     let span = |times: &StepTimes| (times.invoked_ms, times.completed_ms.unwrap_or(times.invoked_ms));

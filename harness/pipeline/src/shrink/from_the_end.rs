@@ -4,7 +4,7 @@
 //! therefore trimmed first: the remaining prefix is unchanged and can resume from a snapshot. Events before the failure
 //! are removed only after that.
 
-use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::trial::RunSpec;
 
 use super::edits::{self, edited};
@@ -28,9 +28,9 @@ impl Shrinker<'_> {
         // Remove faults before operations, because more operations give a race more chances to occur.
         let fewer = LAST_FAULTS.into_iter().filter(|(count, _)| *count < self.plan.faults.len());
         self.take_first(fewer.map(|last| with_last_faults(&self.plan, &self.timetable, last)).collect());
-        self.take_first(edits::around_the_proof(&self.plan, &self.timetable));
-        self.thin_out(|plan| edits::steps(plan).len(), edits::without_steps, 2);
-        self.thin_out(
+        self.take_first(edits::around_the_witness(&self.plan, &self.timetable));
+        self.remove_chunks(|plan| edits::steps(plan).len(), edits::without_steps, 2);
+        self.remove_chunks(
             |plan| plan.faults.len(),
             |plan, _, range| vec![edits::without_faults(plan, range)],
             ALL_SIZES,
@@ -69,7 +69,7 @@ fn cut_at(plan: &RunSpec, timetable: &Timetable, last_ms: u64) -> RunSpec {
 
 /// Keeps only the last `count` faults to fire, and moves them `sooner_ms` earlier.
 fn with_last_faults(plan: &RunSpec, timetable: &Timetable, (count, sooner_ms): (usize, u64)) -> RunSpec {
-    let mut by_time: Vec<&PlannedDisturbance> = plan.faults.iter().collect();
+    let mut by_time: Vec<&PlannedFaultSpec> = plan.faults.iter().collect();
     by_time.sort_by_key(|fault| timetable.fired_ms.get(&fault.id));
     edited(plan, |plan| {
         plan.faults.retain(|fault| by_time[by_time.len() - count..].contains(&fault));

@@ -7,7 +7,7 @@ use crate::clocks::Stopwatch;
 use crate::experiment::TestedSystem;
 
 /// The default budgets for programs, whose runs take seconds, and for all other systems.
-const OF_PROGRAMS: ShrinkLimit = ShrinkLimit::Processor(Duration::from_secs(40));
+const OF_PROGRAMS: ShrinkLimit = ShrinkLimit::Cpu(Duration::from_secs(40));
 const USUAL: ShrinkLimit = ShrinkLimit::Wall(Duration::from_secs(20));
 
 /// The budget for shrinking a failure.
@@ -15,7 +15,7 @@ const USUAL: ShrinkLimit = ShrinkLimit::Wall(Duration::from_secs(20));
 pub enum ShrinkLimit {
     Wall(Duration),
     /// The total CPU time of all runs, including their child processes.
-    Processor(Duration),
+    Cpu(Duration),
     Runs(u64),
 }
 
@@ -23,15 +23,15 @@ pub enum ShrinkLimit {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Effort {
     pub wall: Duration,
-    pub processor: Duration,
+    pub cpu: Duration,
     pub runs: u64,
 }
 
 impl Effort {
     /// Returns the effort since `stopwatch` started. `before` is the system's run count and CPU time at that point.
     pub fn since(system: &TestedSystem, before: (u64, Duration), stopwatch: Stopwatch) -> Self {
-        let (runs, processor) = system.usage();
-        Self { wall: stopwatch.wall(), processor: processor - before.1, runs: runs - before.0 }
+        let (runs, cpu) = system.usage();
+        Self { wall: stopwatch.wall(), cpu: cpu - before.1, runs: runs - before.0 }
     }
 }
 
@@ -45,7 +45,7 @@ impl ShrinkLimit {
     pub fn percent(self, effort: Effort) -> u64 {
         let (used, all) = match self {
             Self::Wall(time) => (effort.wall.as_micros(), time.as_micros()),
-            Self::Processor(time) => (effort.processor.as_micros(), time.as_micros()),
+            Self::Cpu(time) => (effort.cpu.as_micros(), time.as_micros()),
             Self::Runs(runs) => (effort.runs.into(), runs.into()),
         };
         (used * 100).checked_div(all).and_then(|percent| percent.try_into().ok()).unwrap_or(100).min(100)
@@ -55,7 +55,7 @@ impl ShrinkLimit {
     pub fn after(self, effort: Effort) -> Self {
         match self {
             Self::Wall(time) => Self::Wall(time.saturating_sub(effort.wall)),
-            Self::Processor(time) => Self::Processor(time.saturating_sub(effort.processor)),
+            Self::Cpu(time) => Self::Cpu(time.saturating_sub(effort.cpu)),
             Self::Runs(runs) => Self::Runs(runs.saturating_sub(effort.runs)),
         }
     }
@@ -68,7 +68,7 @@ impl FromStr for ShrinkLimit {
         let time = |text: &str| humantime::parse_duration(text.trim()).map_err(|error| error.to_string());
         let limit = match (text.strip_suffix("runs"), text.strip_suffix("-cpu")) {
             (Some(runs), _) => runs.trim().parse().map(Self::Runs).map_err(|error| error.to_string()),
-            (_, Some(text)) => time(text).map(Self::Processor),
+            (_, Some(text)) => time(text).map(Self::Cpu),
             _ => time(text).map(Self::Wall),
         };
         limit.map_err(|error| {

@@ -15,12 +15,12 @@
 //! - Each round tries the smallest cluster first, while the plan still has many chances to trigger the bug.
 
 mod candidates;
-mod coincidences;
 mod edits;
 mod from_the_end;
 mod limit;
 mod no_return;
 pub mod regression;
+mod retiming;
 mod sizes;
 mod timetable;
 mod variations;
@@ -31,15 +31,15 @@ use squall_checker::Verdict;
 
 use crate::determinism::has_simulated_time;
 use crate::experiment::Experiment;
-use crate::story::{find_story, name_of_violation};
+use crate::explanation::{find_explanation, name_of_violation};
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::run_summary::pluralize;
-use squall_engine::trial::{RunOptions, Simulator, Story};
+use squall_engine::trial::{Explanation, RunOptions, Simulator};
 
 use candidates::CandidateRunner;
 use squall_engine::trial::{RunResult, RunSettings, RunSpec};
 use timetable::Timetable;
-use variations::Variator;
+use variations::VariantRunner;
 
 pub use limit::{Effort, ShrinkLimit};
 pub use variations::PlanVariant;
@@ -54,9 +54,9 @@ pub use crate::compat::{
 pub const RUNS_MAX: u64 = 20_000;
 
 /// The number of small, randomly retimed plans to try once nothing more can be removed.
-const COINCIDENCES: u64 = 2_000;
+const RETIMED_CANDIDATES: u64 = 2_000;
 /// The number of retimed plans to try if the system's runs are slow.
-const SLOW_COINCIDENCES: u64 = 100;
+const SLOW_RETIMED_CANDIDATES: u64 = 100;
 
 /// The coarse bisection for the end of a slow run stops at a precision of the run duration divided by this number.
 const COARSE_PARTS: u64 = 8;
@@ -214,13 +214,13 @@ impl ShrunkPlan {
         &self,
         experiment: &Experiment,
         should_stop: &dyn Fn() -> bool,
-    ) -> Option<(Story, Vec<PlanVariant>)> {
-        let mut story = find_story(&self.plan.config, &self.outcome)?;
+    ) -> Option<(Explanation, Vec<PlanVariant>)> {
+        let mut explanation = find_explanation(&self.plan.config, &self.outcome)?;
         let experiment = experiment
             .clone()
             .with_options(RunOptions { simulator: self.simulator, ..RunOptions::default() });
-        let plans = Variator::new(self, experiment, should_stop).complete(&mut story);
-        Some((story, plans))
+        let plans = VariantRunner::new(self, experiment, should_stop).complete(&mut explanation);
+        Some((explanation, plans))
     }
 }
 
@@ -336,17 +336,17 @@ impl<'a> Shrinker<'a> {
             let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);
             let used = edits::without_idle_steps(&self.plan, &self.timetable);
             self.take_first(vec![edits::ended_at(&used, end_ms)]);
-            self.take_first(edits::around_the_proof(&self.plan, &self.timetable));
+            self.take_first(edits::around_the_witness(&self.plan, &self.timetable));
             self.take_first(vec![edits::without_faults(&self.plan, 0..self.plan.faults.len())]);
             self.end_earlier(COARSE_PARTS);
-            self.thin_out(
+            self.remove_chunks(
                 |plan| plan.faults.len(),
                 |plan, _, range| vec![edits::without_faults(plan, range)],
                 2,
             );
-            self.thin_out(|plan| edits::steps(plan).len(), edits::without_steps, 3);
+            self.remove_chunks(|plan| edits::steps(plan).len(), edits::without_steps, 3);
         }
-        let coincidences = if self.is_slow { SLOW_COINCIDENCES } else { COINCIDENCES };
+        let coincidences = if self.is_slow { SLOW_RETIMED_CANDIDATES } else { RETIMED_CANDIDATES };
         loop {
             let before = self.plan.clone();
             // Try the smallest cluster first, while the plan still has many chances to trigger the bug.
@@ -356,18 +356,18 @@ impl<'a> Shrinker<'a> {
             self.try_each(|plan, _| sizes::with_fewer_nodes(plan));
             self.end_earlier(if shares_boot { COARSE_PARTS } else { u64::MAX });
             self.try_each(|plan, timetable| vec![edits::without_idle_steps(plan, timetable)]);
-            self.thin_out(
+            self.remove_chunks(
                 |plan| plan.faults.len(),
                 |plan, _, range| vec![edits::without_faults(plan, range)],
                 ALL_SIZES,
             );
             self.try_each(weaker::with_a_time_for_a_count);
-            self.thin_out(
+            self.remove_chunks(
                 |plan| plan.script.len(),
                 |plan, _, range| vec![edits::with_idle_clients(plan, range)],
                 ALL_SIZES,
             );
-            self.thin_out(|plan| edits::steps(plan).len(), edits::without_steps, ALL_SIZES);
+            self.remove_chunks(|plan| edits::steps(plan).len(), edits::without_steps, ALL_SIZES);
             self.try_each(sizes::with_more_snapshots);
             self.try_each(|plan, _| sizes::with_smaller_batches(plan));
             self.try_each(|plan, _| sizes::with_fewer_clients(plan));
@@ -375,7 +375,7 @@ impl<'a> Shrinker<'a> {
             self.try_each(|plan, _| sizes::with_shorter_steps(plan));
             self.try_each(|plan, _| sizes::with_a_simpler_network(plan));
             self.try_each(|plan, _| weaker::with_a_weaker_fault(plan));
-            self.try_each(weaker::with_a_plainer_moment);
+            self.try_each(weaker::with_a_simpler_trigger);
             self.try_each(|plan, _| sizes::begun_earlier(plan));
             // For a large plan, even generating the candidates is slow.
             if self.candidates.is_exhausted() {
@@ -384,11 +384,7 @@ impl<'a> Shrinker<'a> {
             if self.plan == before
                 && self.take_first(edits::with_random_steps(&self.plan, &self.timetable)).is_none()
                 && self
-                    .take_first(coincidences::with_other_coincidences(
-                        &self.plan,
-                        &self.timetable,
-                        coincidences,
-                    ))
+                    .take_first(retiming::retimed_candidates(&self.plan, &self.timetable, coincidences))
                     .is_none()
             {
                 return self.plan.clone();
@@ -418,7 +414,7 @@ impl<'a> Shrinker<'a> {
 
     /// Removes items in chunks, halving the chunk size until it reaches one item or `sizes` sizes have been tried.
     /// `edit` returns the candidate plans without a given chunk.
-    fn thin_out(
+    fn remove_chunks(
         &mut self,
         count: impl Fn(&RunSpec) -> usize,
         edit: impl Fn(&RunSpec, &Timetable, std::ops::Range<usize>) -> Vec<RunSpec>,

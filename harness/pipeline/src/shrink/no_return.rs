@@ -3,41 +3,43 @@
 //! The failing run is resumed from a checkpoint with different random decisions. Bisection finds the first checkpoint
 //! from which all such continuations fail.
 
-use squall_engine::trial::{Futures, RunPhase, Undoing};
+use squall_engine::trial::{BranchResults, Counterfactual, RunPhase};
 use squall_workloads::Decide;
 
 use super::ShrunkPlan;
 use super::timetable::Timetable;
 use crate::experiment::Experiment;
-use crate::story::undone;
+use crate::explanation::counterfactual_plan;
 
 /// The number of continuations to run from each checkpoint.
 const RUNS: u8 = 4;
 /// The number of evenly spaced checkpoints, in addition to those at faults and operations.
-const EVEN_MOMENTS: u64 = 4;
+const EVEN_CHECKPOINTS: u64 = 4;
 
 impl ShrunkPlan {
     /// Runs alternative continuations of the failing run until `should_stop` returns true. Returns an empty list unless
     /// the plan has a shared boot.
-    pub(crate) fn try_futures(
+    pub(crate) fn try_continuations(
         &self,
         experiment: &Experiment,
         should_stop: &dyn Fn() -> bool,
-    ) -> Vec<Futures> {
+    ) -> Vec<BranchResults> {
         let config = &self.plan.config;
-        if config.rules.boot_key().is_none() || config.undone.is_some() || !self.outcome.is_repeatable {
+        if config.rules.boot_key().is_none() || config.counterfactual.is_some() || !self.outcome.is_repeatable
+        {
             return Vec::new();
         }
-        let (moments, mut tried) = (self.moments_ms(), Vec::new());
-        let mut open = &moments[..];
+        let (checkpoints, mut tried) = (self.checkpoints_ms(), Vec::new());
+        let mut open = &checkpoints[..];
         while let (earlier, [from_ms, later @ ..]) = open.split_at(open.len() / 2) {
             let fails = |nth: u8| {
                 let key = Decide::new(self.plan.key).at("future", &[*from_ms, nth.into()]).u64();
-                let plan = undone(&self.plan, &Undoing::Future { from_ms: *from_ms, key });
+                let plan =
+                    counterfactual_plan(&self.plan, &Counterfactual::Future { from_ms: *from_ms, key });
                 (!should_stop()).then(|| u8::from(self.cause.is_in(&experiment.execute_variation(&plan))))
             };
             let Some(failing) = (0..RUNS).map(fails).sum() else { break };
-            tried.push(Futures { from_ms: *from_ms, runs: RUNS, failing });
+            tried.push(BranchResults { from_ms: *from_ms, runs: RUNS, failing });
             open = if failing == RUNS { earlier } else { later };
         }
         tried.sort_by_key(|futures| futures.from_ms);
@@ -46,7 +48,7 @@ impl ShrunkPlan {
 
     /// Lists candidate checkpoints, in milliseconds since the start of the run: around each fault and each witness
     /// operation.
-    fn moments_ms(&self) -> Vec<u64> {
+    fn checkpoints_ms(&self) -> Vec<u64> {
         let Some((_, chaos_us)) = self.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos)
         else {
             return Vec::new();
@@ -54,11 +56,16 @@ impl ShrunkPlan {
         let Timetable { operations, fired_ms, proof, failed_ms } = Timetable::new(&self.plan, &self.outcome);
         let last_ms = failed_ms.min(self.plan.config.duration_ms).saturating_sub(1);
         let steps = proof.into_iter().map(|(client, position)| operations[client][position]);
-        let mut moments: Vec<u64> = (0..=EVEN_MOMENTS).map(|nth| last_ms * nth / EVEN_MOMENTS).collect();
-        moments.extend(fired_ms.into_values().flat_map(|at_ms| [at_ms, at_ms + 1]));
-        moments.extend(steps.flat_map(|step| [Some(step.invoked_ms), step.completed_ms]).flatten());
-        moments.sort_unstable();
-        moments.dedup();
-        moments.into_iter().filter(|at_ms| *at_ms <= last_ms).map(|at_ms| chaos_us / 1_000 + at_ms).collect()
+        let mut checkpoints: Vec<u64> =
+            (0..=EVEN_CHECKPOINTS).map(|nth| last_ms * nth / EVEN_CHECKPOINTS).collect();
+        checkpoints.extend(fired_ms.into_values().flat_map(|at_ms| [at_ms, at_ms + 1]));
+        checkpoints.extend(steps.flat_map(|step| [Some(step.invoked_ms), step.completed_ms]).flatten());
+        checkpoints.sort_unstable();
+        checkpoints.dedup();
+        checkpoints
+            .into_iter()
+            .filter(|at_ms| *at_ms <= last_ms)
+            .map(|at_ms| chaos_us / 1_000 + at_ms)
+            .collect()
     }
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use squall_model::protocols::Mode;
 use squall_workloads::Decide;
 
-use squall_engine::nemesis::{Disturbance, PlannedDisturbance};
 use squall_engine::nemesis::{Fault, PRIMARY_BACKUP_NODES_MIN, PartitionFault, SHARDED_NODES_MIN};
+use squall_engine::nemesis::{FaultSpec, PlannedFaultSpec};
 use squall_engine::trial::RunSpec;
 
 use super::edits::{OPERATIONS_FEW, edited, steps, without_steps_at_same_times};
@@ -41,7 +41,7 @@ fn and_with_other_keys(plans: Vec<RunSpec>) -> Vec<RunSpec> {
 pub(super) fn fit_to_scripts(plan: &mut RunSpec) {
     plan.config.clients = u32::try_from(plan.script.len()).expect("few clients");
     for fault in &mut plan.faults {
-        if let Disturbance::Common(Fault::Partition(PartitionFault::ClientCut { clients, .. })) =
+        if let FaultSpec::Common(Fault::Partition(PartitionFault::ClientCut { clients, .. })) =
             &mut fault.fault
             && clients.iter().any(|client| *client >= plan.config.clients)
         {
@@ -106,14 +106,14 @@ pub(super) fn without_replication(plan: &RunSpec) -> Vec<RunSpec> {
 
 /// Sets the number of servers. Faults that targeted removed servers are retargeted.
 pub(super) fn with_nodes(plan: &RunSpec, nodes: u32) -> RunSpec {
-    let struck = |fault: &PlannedDisturbance| {
+    let retargeted = |fault: &PlannedFaultSpec| {
         let mut value = serde_json::to_value(fault).expect("plain data");
         wrap(&mut value, &["server"], nodes);
         wrap(&mut value, &["follower"], (nodes - 1).max(1));
-        let mut moved: PlannedDisturbance =
+        let mut moved: PlannedFaultSpec =
             serde_json::from_value(value).expect("the same fault of another server");
         // Two servers may now map to the same one, which can only be on one side of the partition.
-        if let Disturbance::Common(Fault::Partition(PartitionFault::Split { left, right, .. })) =
+        if let FaultSpec::Common(Fault::Partition(PartitionFault::Split { left, right, .. })) =
             &mut moved.fault
         {
             let mut seen = BTreeSet::new();
@@ -124,7 +124,7 @@ pub(super) fn with_nodes(plan: &RunSpec, nodes: u32) -> RunSpec {
     };
     edited(plan, |plan| {
         plan.config.nodes = nodes;
-        plan.faults = plan.faults.iter().map(struck).collect();
+        plan.faults = plan.faults.iter().map(retargeted).collect();
     })
 }
 

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use squall_checker::Verdict;
 
 use crate::experiment::Experiment;
-use crate::story::{
-    calls_of_clients, difference, fault_in_words, find_story_against, run_events, with_clients_named,
+use crate::explanation::{
+    calls_of_clients, difference, fault_in_words, find_explanation_against, run_events, with_clients_named,
 };
 use squall_engine::facts::TraceStep;
 use squall_engine::sim::LostMessage;
-use squall_engine::trial::{NearestRun, Need, RunPhase, Story, Variations, Window};
+use squall_engine::trial::{Explanation, NearestRun, Need, RunPhase, Variations, Window};
 use squall_engine::trial::{RunResult, RunSpec};
 
 use super::ShrunkPlan;
@@ -73,7 +73,7 @@ impl Time {
 }
 
 /// Runs variants of a shrunk plan and keeps those that change the outcome.
-pub(super) struct Variator<'a> {
+pub(super) struct VariantRunner<'a> {
     shrunk: &'a ShrunkPlan,
     experiment: Experiment,
     should_stop: &'a dyn Fn() -> bool,
@@ -87,7 +87,7 @@ pub(super) struct Variator<'a> {
     passing: Vec<(String, usize)>,
 }
 
-impl<'a> Variator<'a> {
+impl<'a> VariantRunner<'a> {
     pub(super) fn new(
         shrunk: &'a ShrunkPlan,
         experiment: Experiment,
@@ -114,23 +114,23 @@ impl<'a> Variator<'a> {
     }
 
     /// Adds the failure's required conditions to its explanation. Returns the plan variants that demonstrate them.
-    pub(super) fn complete(mut self, story: &mut Story) -> Vec<PlanVariant> {
-        story.needs = self.needed_faults();
-        story.needs.extend(self.needed_operations());
+    pub(super) fn complete(mut self, explanation: &mut Explanation) -> Vec<PlanVariant> {
+        explanation.needs = self.needed_faults();
+        explanation.needs.extend(self.needed_operations());
         let times = self.times();
         let moved_ms_max = (self.runs_max / (2 * times.len()).max(1)).min(MOVED_MS_MAX);
         let windows = times.into_iter().filter_map(|time| self.window(time, moved_ms_max)).collect();
-        let failed_us = story.steps.last().map_or(u64::MAX, |step| step.at_us);
+        let failed_us = explanation.steps.last().map_or(u64::MAX, |step| step.at_us);
         let of_messages = self.needed_messages(failed_us);
         let (nearest, passing) = self.nearest().unzip();
         let ShrunkPlan { plan, outcome, .. } = self.shrunk;
         if let Some(compared) =
-            passing.and_then(|passing| find_story_against(&plan.config, outcome, Some(&passing)))
+            passing.and_then(|passing| find_explanation_against(&plan.config, outcome, Some(&passing)))
         {
-            story.steps = compared.steps;
+            explanation.steps = compared.steps;
         }
         let variations = Variations { runs: self.runs, windows, nearest, ..of_messages };
-        story.variations = Some(variations).filter(|variations| variations.runs > 0);
+        explanation.variations = Some(variations).filter(|variations| variations.runs > 0);
         self.kept
     }
 

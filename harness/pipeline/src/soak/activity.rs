@@ -19,13 +19,13 @@ impl ActivityTally {
         all.calls_seen.add(&seed.calls_seen);
         all.calls_crashed.add(&seed.calls_crashed);
         all.crashes = all.crashes.saturating_add(seed.crashes);
-        all.faults_at_rare_calls = all.faults_at_rare_calls.saturating_add(seed.faults_at_rare_calls);
+        all.faults_at_crash_points = all.faults_at_crash_points.saturating_add(seed.faults_at_crash_points);
         all.maintenance_begun = all.maintenance_begun.saturating_add(seed.maintenance_begun);
         all.maintenance_done = all.maintenance_done.saturating_add(seed.maintenance_done);
     }
 
     /// Formats the totals as a note, or returns `None` if the soak ran no servers.
-    pub(super) fn remark(&self) -> Option<String> {
+    pub(super) fn note(&self) -> Option<String> {
         let all = self.0.as_ref()?;
         let leader = all.leader_changes.map(|changes| match changes {
             0 => "the leader never changed".into(),
@@ -35,7 +35,7 @@ impl ActivityTally {
             0 => "no server crashed".into(),
             crashes => format!("servers crashed {}", pluralize(crashes, "time")),
         };
-        let aimed = format!("{} began at crash points", pluralize(all.faults_at_rare_calls, "fault"));
+        let targeted = format!("{} began at crash points", pluralize(all.faults_at_crash_points, "fault"));
         let maintenance = match (all.maintenance_begun, all.maintenance_done) {
             (0, _) => "no maintenance ran".into(),
             (_, 0) => "maintenance never succeeded: see the notes in seeds.jsonl".into(),
@@ -47,7 +47,7 @@ impl ActivityTally {
         Some(
             leader
                 .into_iter()
-                .chain([crashes, aimed, maintenance])
+                .chain([crashes, targeted, maintenance])
                 .chain(places)
                 .chain(
                     all.lacks_snapshot

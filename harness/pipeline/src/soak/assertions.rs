@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_checker::Verdict;
 
 use super::statistics::SoakSummary;
-use crate::compat::assertion_remarks::{Remark, required};
+use crate::compat::assertion_notes::{Note, required};
 
 /// Returns true if a seed's note encodes assertion results.
-pub(super) fn is_about_assertions(remark: &str) -> bool {
-    Remark::read(remark) != Remark::Other
+pub(super) fn is_about_assertions(note: &str) -> bool {
+    Note::read(note) != Note::Other
 }
 
 /// Assertion results accumulated over all seeds so far.
@@ -21,33 +21,29 @@ pub(super) struct AssertionTally {
 }
 
 impl AssertionTally {
-    pub(super) fn add(&mut self, remarks: &[String]) {
-        for remark in remarks {
-            match Remark::read(remark) {
-                Remark::Unmet { digest, .. } => drop(self.unmet.insert(digest, remark.clone())),
-                Remark::Met { digests } => self.met.extend(digests.into_iter().map(str::to_owned)),
-                Remark::Required | Remark::Other => {}
+    pub(super) fn add(&mut self, notes: &[String]) {
+        for note in notes {
+            match Note::read(note) {
+                Note::Unmet { digest, .. } => drop(self.unmet.insert(digest, note.clone())),
+                Note::Met { digests } => self.met.extend(digests.into_iter().map(str::to_owned)),
+                Note::Required | Note::Other => {}
             }
         }
     }
 
     /// Returns a note for each assertion that no seed has met.
     pub(super) fn unmet(&self) -> BTreeSet<&String> {
-        self.unmet
-            .iter()
-            .filter(|(digest, _)| !self.met.contains(*digest))
-            .map(|(_, remark)| remark)
-            .collect()
+        self.unmet.iter().filter(|(digest, _)| !self.met.contains(*digest)).map(|(_, note)| note).collect()
     }
 }
 
 impl SoakSummary {
     /// Returns the name and reason for each assertion that no seed met.
     pub(crate) fn unmet_assertions(&self) -> Vec<(&str, &str)> {
-        let unmet = |remark| {
-            if let Remark::Unmet { name, missing, .. } = remark { Some((name, missing)) } else { None }
+        let unmet = |note| {
+            if let Note::Unmet { name, missing, .. } = note { Some((name, missing)) } else { None }
         };
-        self.common_remarks.iter().map(|remark| Remark::read(remark)).filter_map(unmet).collect()
+        self.common_remarks.iter().map(|note| Note::read(note)).filter_map(unmet).collect()
     }
 
     /// Marks the soak as invalid if any assertion was not met by any seed.
@@ -61,7 +57,7 @@ impl SoakSummary {
 
     /// Returns true if the soak fails because of unmet assertions.
     pub fn fails_for_assertions(&self) -> bool {
-        self.common_remarks.iter().any(|remark| Remark::read(remark) == Remark::Required)
+        self.common_remarks.iter().any(|note| Note::read(note) == Note::Required)
     }
 }
 
@@ -70,7 +66,7 @@ mod tests {
     use squall_engine::facts::{Assertion, Unmet};
 
     use super::*;
-    use crate::compat::assertion_remarks::of_seed;
+    use crate::compat::assertion_notes::of_seed;
 
     #[test]
     fn an_assertion_is_met_if_any_seed_meets_it() {

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::experiment::ClusterPlan;
+use crate::explanation::OPEN_CAUSE;
 use crate::shrink::PlanSize;
-use crate::story::OPEN_CAUSE;
+use squall_engine::trial::Explanation;
 use squall_engine::trial::RunSpec;
-use squall_engine::trial::Story;
 
 use super::seed_line::SeedLine;
 use super::statistics::{FailureLine, insert_bounded};
@@ -30,7 +30,7 @@ pub struct StoredFailure {
     /// The name of the cause.
     pub cause: String,
     /// The explanation of the shrunk run if there is one, otherwise of the original run.
-    pub story: Option<Story>,
+    pub story: Option<Explanation>,
     /// The description of the first violation, in one sentence.
     pub message: String,
     /// The run's results directory.
@@ -73,15 +73,25 @@ impl FailureGroup {
     /// Returns the cause of the example in one sentence.
     pub fn sentence(&self) -> &str {
         let Some(example) = &self.example else { return "No failure with this cause is stored in full." };
-        example.story.as_ref().map_or(&example.message, |story| {
-            story.cause.as_ref().filter(|cause| !cause.starts_with(OPEN_CAUSE)).unwrap_or(&story.headline)
+        example.story.as_ref().map_or(&example.message, |explanation| {
+            explanation
+                .cause
+                .as_ref()
+                .filter(|cause| !cause.starts_with(OPEN_CAUSE))
+                .unwrap_or(&explanation.headline)
         })
     }
 
     /// Returns the explanation of the example as text, or one sentence if it has none.
+    pub fn explanation(&self) -> String {
+        let explanation = self.example.as_ref().and_then(|example| example.story.as_ref());
+        explanation.map_or_else(|| self.sentence().into(), ToString::to_string)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `explanation`")]
     pub fn story(&self) -> String {
-        let story = self.example.as_ref().and_then(|example| example.story.as_ref());
-        story.map_or_else(|| self.sentence().into(), ToString::to_string)
+        self.explanation()
     }
 }
 
@@ -94,7 +104,7 @@ pub struct FailureExample {
     pub message: String,
     /// The failure explanation, taken from the shrunk run if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub story: Option<Story>,
+    pub story: Option<Explanation>,
     /// The run's results directory.
     pub results: String,
     /// The size of the shrunk plan; absent if the failure is not shrunk.
@@ -180,7 +190,7 @@ fn example(failure: &StoredFailure) -> FailureExample {
     FailureExample {
         seed: failure.seed,
         message: failure.message.clone(),
-        story: failure.story.clone().map(|story| Story { variations: None, ..story }),
+        story: failure.story.clone().map(|explanation| Explanation { variations: None, ..explanation }),
         results: failure.folder.clone(),
         shrunk: failure.shrunk.as_ref().map(PlanSize::from),
     }

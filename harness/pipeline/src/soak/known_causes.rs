@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use crate::story::name_of_violation;
+use crate::explanation::name_of_violation;
 
 use super::failure_groups::FailureGroup;
 use squall_engine::trial::SystemMode;

@@ -10,7 +10,7 @@ use crate::experiment::{ExperimentError, TestedSystem, parse_mode};
 use crate::invocation::Invocation;
 use crate::replay::{self, ReplayError};
 use crate::shrink::Cause;
-use crate::store::{MergedFolder, SoakSource, StoreError, below, read_failures};
+use crate::store::{MergedDirectory, SoakSource, StoreError, below, read_failures};
 use squall_engine::trial::record::RunRecord;
 
 use super::campaign::Campaign;
@@ -127,7 +127,7 @@ pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
 pub fn merge(
     sources: &[SoakSource],
     config: &SoakConfig,
-    into: &mut MergedFolder,
+    into: &mut MergedDirectory,
 ) -> Result<MergeResult, MergeError> {
     merge_for(&TestedSystem::implied(), sources, config, into)
 }
@@ -138,7 +138,7 @@ pub fn merge_for(
     system: &TestedSystem,
     sources: &[SoakSource],
     config: &SoakConfig,
-    into: &mut MergedFolder,
+    into: &mut MergedDirectory,
 ) -> Result<MergeResult, MergeError> {
     // The mode and workload can vary by seed only in a soak of the built-in cluster.
     let (campaign, invocation) =
@@ -158,7 +158,7 @@ pub fn merge_for(
             Err(_) => config.requested.flags(),
         };
         line.run.replay = match &line.run.results {
-            Some(folder) => invocation.replay(folder),
+            Some(directory) => invocation.replay(directory),
             None => invocation.command(&format!("run{flags} --seed {seed}")),
         };
         tally.add(&line);
@@ -211,7 +211,7 @@ fn read_line(source: &SoakSource, offset: u64) -> Result<SeedLine, StoreError> {
 /// Copies stored failures in seed order, up to the quota of a single soak. Returns them keyed by seed.
 fn copy_failures(
     sources: &[SoakSource],
-    into: &MergedFolder,
+    into: &MergedDirectory,
     invocation: &Invocation,
 ) -> Result<BTreeMap<u64, StoredFailure>, MergeError> {
     let mut all: BTreeMap<u64, (PathBuf, RunRecord)> = BTreeMap::new();
@@ -224,8 +224,8 @@ fn copy_failures(
     let mut stored = BTreeMap::new();
     for (seed, (path, record)) in all {
         if let Some(failure) = stored_failure(&path, &record).filter(|failure| quota.grant(&failure.cause)) {
-            let folder = into.copy_failure_of(invocation, &path, &record)?.display().to_string();
-            stored.insert(seed, StoredFailure { folder, ..failure });
+            let directory = into.copy_failure_of(invocation, &path, &record)?.display().to_string();
+            stored.insert(seed, StoredFailure { folder: directory, ..failure });
         }
     }
     Ok(stored)
@@ -234,7 +234,8 @@ fn copy_failures(
 /// Converts a stored run into a failure entry for the summary, or returns `None` if the run did not fail.
 fn stored_failure(path: &Path, record: &RunRecord) -> Option<StoredFailure> {
     let violation = Cause::from_line(&record.run)?;
-    let named = record.story.as_ref().map(|story| story.name.clone()).filter(|name| !name.is_empty());
+    let named =
+        record.story.as_ref().map(|explanation| explanation.name.clone()).filter(|name| !name.is_empty());
     let shrunk = below(path, "shrunk").map_err(ReplayError::from).and_then(|path| replay::read_files(&path));
     // An unreadable shrunk plan counts as not shrunk.
     let shrunk = shrunk.ok().filter(|(_, plan, _)| plan.check().is_ok());

@@ -27,14 +27,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
-use crate::story::find_story;
+use crate::explanation::find_explanation;
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::{RunResult, RunSpec};
 
 pub use crate::seed_text::{parse_seed, parse_seeds};
-pub use crate::workers::{
-    JOBS_MAX, in_parallel, in_parallel_until, map_in_parallel, panic_message, processors,
-};
+pub use crate::workers::{JOBS_MAX, cpus, in_parallel, in_parallel_until, map_in_parallel, panic_message};
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use config::SoakConfig;
 pub use coverage::CoverageTable;
@@ -153,7 +151,8 @@ fn run_seed(settings: &SoakSettings, seed: u64) -> SeedResult {
         report.line.note_difference(&difference.to_string());
     }
     if report.line.cause().is_some() {
-        report.line.story_name = find_story(&plan.config, &recorded).map(|story| story.name);
+        report.line.story_name =
+            find_explanation(&plan.config, &recorded).map(|explanation| explanation.name);
         let is_stored = report.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
         report.failure = is_stored.then(|| Box::new((plan, recorded)));
     }
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn finished_seeds_and_seeds_of_other_shares_are_not_run() {
+    fn finished_seeds_and_seeds_of_other_shards_are_not_run() {
         let seeds = Seeds { range: 0..12, shard: Shard { index: 1, count: 3 } };
         let mut finished = FinishedSeeds::default();
         finished.insert(seeds.position(4).expect("in the share"));

@@ -14,11 +14,11 @@ use super::distribution::{Distribution, Percentiles};
 /// Accumulates recovery times by fault family.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecoveryTally {
-    families: BTreeMap<String, FamilyHealings>,
+    families: BTreeMap<String, FamilyRecoveries>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct FamilyHealings {
+struct FamilyRecoveries {
     count: u64,
     interrupted: u64,
     first_us: Distribution,
@@ -54,7 +54,7 @@ impl RecoveryTally {
 
     /// Returns the recovery statistics, keyed by family name.
     pub(super) fn lines(&self) -> BTreeMap<String, RecoveryLine> {
-        let line = |healings: &FamilyHealings| RecoveryLine {
+        let line = |healings: &FamilyRecoveries| RecoveryLine {
             healings: healings.count,
             interrupted: healings.interrupted,
             first_ms: healings.first_us.percentiles().us_to_ms(),
@@ -70,7 +70,7 @@ mod tests {
     use squall_engine::nemesis::Family;
 
     #[test]
-    fn a_healing_counts_for_every_family_and_missing_times_are_left_out() {
+    fn a_recovery_counts_for_every_family_and_missing_times_are_left_out() {
         let healing = |families: &[Family], first_us, full_us| Recovery {
             families: families.iter().copied().collect(),
             healed_us: 1,

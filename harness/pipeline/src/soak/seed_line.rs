@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 
-use crate::compat::assertion_remarks;
+use crate::compat::assertion_notes;
 use crate::shrink::Cause;
 use squall_engine::trial::Recovery;
 use squall_engine::trial::RunResult;
@@ -21,7 +21,7 @@ const VIOLATIONS_MAX: usize = 3;
 /// The maximum number of operations per violation in a seed record.
 const OPERATIONS_MAX: usize = 32;
 /// The maximum number of notes in a seed record.
-const REMARKS_MAX: usize = 4;
+const NOTES_MAX: usize = 4;
 /// The maximum length of a message in a seed record, in characters.
 const SENTENCE_MAX: usize = 500;
 
@@ -63,8 +63,8 @@ impl SeedLine {
             violation.operations.truncate(OPERATIONS_MAX);
             violation.message = sentence(&violation.message);
         }
-        let notes = outcome.findings.notes().into_iter().take(REMARKS_MAX).map(|note| sentence(&note));
-        let remarks = notes.chain(assertion_remarks::of_seed(outcome.findings.assertions())).collect();
+        let notes = outcome.findings.notes().into_iter().take(NOTES_MAX).map(|note| sentence(&note));
+        let notes = notes.chain(assertion_notes::of_seed(outcome.findings.assertions())).collect();
         Self {
             run,
             cpu_us,
@@ -73,7 +73,7 @@ impl SeedLine {
             healings: outcome.recoveries(),
             reached: ReachedEvents::from_result(outcome),
             outside_model: outcome.outside_model,
-            remarks,
+            remarks: notes,
             story_name: None,
             differs: None,
         }
@@ -125,7 +125,7 @@ mod tests {
         let experiment = experiment("--nodes 3 --clients 3 --duration 300ms --bug hash-order-apply");
         for seed in 0..6 {
             let mut outcome = experiment.execute(&experiment.spec(seed));
-            outcome.findings.add_remarks(vec!["é".repeat(10_000); 20]);
+            outcome.findings.add_notes(vec!["é".repeat(10_000); 20]);
             let run = RunLine::from_result(experiment.settings(), seed, &outcome, 1, "squall run".into());
             let mut line = SeedLine::from_result(run, &outcome, 7);
             line.note_difference(&"x".repeat(10_000));

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_do_not_overlap_and_together_cover_the_range() {
+    fn shards_do_not_overlap_and_together_cover_the_range() {
         for (range, count) in [(0..10, 3), (7..8, 2), (5..29, 7), (3..4, 16)] {
             let mut all = Vec::new();
             for index in 0..count {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_written_as_index_and_count() {
+    fn a_shard_is_written_as_index_and_count() {
         assert_eq!("3/16".parse(), Ok(Shard { index: 3, count: 16 }));
         for wrong in ["16/16", "1", "a/b", "-1/2", "0/0"] {
             assert!(wrong.parse::<Shard>().is_err(), "{wrong}");

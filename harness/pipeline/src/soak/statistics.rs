@@ -70,7 +70,7 @@ impl VerdictCounts {
             Verdict::Invalid
         } else if self.unknown > 0 {
             Verdict::Unknown
-        } else if crate::thin_seeds::are_too_many(self.vacuous, self.all(), vacuous_percent_max) {
+        } else if crate::vacuous_seeds::are_too_many(self.vacuous, self.all(), vacuous_percent_max) {
             Verdict::Vacuous
         } else {
             Verdict::Valid
@@ -149,7 +149,7 @@ pub struct SoakTally {
     elapsed_ms: u64,
     seed_first: Option<u64>,
     /// The notes common to all seeds, or `None` before the first seed is added.
-    common_remarks: Option<BTreeSet<String>>,
+    common_notes: Option<BTreeSet<String>>,
 }
 
 /// An entry for a failing seed in the soak summary.
@@ -288,11 +288,11 @@ impl SoakTally {
             self.activity.add(activity);
         }
         self.assertions.add(&line.remarks);
-        match &mut self.common_remarks {
-            Some(common) => common.retain(|remark| line.remarks.contains(remark)),
+        match &mut self.common_notes {
+            Some(common) => common.retain(|note| line.remarks.contains(note)),
             first => {
                 *first =
-                    Some(line.remarks.iter().filter(|remark| !is_about_assertions(remark)).cloned().collect())
+                    Some(line.remarks.iter().filter(|note| !is_about_assertions(note)).cloned().collect())
             }
         }
     }
@@ -367,12 +367,12 @@ impl SoakTally {
             groups: self.failures.groups(stored),
             coverage: self.coverage.values().cloned().collect(),
             common_remarks: self
-                .common_remarks
+                .common_notes
                 .iter()
                 .flatten()
                 .chain(self.assertions.unmet())
                 .cloned()
-                .chain(self.activity.remark().filter(|_| verdicts.unknown < verdicts.all()))
+                .chain(self.activity.note().filter(|_| verdicts.unknown < verdicts.all()))
                 .collect(),
         }
     }
@@ -435,18 +435,18 @@ mod tests {
     }
 
     #[test]
-    fn only_remarks_of_every_seed_are_common() {
+    fn only_notes_of_every_seed_are_common() {
         let experiment = experiment("--nodes 3 --clients 3 --duration 300ms");
         let outcome = experiment.execute(&experiment.spec(0));
         let mut tally = SoakTally::default();
-        for remarks in [["one", "both"], ["both", "other"]] {
+        for notes in [["one", "both"], ["both", "other"]] {
             let mut outcome = outcome.clone();
             outcome.findings.0.clear();
-            outcome.findings.add_remarks(remarks.map(String::from));
+            outcome.findings.add_notes(notes.map(String::from));
             let run = RunLine::from_result(experiment.settings(), 0, &outcome, 1, String::new());
             tally.add(&SeedLine::from_result(run, &outcome, 1));
         }
-        assert_eq!(tally.common_remarks, Some(BTreeSet::from(["both".into()])));
+        assert_eq!(tally.common_notes, Some(BTreeSet::from(["both".into()])));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::experiment::Experiment;
 /// The work done by a set of runs, and the CPU time they used.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[non_exhaustive]
-pub struct Yield {
+pub struct RunTotals {
     pub seeds: u64,
     pub effective_faults: u64,
     pub cpu_us: u64,
@@ -20,24 +20,24 @@ pub struct Yield {
 /// Results for the same seeds with and without snapshots. The time with snapshots includes the boots that created them.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[non_exhaustive]
-pub struct Yields {
-    pub with_snapshots: Yield,
-    pub without_snapshots: Yield,
+pub struct SnapshotComparison {
+    pub with_snapshots: RunTotals,
+    pub without_snapshots: RunTotals,
 }
 
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Throughput {
-    pub all: Yields,
+    pub all: SnapshotComparison,
     /// Results for light-load seeds, which are shorter than the default run and have fewer clients.
-    pub lean: Yields,
+    pub lean: SnapshotComparison,
     /// The number of seeds that resumed from a snapshot.
     pub resumed: u64,
     /// The seeds whose digest differed between the run from a snapshot and the run from boot.
     pub differing: Vec<u64>,
 }
 
-impl Yield {
+impl RunTotals {
     fn add(&mut self, (outcome, cpu_us): &(RunResult, u64)) {
         self.seeds += 1;
         self.effective_faults += outcome.faults_effective() as u64;
@@ -58,8 +58,9 @@ pub fn measure_throughput(
             let began = thread_cpu_time();
             (execute(experiment, &plan), thread_cpu_us_since(began))
         });
-        let is_lean = plan.config.clients < usual.clients && plan.config.duration_ms < usual.duration_ms;
-        for yields in [&mut throughput.all].into_iter().chain(is_lean.then_some(&mut throughput.lean)) {
+        let is_light_load =
+            plan.config.clients < usual.clients && plan.config.duration_ms < usual.duration_ms;
+        for yields in [&mut throughput.all].into_iter().chain(is_light_load.then_some(&mut throughput.lean)) {
             yields.with_snapshots.add(&with);
             yields.without_snapshots.add(&without);
         }

@@ -15,16 +15,16 @@ use super::error::StoreError;
 #[cfg(feature = "soaks")]
 const BYTES_MAX: u64 = 256 << 20;
 
-/// Returns the path of the entry `name` in `folder`. The entry need not exist yet.
+/// Returns the path of the entry `name` in `directory`. The entry need not exist yet.
 ///
 /// # Errors
 ///
 /// Returns an error if `name` is not a single path component, or refers to a symlink, pipe or device.
-pub fn below(folder: &Path, name: &str) -> Result<PathBuf, StoreError> {
+pub fn below(directory: &Path, name: &str) -> Result<PathBuf, StoreError> {
     if !Path::new(name).components().eq([Component::Normal(name.as_ref())]) {
-        return Err(StoreError::NotAName { folder: folder.to_owned(), name: name.to_owned() });
+        return Err(StoreError::NotAName { folder: directory.to_owned(), name: name.to_owned() });
     }
-    checked(folder.join(name))
+    checked(directory.join(name))
 }
 
 /// Returns `path`, or an error if it is a symlink, pipe or device.
@@ -38,12 +38,12 @@ pub(super) fn checked(path: PathBuf) -> Result<PathBuf, StoreError> {
     }
 }
 
-/// Reads the file with this name in `folder`.
+/// Reads the file with this name in `directory`.
 #[cfg(feature = "soaks")]
-pub(crate) fn read_below(folder: &Path, name: &str) -> Result<Vec<u8>, StoreError> {
+pub(crate) fn read_below(directory: &Path, name: &str) -> Result<Vec<u8>, StoreError> {
     use std::io::Read;
 
-    let path = below(folder, name)?;
+    let path = below(directory, name)?;
     let mut bytes = Vec::new();
     let read = fs::File::open(&path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes));
     read.map_err(StoreError::refused("read", &path))?;

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use super::Store;
 use super::remote_error::RemoteError;
 use super::remote_store::RemoteStore;
-use super::unfinished::Unfinished;
+use super::unfinished::StagingEntry;
 
 /// A hidden directory of downloaded soaks, which is deleted when this value is dropped.
 #[derive(Debug)]
 pub struct DownloadedSoaks {
-    _folder: Unfinished,
+    _directory: StagingEntry,
 }
 
 impl DownloadedSoaks {
@@ -25,9 +25,9 @@ impl DownloadedSoaks {
         if names.is_empty() {
             return Err(RemoteError::Empty { address: address.to_owned() });
         }
-        let folder = Unfinished::folder(&store.root.join("downloaded"))?;
-        let folders = names.iter().map(|name| remote.download(name, folder.path()));
-        let folders = folders.collect::<Result<Vec<_>, _>>()?;
-        Ok((Self { _folder: folder }, folders))
+        let directory = StagingEntry::directory(&store.root.join("downloaded"))?;
+        let directories = names.iter().map(|name| remote.download(name, directory.path()));
+        let directories = directories.collect::<Result<Vec<_>, _>>()?;
+        Ok((Self { _directory: directory }, directories))
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::below::checked;
 use super::error::StoreError;
-use super::unfinished::Unfinished;
+use super::unfinished::StagingEntry;
 
 /// Writes and fsyncs a file, atomically replacing any existing one.
 ///
@@ -25,7 +25,7 @@ pub fn write_file(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     }
     // Preserve a user-specified symlink and replace its target.
     let target = if path.is_symlink() { fs::canonicalize(path).map_err(refused())? } else { path.to_owned() };
-    let mut unfinished = Unfinished::file(&target)?;
+    let mut unfinished = StagingEntry::file(&target)?;
     if let Some(existing) = existing {
         // Do not replace a file that is not writable.
         File::options().write(true).open(&target).map_err(refused())?;
@@ -78,7 +78,7 @@ pub fn append_file(path: &Path, text: &str) -> Result<(), StoreError> {
 }
 
 /// Creates a directory and its missing parents.
-pub(super) fn create_folder(path: &Path) -> Result<(), StoreError> {
+pub(super) fn create_directory(path: &Path) -> Result<(), StoreError> {
     if path.is_file() {
         return Err(StoreError::NotAFolder { path: path.to_owned() });
     }
@@ -91,10 +91,10 @@ pub(super) fn file_name(path: &Path) -> Cow<'_, str> {
 }
 
 /// Recursively lists the files in a directory, up to `depth_max` levels deep. Skips hidden entries.
-pub(super) fn files_below(folder: &Path, depth_max: usize) -> Result<Vec<PathBuf>, StoreError> {
-    let refused = || StoreError::refused("list", folder);
+pub(super) fn files_below(directory: &Path, depth_max: usize) -> Result<Vec<PathBuf>, StoreError> {
+    let refused = || StoreError::refused("list", directory);
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder).map_err(refused())? {
+    for entry in fs::read_dir(directory).map_err(refused())? {
         let path = entry.map_err(refused())?.path();
         if file_name(&path).starts_with('.') {
             continue;
@@ -111,19 +111,19 @@ pub(super) fn files_below(folder: &Path, depth_max: usize) -> Result<Vec<PathBuf
 
 /// Fsyncs a directory to make its entries durable.
 #[cfg(unix)]
-pub(super) fn sync_folder(path: &Path) -> Result<(), StoreError> {
-    File::open(path).and_then(|folder| folder.sync_all()).map_err(StoreError::refused("sync", path))
+pub(super) fn sync_directory(path: &Path) -> Result<(), StoreError> {
+    File::open(path).and_then(|directory| directory.sync_all()).map_err(StoreError::refused("sync", path))
 }
 
 /// Does nothing: on this platform directories cannot be opened, and their entries are durable when they are created.
 #[cfg(not(unix))]
 #[expect(clippy::unnecessary_wraps, reason = "fails on other platforms")]
-pub(super) fn sync_folder(_path: &Path) -> Result<(), StoreError> {
+pub(super) fn sync_directory(_path: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
 /// Lists the immediate subdirectories of `parent`, sorted by name. Skips symlinks.
-pub(super) fn folders(parent: &Path) -> Result<Vec<PathBuf>, StoreError> {
+pub(super) fn directories(parent: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let refused = || StoreError::refused("list", parent);
     let mut found = Vec::new();
     for entry in fs::read_dir(parent).map_err(refused())? {

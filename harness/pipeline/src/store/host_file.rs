@@ -31,15 +31,15 @@ impl HostFacts {
     /// Describes this host for a run whose programs have read these files.
     pub(crate) fn new(files_read: &BTreeSet<PathBuf>) -> Self {
         let read = |path| fs::read_to_string(path).unwrap_or_default();
-        let processors = read("/proc/cpuinfo");
-        let of_processor = |name| {
-            let line = processors.lines().find(|line| line.starts_with(name));
+        let cpus = read("/proc/cpuinfo");
+        let of_cpu = |name| {
+            let line = cpus.lines().find(|line| line.starts_with(name));
             line.and_then(|line| line.split_once(':')).map_or("", |(_, value)| value.trim())
         };
-        let features = crc32fast::hash(of_processor("flags").as_bytes());
+        let features = crc32fast::hash(of_cpu("flags").as_bytes());
         let mut properties = BTreeMap::from([
             ("the kernel".to_owned(), read("/proc/sys/kernel/osrelease").trim().to_owned()),
-            ("the CPU".into(), format!("{} with the features {features:08x}", of_processor("model name"))),
+            ("the CPU".into(), format!("{} with the features {features:08x}", of_cpu("model name"))),
             ("the variable PATH".into(), std::env::var("PATH").unwrap_or_default()),
         ]);
         for (name, values) in read("/proc/self/limits")

@@ -56,8 +56,8 @@ mod tests {
     use super::*;
 
     fn read(bytes: &[u8]) -> Result<(Vec<(u64, String)>, LinesEnd), String> {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("lines");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("lines");
         std::fs::write(&path, bytes).expect("written");
         let mut lines = Vec::new();
         let mut take = |offset, line: &str| {

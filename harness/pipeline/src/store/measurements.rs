@@ -34,8 +34,8 @@ impl Measurement {
     pub(crate) fn of(circumstances: impl Hash) -> Option<Self> {
         let mut hasher = DefaultHasher::new();
         (build_id(), circumstances).hash(&mut hasher);
-        let folder = squall_programs::cache_directory()?.join("measurements");
-        Some(Self(folder.join(format!("{:016x}.json", hasher.finish()))))
+        let directory = squall_programs::cache_directory()?.join("measurements");
+        Some(Self(directory.join(format!("{:016x}.json", hasher.finish()))))
     }
 
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Option<T> {
@@ -44,9 +44,9 @@ impl Measurement {
     }
 
     pub(crate) fn write(&self, result: &impl Serialize, files_read: &BTreeSet<PathBuf>) -> Option<()> {
-        let folder = self.0.parent()?;
-        fs::create_dir_all(folder).ok()?;
-        let mut older: Vec<_> = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).collect();
+        let directory = self.0.parent()?;
+        fs::create_dir_all(directory).ok()?;
+        let mut older: Vec<_> = fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path()).collect();
         older.sort_by_cached_key(|path| stamp(path).map(|(_, changed)| changed));
         older.iter().rev().skip(FILES_MAX - 1).for_each(|path| drop(fs::remove_file(path)));
         let files = files_read.iter().map(|path| (path.clone(), stamp(path))).collect();

@@ -15,7 +15,7 @@ mod lines;
 #[cfg(feature = "programs")]
 pub(crate) mod measurements;
 #[cfg(feature = "soaks")]
-mod merged_folder;
+mod merged_directory;
 #[cfg(feature = "object-store")]
 mod object_store_client;
 mod plan_file;
@@ -24,9 +24,9 @@ mod remote_error;
 #[cfg(feature = "soaks")]
 mod remote_store;
 pub(crate) mod result_file;
-mod run_folder;
+mod run_directory;
 #[cfg(feature = "soaks")]
-mod soak_folder;
+mod soak_directory;
 #[cfg(feature = "soaks")]
 mod soaks;
 mod sources;
@@ -45,24 +45,24 @@ pub use build::{files_id, have_other_files};
 pub use downloaded_soaks::DownloadedSoaks;
 pub use error::StoreError;
 pub use files::{append_file, ensure_different, write_file};
-use files::{create_folder, folders, sync_folder};
+use files::{create_directory, directories, sync_directory};
 #[cfg(feature = "soaks")]
-pub use merged_folder::{MergedFolder, SoakSource};
+pub use merged_directory::{MergedDirectory, SoakSource};
 pub use plan_file::spec_text;
 pub(crate) use plan_file::text_of_schema;
 #[cfg(feature = "soaks")]
 pub use remote_error::RemoteError;
 #[cfg(feature = "soaks")]
 pub use remote_store::{RemoteStore, SoakUpload};
-pub use run_folder::RunFiles;
-pub use run_folder::RunPlace;
+pub use run_directory::RunFiles;
+pub use run_directory::RunPlace;
 
 #[cfg(feature = "soaks")]
-pub use soak_folder::{SoakFolder, SoakPages, read_failures};
+pub use soak_directory::{SoakDirectory, SoakPages, read_failures};
 pub use sources::{SourceFiles, read_sources, write_sources};
 #[cfg(unix)]
 use unfinished::replace_link;
-use unfinished::{Unfinished, remove_leftovers};
+use unfinished::{StagingEntry, remove_leftovers};
 
 #[doc(hidden)]
 pub use crate::compat::{
@@ -88,11 +88,11 @@ impl Store {
     ///
     /// Returns an error if the directory cannot be created or written to.
     pub fn open(root: &Path) -> Result<Self, StoreError> {
-        create_folder(root)?;
-        let mut probe = Unfinished::file(&root.join("probe"))?;
+        create_directory(root)?;
+        let mut probe = StagingEntry::file(&root.join("probe"))?;
         probe.write(b"squall").map_err(StoreError::refused("write to", root))?;
         // There is a directory for each soak, and one for the runs of each workload.
-        folders(root)?.iter().for_each(|path| remove_leftovers(path));
+        directories(root)?.iter().for_each(|path| remove_leftovers(path));
         Ok(Self { root: root.to_owned() })
     }
 
@@ -101,23 +101,23 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error, and leaves the report as it is, if it cannot be read or written.
-    pub fn change_report(folder: &Path, change: &dyn Fn(&str) -> String) -> Result<(), StoreError> {
-        let path = below(folder, "report.html")?;
+    pub fn change_report(directory: &Path, change: &dyn Fn(&str) -> String) -> Result<(), StoreError> {
+        let path = below(directory, "report.html")?;
         match fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             read => write_file(&path, change(&read.map_err(StoreError::refused("read", &path))?).as_bytes()),
         }
     }
 
-    /// Saves a plan as `<folder>/<name>.json`, for regression tests. A different plan of the same name is never replaced.
+    /// Saves a plan as `<directory>/<name>.json`, for regression tests. A different plan of the same name is never replaced.
     ///
     /// # Errors
     ///
     /// Returns an error if the plan cannot be written.
-    pub fn save_plan(folder: &Path, name: &str, text: &str) -> Result<PathBuf, StoreError> {
-        create_folder(folder)?;
+    pub fn save_plan(directory: &Path, name: &str, text: &str) -> Result<PathBuf, StoreError> {
+        create_directory(directory)?;
         for attempt in 1..=NAMES_MAX {
-            let path = below(folder, &format!("{}.json", numbered(name, attempt)))?;
+            let path = below(directory, &format!("{}.json", numbered(name, attempt)))?;
             match fs::read(&path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
                     write_file(&path, text.as_bytes())?;
@@ -128,12 +128,12 @@ impl Store {
                 Ok(_) => {}
             }
         }
-        Err(StoreError::NamesTaken { path: folder.join(name), tried: NAMES_MAX })
+        Err(StoreError::NamesTaken { path: directory.join(name), tried: NAMES_MAX })
     }
 
     #[cfg(unix)]
-    fn point_latest_at(&self, folder: &Path) -> Result<(), StoreError> {
-        let target = folder.strip_prefix(&self.root).expect("results are below their root");
+    fn point_latest_at(&self, directory: &Path) -> Result<(), StoreError> {
+        let target = directory.strip_prefix(&self.root).expect("results are below their root");
         let latest = self.root.join("latest");
         replace_link(&latest, target).map_err(StoreError::refused("create the link", &latest))
     }
@@ -141,7 +141,7 @@ impl Store {
     /// Does nothing, because creating symlinks requires special privileges on this platform.
     #[cfg(not(unix))]
     #[expect(clippy::unnecessary_wraps, reason = "fails on other platforms")]
-    fn point_latest_at(&self, _folder: &Path) -> Result<(), StoreError> {
+    fn point_latest_at(&self, _directory: &Path) -> Result<(), StoreError> {
         Ok(())
     }
 }
@@ -153,26 +153,26 @@ fn numbered(name: &str, attempt: u32) -> String {
 
 /// Creates a subdirectory of `parent` with the first free name. `fill` populates it, and receives the staging path and
 /// the final path.
-fn create_named_folder<T>(
+fn create_named_directory<T>(
     parent: &Path,
     name: &str,
     fill: &dyn Fn(&Path, &Path) -> Result<T, StoreError>,
 ) -> Result<(PathBuf, T), StoreError> {
-    create_folder(parent)?;
+    create_directory(parent)?;
     for attempt in 1..=NAMES_MAX {
-        let folder = below(parent, &numbered(name, attempt))?;
-        if folder.exists() {
+        let directory = below(parent, &numbered(name, attempt))?;
+        if directory.exists() {
             continue;
         }
-        let unfinished = Unfinished::folder(&folder)?;
-        let filled = fill(unfinished.path(), &folder)?;
-        match unfinished.finish(&folder) {
+        let unfinished = StagingEntry::directory(&directory)?;
+        let filled = fill(unfinished.path(), &directory)?;
+        match unfinished.finish(&directory) {
             // Another process has just taken the name. A directory with contents is never replaced.
-            Err(_) if folder.exists() => {}
+            Err(_) if directory.exists() => {}
             finished => {
                 finished?;
-                sync_folder(parent)?;
-                return Ok((folder, filled));
+                sync_directory(parent)?;
+                return Ok((directory, filled));
             }
         }
     }

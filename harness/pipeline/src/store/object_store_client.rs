@@ -16,7 +16,7 @@ struct ObjectStoreClient {
     runtime: Runtime,
 }
 
-/// Returns a client for an address such as `s3://bucket/prefix` or `file:///folder`. Nothing is sent yet.
+/// Returns a client for an address such as `s3://bucket/prefix` or `file:///directory`. Nothing is sent yet.
 pub(super) fn connect(address: &str) -> Result<Box<dyn Objects>, String> {
     let url: url::Url = address.parse().map_err(|error: url::ParseError| error.to_string())?;
     if !matches!(url.scheme(), "s3" | "s3a" | "file") {
@@ -45,13 +45,13 @@ impl Objects for ObjectStoreClient {
         let listed = listed.map_err(|error| error.to_string())?;
         // Soaks never write hidden files. An entry without a file name is the listed key itself.
         let name = |key: &Key| key.filename().filter(|name| !name.starts_with('.')).map(str::to_owned);
-        let mut folders: Vec<String> = listed.common_prefixes.iter().filter_map(name).collect();
+        let mut directories: Vec<String> = listed.common_prefixes.iter().filter_map(name).collect();
         let objects = listed.objects.iter();
         let mut objects: Vec<_> =
             objects.filter_map(|object| Some((name(&object.location)?, object.size))).collect();
-        folders.sort();
+        directories.sort();
         objects.sort();
-        Ok((folders, objects))
+        Ok((directories, objects))
     }
 
     fn get(&self, key: &str) -> Result<Vec<u8>, String> {

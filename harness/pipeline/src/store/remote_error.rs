@@ -23,9 +23,7 @@ pub enum RemoteError {
         message: String,
     },
     /// An object store request failed.
-    #[error(
-        "cannot {action} {place}: {message}; check the address and the AWS_… environment variables"
-    )]
+    #[error("cannot {action} {place}: {message}; check the address and the AWS_… environment variables")]
     Refused {
         /// The attempted action as a verb, such as `write`.
         action: &'static str,

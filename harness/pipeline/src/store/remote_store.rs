@@ -16,10 +16,10 @@ use siphasher::sip::SipHasher13;
 
 use super::below::below;
 use super::error::StoreError;
-use super::files::{create_folder, file_name, files_below, write_new};
+use super::files::{create_directory, file_name, files_below, write_new};
 use super::remote_error::RemoteError;
-use super::soak_folder::{CONFIG, LINES, SUMMARY, read_failures};
-use super::unfinished::Unfinished;
+use super::soak_directory::{CONFIG, LINES, SUMMARY, read_failures};
+use super::unfinished::StagingEntry;
 
 /// The key prefix under which the parts of `seeds.jsonl` are stored.
 const PARTS: &str = "lines";
@@ -72,11 +72,11 @@ impl RemoteStore {
     ///
     /// Returns an error if a request fails.
     pub fn soaks(&self) -> Result<Vec<String>, RemoteError> {
-        let (folders, objects) = self.list("")?;
+        let (directories, objects) = self.list("")?;
         if objects.iter().any(|(name, _)| name == CONFIG) {
             return Ok(vec![String::new()]);
         }
-        Ok(folders.into_iter().filter(|name| name.starts_with("soak-")).collect())
+        Ok(directories.into_iter().filter(|name| name.starts_with("soak-")).collect())
     }
 
     /// Returns the newest unfinished soak with this configuration.
@@ -105,28 +105,28 @@ impl RemoteStore {
     pub fn download(&self, name: &str, parent: &Path) -> Result<PathBuf, RemoteError> {
         let path = self.address.split_once("://").map_or("", |(_, path)| path);
         let last = path.split('/').skip(1).filter(|part| !part.is_empty()).last();
-        let folder = below(parent, if name.is_empty() { last.unwrap_or("soak") } else { name })?;
-        let unfinished = Unfinished::folder(&folder)?;
-        self.download_folder(name, unfinished.path(), DEPTH_MAX)?;
+        let directory = below(parent, if name.is_empty() { last.unwrap_or("soak") } else { name })?;
+        let unfinished = StagingEntry::directory(&directory)?;
+        self.download_directory(name, unfinished.path(), DEPTH_MAX)?;
         let parts = join(name, PARTS);
         let mut lines = Vec::new();
         for (part, _) in self.list(&parts)?.1 {
             lines.extend(self.get(&join(&parts, &part))?);
         }
         write_new(&unfinished.path().join(LINES), &lines)?;
-        unfinished.finish(&folder)?;
-        Ok(folder)
+        unfinished.finish(&directory)?;
+        Ok(directory)
     }
 
-    fn download_folder(&self, from: &str, to: &Path, depth_max: usize) -> Result<(), RemoteError> {
-        let (folders, objects) = self.list(from)?;
+    fn download_directory(&self, from: &str, to: &Path, depth_max: usize) -> Result<(), RemoteError> {
+        let (directories, objects) = self.list(from)?;
         for (name, _) in objects {
             write_new(&below(to, &name)?, &self.get(&join(from, &name))?)?;
         }
-        for name in folders.iter().filter(|name| *name != PARTS && depth_max > 0) {
-            let folder = below(to, name)?;
-            create_folder(&folder)?;
-            self.download_folder(&join(from, name), &folder, depth_max - 1)?;
+        for name in directories.iter().filter(|name| *name != PARTS && depth_max > 0) {
+            let directory = below(to, name)?;
+            create_directory(&directory)?;
+            self.download_directory(&join(from, name), &directory, depth_max - 1)?;
         }
         Ok(())
     }
@@ -136,15 +136,15 @@ impl RemoteStore {
     /// # Errors
     ///
     /// Returns an error if the directory cannot be read or a request fails.
-    pub fn upload(self, folder: &Path) -> Result<SoakUpload, RemoteError> {
-        let config_path = folder.join(CONFIG);
+    pub fn upload(self, directory: &Path) -> Result<SoakUpload, RemoteError> {
+        let config_path = directory.join(CONFIG);
         let config = fs::read_to_string(&config_path).map_err(StoreError::refused("read", &config_path))?;
-        let (name, digest) = (file_name(folder), digest(&config));
+        let (name, digest) = (file_name(directory), digest(&config));
         let soak = if name.ends_with(&digest) { name.into_owned() } else { format!("{name}-{digest}") };
         let parts = self.list(&join(&soak, PARTS))?.1;
         self.put(&join(&soak, CONFIG), config.into_bytes())?;
         Ok(SoakUpload {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             parts: parts.len(),
             bytes: parts.iter().map(|(_, bytes)| bytes).sum(),
             failures: BTreeSet::new(),
@@ -176,7 +176,7 @@ pub struct SoakUpload {
     store: RemoteStore,
     /// The soak's name in the object store.
     soak: String,
-    folder: PathBuf,
+    directory: PathBuf,
     /// The number of uploaded parts of `seeds.jsonl`, and their total size.
     parts: usize,
     bytes: u64,
@@ -199,9 +199,9 @@ impl SoakUpload {
             self.parts += 1;
             self.bytes += bytes;
         }
-        for (failure, _) in read_failures(&self.folder)? {
+        for (failure, _) in read_failures(&self.directory)? {
             if !self.failures.contains(&failure) {
-                self.upload_folder(&failure)?;
+                self.upload_directory(&failure)?;
                 self.failures.insert(failure);
             }
         }
@@ -210,7 +210,7 @@ impl SoakUpload {
 
     /// Reads the complete lines that are not uploaded yet, up to the size of a part. Returns `None` if there are none.
     fn next_part(&mut self) -> Result<Option<Vec<u8>>, RemoteError> {
-        let path = self.folder.join(LINES);
+        let path = self.directory.join(LINES);
         let refused = || StoreError::refused("read", &path);
         let mut lines = File::open(&path).map_err(refused())?;
         if lines.metadata().map_err(refused())?.len() < self.bytes {
@@ -233,8 +233,8 @@ impl SoakUpload {
     pub fn finish(mut self) -> Result<String, RemoteError> {
         self.update()?;
         // The failures are uploaded again, because some have been shrunk since.
-        self.upload_folder(&self.folder)?;
-        let path = self.folder.join(SUMMARY);
+        self.upload_directory(&self.directory)?;
+        let path = self.directory.join(SUMMARY);
         if path.exists() {
             let summary = fs::read(&path).map_err(StoreError::refused("read", &path))?;
             self.store.put(&join(&self.soak, SUMMARY), summary)?;
@@ -243,9 +243,9 @@ impl SoakUpload {
     }
 
     /// Uploads the files in one of the soak's directories, except for `seeds.jsonl` and the summary.
-    fn upload_folder(&self, folder: &Path) -> Result<(), RemoteError> {
-        for path in files_below(folder, DEPTH_MAX)? {
-            let below = path.strip_prefix(&self.folder).expect("the file is in the directory of the soak");
+    fn upload_directory(&self, directory: &Path) -> Result<(), RemoteError> {
+        for path in files_below(directory, DEPTH_MAX)? {
+            let below = path.strip_prefix(&self.directory).expect("the file is in the directory of the soak");
             if [LINES, SUMMARY].map(Path::new).contains(&below) {
                 continue;
             }
@@ -282,16 +282,16 @@ mod tests {
 
     impl Objects for Memory {
         fn list(&self, key: &str) -> Result<Listing, String> {
-            let (mut folders, mut objects) = (BTreeSet::new(), Vec::new());
+            let (mut directories, mut objects) = (BTreeSet::new(), Vec::new());
             let prefix = if key.is_empty() { String::new() } else { format!("{key}/") };
             for (key, bytes) in self.borrow().iter() {
                 match key.strip_prefix(&prefix).map(|rest| rest.split_once('/').ok_or(rest)) {
-                    Some(Ok((folder, _))) => drop(folders.insert(folder.to_owned())),
+                    Some(Ok((directory, _))) => drop(directories.insert(directory.to_owned())),
                     Some(Err(name)) => objects.push((name.to_owned(), bytes.len() as u64)),
                     None => {}
                 }
             }
-            Ok((folders.into_iter().collect(), objects))
+            Ok((directories.into_iter().collect(), objects))
         }
 
         fn get(&self, key: &str) -> Result<Vec<u8>, String> {
@@ -314,14 +314,15 @@ mod tests {
         let (lost, kept) =
             (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
         let store = Store::open(lost.path()).expect("writable");
-        let mut folder = store.begin_soak("20260712T101500Z", "config").expect("writable");
-        let mut copy = open(&memory).upload(folder.path()).expect("copied");
+        let mut directory = store.begin_soak("20260712T101500Z", "config").expect("writable");
+        let mut copy = open(&memory).upload(directory.path()).expect("copied");
         for number in 0..5 {
-            folder.add_line(&format!("line {number}")).expect("written");
+            directory.add_line(&format!("line {number}")).expect("written");
             copy.update().expect("copied");
         }
         // An incomplete line is not uploaded.
-        fs::write(folder.path().join(LINES), "line 0\nline 1\nline 2\nline 3\nline 4\nli").expect("written");
+        fs::write(directory.path().join(LINES), "line 0\nline 1\nline 2\nline 3\nline 4\nli")
+            .expect("written");
         copy.update().expect("copied");
         assert_eq!((copy.parts, copy.bytes), (5, 35));
         copy.finish().expect("the soak was interrupted, so it has no summary");
@@ -332,12 +333,12 @@ mod tests {
         let lines = fs::read_to_string(fetched.join(LINES)).expect("lines");
         assert_eq!(lines, "line 0\nline 1\nline 2\nline 3\nline 4\n");
         let store = Store::open(kept.path()).expect("writable");
-        let mut folder = store.resume_soak("config").expect("readable").expect("it continues");
-        let copy = open(&memory).upload(folder.path()).expect("copied");
+        let mut directory = store.resume_soak("config").expect("readable").expect("it continues");
+        let copy = open(&memory).upload(directory.path()).expect("copied");
         assert_eq!((copy.parts, copy.bytes), (5, 35), "uploaded parts are not uploaded again");
-        folder.add_line("line 5").expect("written");
+        directory.add_line("line 5").expect("written");
         let pages = SoakPages { summary: Some("{}".into()), others: vec![("index.html", "<html>".into())] };
-        folder.finish(&pages).expect("written");
+        directory.finish(&pages).expect("written");
         let place = copy.finish().expect("copied");
         assert_eq!(place, format!("memory://nightly/all/{name}"));
 

@@ -23,7 +23,7 @@ pub(crate) struct ResultFile<'a> {
 }
 
 /// Serializes and compresses a run result into the contents of [`RESULT`].
-pub(super) fn packed_result(plan: &str, result: &RunResult) -> Vec<u8> {
+pub(super) fn compressed_result(plan: &str, result: &RunResult) -> Vec<u8> {
     let file = ResultFile {
         schema: RESULT_SCHEMA,
         plan_checksum: plan_checksum(plan.as_bytes()),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::error::StoreError;
 use super::remote_error::RemoteError;
 use super::remote_store::RemoteStore;
-use super::soak_folder::SoakFolder;
+use super::soak_directory::SoakDirectory;
 use super::{NAMES_MAX, Store, numbered};
 
 impl Store {
@@ -20,7 +20,8 @@ impl Store {
     /// Returns an error if the results directory cannot be locked.
     #[cfg(unix)]
     pub fn lock_choice(&self) -> Result<std::fs::File, StoreError> {
-        let locked = std::fs::File::open(&self.root).and_then(|folder| folder.lock().map(|()| folder));
+        let locked =
+            std::fs::File::open(&self.root).and_then(|directory| directory.lock().map(|()| directory));
         locked.map_err(StoreError::refused("lock", &self.root))
     }
 
@@ -36,10 +37,10 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the directory cannot be created.
-    pub fn begin_soak(&self, stamp: &str, config: &str) -> Result<SoakFolder, StoreError> {
-        let folder = SoakFolder::begin(&self.root, &format!("soak-{stamp}"), config)?;
-        self.point_latest_at(folder.path())?;
-        Ok(folder)
+    pub fn begin_soak(&self, stamp: &str, config: &str) -> Result<SoakDirectory, StoreError> {
+        let directory = SoakDirectory::begin(&self.root, &format!("soak-{stamp}"), config)?;
+        self.point_latest_at(directory.path())?;
+        Ok(directory)
     }
 
     /// Opens the newest unfinished soak whose `soak.json` matches `config`.
@@ -47,12 +48,12 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the results cannot be read, or another process runs the soak.
-    pub fn resume_soak(&self, config: &str) -> Result<Option<SoakFolder>, StoreError> {
-        let folder = SoakFolder::resume(&self.root, config)?;
-        if let Some(folder) = &folder {
-            self.point_latest_at(folder.path())?;
+    pub fn resume_soak(&self, config: &str) -> Result<Option<SoakDirectory>, StoreError> {
+        let directory = SoakDirectory::resume(&self.root, config)?;
+        if let Some(directory) = &directory {
+            self.point_latest_at(directory.path())?;
         }
-        Ok(folder)
+        Ok(directory)
     }
 
     /// Downloads an unfinished soak with this configuration so that it can be resumed. Does nothing if there is none or
@@ -73,10 +74,16 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if every numbered name exists already.
-    pub fn merged_folder(&self, stamp: &str) -> Result<PathBuf, StoreError> {
+    pub fn merged_directory(&self, stamp: &str) -> Result<PathBuf, StoreError> {
         let name = format!("merged-{stamp}");
         let free = (1..=NAMES_MAX).map(|attempt| self.root.join(numbered(&name, attempt)));
         let free = free.into_iter().find(|path| !path.exists());
         free.ok_or_else(|| StoreError::NamesTaken { path: self.root.join(&name), tried: NAMES_MAX })
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `merged_directory`")]
+    pub fn merged_folder(&self, stamp: &str) -> Result<PathBuf, StoreError> {
+        self.merged_directory(stamp)
     }
 }

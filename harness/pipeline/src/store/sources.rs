@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::error::StoreError;
-use super::files::{create_folder, files_below};
-use super::unfinished::{Unfinished, parent};
+use super::files::{create_directory, files_below};
+use super::unfinished::{StagingEntry, parent};
 
 /// The maximum directory depth at which source files are read.
 const DEPTH_MAX: usize = 16;
@@ -28,17 +28,17 @@ pub fn read_sources(package: &Path) -> Result<SourceFiles, StoreError> {
 }
 
 /// Atomically creates a directory containing `files`. Does nothing if the directory exists.
-pub fn write_sources(folder: &Path, files: &SourceFiles) -> Result<(), StoreError> {
-    if folder.is_dir() {
+pub fn write_sources(directory: &Path, files: &SourceFiles) -> Result<(), StoreError> {
+    if directory.is_dir() {
         return Ok(());
     }
-    create_folder(parent(folder))?;
-    let unfinished = Unfinished::folder(folder)?;
+    create_directory(parent(directory))?;
+    let unfinished = StagingEntry::directory(directory)?;
     for (path, text) in files {
         let path = unfinished.path().join(path);
-        create_folder(parent(&path))?;
+        create_directory(parent(&path))?;
         fs::write(&path, text).map_err(StoreError::refused("write", &path))?;
     }
     // Another process may have written the same directory in the meantime.
-    unfinished.finish(folder).or_else(|error| if folder.is_dir() { Ok(()) } else { Err(error) })
+    unfinished.finish(directory).or_else(|error| if directory.is_dir() { Ok(()) } else { Err(error) })
 }

@@ -25,17 +25,17 @@ fn with_small_run(test: impl FnOnce(&StoredRun<'_>)) {
     });
 }
 
-fn names(folder: &Path) -> Vec<String> {
+fn names(directory: &Path) -> Vec<String> {
     let entry = |entry: std::io::Result<fs::DirEntry>| {
         entry.expect("an entry").file_name().into_string().expect("text")
     };
-    let mut names: Vec<_> = fs::read_dir(folder).expect("a directory").map(entry).collect();
+    let mut names: Vec<_> = fs::read_dir(directory).expect("a directory").map(entry).collect();
     names.sort();
     names
 }
 
 #[test]
-fn every_run_gets_its_own_folder_with_all_files() {
+fn every_run_gets_its_own_directory_with_all_files() {
     let root = tempfile::tempdir().expect("a directory");
     let store = Store::open(&root.path().join("results")).expect("writable");
     with_small_run(|run| {
@@ -59,9 +59,9 @@ fn every_run_gets_its_own_folder_with_all_files() {
         assert_eq!(record.run.results.as_deref(), first.to_str());
         let html = fs::read_to_string(first.join("report.html")).expect("a report");
         assert!(html.starts_with("<p>squall replay "));
-        let packed = fs::read(first.join("trace.jsonl.zst")).expect("a trace");
+        let compressed = fs::read(first.join("trace.jsonl.zst")).expect("a trace");
         let mut trace = Vec::new();
-        let mut frame = ruzstd::decoding::StreamingDecoder::new(packed.as_slice()).expect("packed");
+        let mut frame = ruzstd::decoding::StreamingDecoder::new(compressed.as_slice()).expect("packed");
         frame.read_to_end(&mut trace).expect("whole");
         assert_eq!(trace.iter().filter(|byte| **byte == b'\n').count(), run.outcome.trace.len());
     });
@@ -75,7 +75,7 @@ fn soak_pages() -> SoakPages {
 }
 
 /// Returns the lines of a resumed soak, and true if the last one was incomplete.
-fn recovered(soak: &mut SoakFolder) -> (Vec<String>, bool) {
+fn recovered(soak: &mut SoakDirectory) -> (Vec<String>, bool) {
     let mut lines = Vec::new();
     let is_torn = soak.recover_lines(&mut |line| {
         lines.push(line.to_owned());
@@ -114,8 +114,8 @@ fn of_two_processes_that_start_together_one_runs_the_soak() {
             barrier.wait();
             let _lock = store.lock_choice().expect("a directory can be locked");
             let resumed = store.resume_soak(&config)?;
-            let folder = resumed.map_or_else(|| store.begin_soak(&round.to_string(), &config), Ok)?;
-            Ok::<_, StoreError>(folder)
+            let directory = resumed.map_or_else(|| store.begin_soak(&round.to_string(), &config), Ok)?;
+            Ok::<_, StoreError>(directory)
         };
         let (one, other) = std::thread::scope(|scope| {
             let other = scope.spawn(start);
@@ -156,7 +156,7 @@ fn a_soak_is_resumed_if_it_has_the_same_configuration_and_has_not_ended() {
 }
 
 #[test]
-fn a_file_in_the_place_of_a_folder_is_an_error() {
+fn a_file_in_the_place_of_a_directory_is_an_error() {
     let root = tempfile::tempdir().expect("a directory");
     let file = root.path().join("results");
     fs::write(&file, "").expect("written");
@@ -199,7 +199,7 @@ fn a_failed_write_leaves_nothing_behind() {
 #[test]
 fn only_the_leftovers_of_ended_processes_are_removed() {
     let root = tempfile::tempdir().expect("a directory");
-    let unfinished = Unfinished::folder(&root.path().join("run")).expect("writable");
+    let unfinished = StagingEntry::directory(&root.path().join("run")).expect("writable");
     // A process in another container had the same PID and was killed.
     let left = root.path().join(format!(".unfinished-left-{}", std::process::id()));
     fs::create_dir(&left).expect("made");

@@ -20,22 +20,22 @@ const PREFIX: &str = ".unfinished-";
 /// Held while creating or cleaning up staging entries, so that no thread removes an entry that is not locked yet.
 static CREATION: Mutex<()> = Mutex::new(());
 
-/// A staging file or directory with a hidden name. It is deleted on drop unless [`Unfinished::finish`] was called.
+/// A staging file or directory with a hidden name. It is deleted on drop unless [`StagingEntry::finish`] was called.
 #[derive(Debug)]
-pub(super) struct Unfinished {
+pub(super) struct StagingEntry {
     path: PathBuf,
     /// The open handle that holds the lock. `None` for a directory on platforms that cannot open directories.
     file: Option<File>,
 }
 
-impl Unfinished {
+impl StagingEntry {
     /// Creates a hidden file beside `target`.
     pub(super) fn file(target: &Path) -> Result<Self, StoreError> {
         Self::create(target, |path| File::create_new(path).map(Some))
     }
 
     /// Creates a hidden directory beside `target`.
-    pub(super) fn folder(target: &Path) -> Result<Self, StoreError> {
+    pub(super) fn directory(target: &Path) -> Result<Self, StoreError> {
         Self::create(target, |path| fs::create_dir(path).map(|()| File::open(path).ok()))
     }
 
@@ -102,7 +102,7 @@ impl Unfinished {
     }
 }
 
-impl Drop for Unfinished {
+impl Drop for StagingEntry {
     fn drop(&mut self) {
         remove(&self.path);
     }
@@ -129,9 +129,9 @@ pub(super) fn parent(path: &Path) -> &Path {
 
 /// Removes the staging entries of exited processes from a directory. Errors are ignored, because a leftover is never
 /// mistaken for a result.
-pub(super) fn remove_leftovers(folder: &Path) {
+pub(super) fn remove_leftovers(directory: &Path) {
     let _creation = CREATION.lock().expect("no panic while it is held");
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).filter(|path| is_leftover(path)).for_each(|path| remove(&path));
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 use squall_checker::Value;
-use squall_workloads::promises::Request;
+use squall_workloads::guarantees::Request;
 use squall_workloads::transactions::{MicroOp, TransactionOp};
 
 /// The maximum number of characters of a response to quote in an error message.

@@ -21,12 +21,12 @@ const ENDING_MAX: usize = 64;
 
 /// A pool of idle connections to one server.
 #[derive(Debug, Default)]
-pub(crate) struct KeptConnections {
+pub(crate) struct ConnectionPool {
     idle: Vec<Connection>,
     ending: VecDeque<Connection>,
 }
 
-impl KeptConnections {
+impl ConnectionPool {
     pub(crate) fn add(&mut self, used: ClientConnection) {
         self.idle.push(used.connection);
     }

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use crate::clients::http_client::HttpProtocol;
-use crate::clients::served_promises::{CONVERGENCE, OF_PROGRAMS};
+use crate::clients::served_guarantees::{CONVERGENCE, OF_PROGRAMS};
 use crate::clients::served_workloads::SERVED_WORKLOADS;
 
 /// The protocol that clients use to talk to the servers.
@@ -15,7 +15,7 @@ pub(crate) enum ClientProtocol {
     /// A client program that reads each operation as a JSON line and responds with a JSON line.
     Command {
         /// The command that starts the program.
-        command: Words,
+        command: CommandLine,
         /// False if the servers do not support compare-and-set.
         cas: Option<bool>,
     },
@@ -26,9 +26,9 @@ pub(crate) enum ClientProtocol {
 /// A command line split into arguments. The first one is the program.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct Words(Vec<String>);
+pub(crate) struct CommandLine(Vec<String>);
 
-impl Words {
+impl CommandLine {
     /// Creates a command line from its arguments. Returns `None` if the list is empty.
     pub(crate) fn new(words: Vec<String>) -> Option<Self> {
         (!words.is_empty()).then_some(Self(words))
@@ -39,7 +39,7 @@ impl Words {
     }
 }
 
-impl TryFrom<String> for Words {
+impl TryFrom<String> for CommandLine {
     type Error = String;
 
     fn try_from(command: String) -> Result<Self, String> {

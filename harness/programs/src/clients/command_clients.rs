@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use squall_checker::ProcessId;
-use squall_engine::driven::Blame;
-use squall_engine::driven::RequestId;
+use squall_engine::sans_io::Blame;
+use squall_engine::sans_io::RequestId;
 use squall_tracer::End;
 use squall_workloads::OpError;
 use squall_workloads::test_commands::{CommandEnd, CommandKind, CommandSpec, HEALTH, RunCommand};
@@ -19,13 +19,13 @@ use crate::servers::machine::{Machine, MachineProgram};
 /// The retry interval for a command that is waiting for other commands.
 const RETRY: Duration = Duration::from_millis(5);
 /// How long a health query waits before it reports a machine as unhealthy.
-const QUESTION: Duration = Duration::from_secs(2);
+const HEALTH_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A command killed by a signal gets this exit code plus the signal number, as in a shell.
 const KILLED: i32 = 128;
 
 /// Settings that control when and where test commands start, and when they time out.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct GateRules {
+pub(crate) struct SchedulerRules {
     /// If true, commands wait until a program signals `setup_complete`. Otherwise, they wait until a server listens.
     pub(crate) waits_for_setup: bool,
     /// How long to wait for `setup_complete` after all machines are ready.
@@ -38,11 +38,11 @@ pub(crate) struct GateRules {
 
 /// Coordinates a run's test commands across all machines, deciding when each may start.
 #[derive(Clone, Debug)]
-pub(crate) struct Gate(Arc<Mutex<GateState>>);
+pub(crate) struct CommandScheduler(Arc<Mutex<SchedulerState>>);
 
 #[derive(Debug, Default)]
-pub(crate) struct GateState {
-    rules: GateRules,
+pub(crate) struct SchedulerState {
+    rules: SchedulerRules,
     /// The waiting and running commands. The flag is true if the command is running.
     commands: BTreeMap<RequestId, (CommandKind, bool)>,
     /// The run-once commands that have already been requested.
@@ -59,21 +59,21 @@ pub(crate) struct GateState {
     /// The first command that has failed.
     pub(crate) failure: Option<(Arc<str>, CommandEnd)>,
     /// The error from the most recent health query, or `None` if it succeeded.
-    pub(crate) illness: Option<String>,
-    pub(crate) remarks: Vec<String>,
+    pub(crate) health_error: Option<String>,
+    pub(crate) notes: Vec<String>,
 }
 
-impl Gate {
-    pub(crate) fn new(rules: GateRules) -> Self {
-        Self(Arc::new(Mutex::new(GateState { rules, ..GateState::default() })))
+impl CommandScheduler {
+    pub(crate) fn new(rules: SchedulerRules) -> Self {
+        Self(Arc::new(Mutex::new(SchedulerState { rules, ..SchedulerState::default() })))
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, GateState> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, SchedulerState> {
         self.0.lock().expect("no panic while the gate is in use")
     }
 }
 
-impl GateState {
+impl SchedulerState {
     /// Returns true if client `process` has a waiting or running command. `None` matches any client.
     pub(crate) fn has_command_of(&self, process: Option<ProcessId>) -> bool {
         self.commands.keys().any(|id| process.is_none_or(|process| process.0 == id.0 >> 32))
@@ -92,17 +92,17 @@ impl GateState {
         }
     }
 
-    fn remark(&mut self, text: String) {
-        if !self.remarks.contains(&text) {
-            self.remarks.push(text);
+    fn add_note(&mut self, text: String) {
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
         }
     }
 }
 
 /// A waiting or running test command. Dropping it, as happens when its machine crashes, unregisters the command.
 #[derive(Debug)]
-struct Ticket {
-    gate: Gate,
+struct ScheduledCommand {
+    scheduler: CommandScheduler,
     id: RequestId,
     name: Arc<str>,
     kind: CommandKind,
@@ -110,35 +110,35 @@ struct Ticket {
     running: Option<(MachineProgram, Duration)>,
 }
 
-impl Drop for Ticket {
+impl Drop for ScheduledCommand {
     fn drop(&mut self) {
-        let mut gate = self.gate.lock();
-        gate.commands.remove(&self.id);
-        gate.was_killed |= self.running.is_some();
+        let mut scheduler = self.scheduler.lock();
+        scheduler.commands.remove(&self.id);
+        scheduler.was_killed |= self.running.is_some();
     }
 }
 
-impl Ticket {
+impl ScheduledCommand {
     fn is_last(&self) -> bool {
         matches!(self.kind, CommandKind::Eventually | CommandKind::Finally)
     }
 
     /// Starts the command unless it must wait.
     fn begin(&mut self, machine: &mut Machine) -> Result<(), OpError> {
-        let mut gate = self.gate.lock();
-        if !gate.may_begin(self.kind) {
+        let mut scheduler = self.scheduler.lock();
+        if !scheduler.may_begin(self.kind) {
             return Ok(());
         }
-        if self.kind == CommandKind::Finally && gate.was_killed {
-            gate.remark(format!(
+        if self.kind == CommandKind::Finally && scheduler.was_killed {
+            scheduler.add_note(format!(
                 "{} did not run, because a command before it was killed; no fault kills commands on a `test_machine`",
                 self.name
             ));
             return Err(OpError::Refused("a command before it was killed".into()));
         }
-        gate.is_over |= self.is_last();
-        gate.commands.insert(self.id, (self.kind, true));
-        drop(gate);
+        scheduler.is_over |= self.is_last();
+        scheduler.commands.insert(self.id, (self.kind, true));
+        drop(scheduler);
         let program = machine.start_test(&self.name).map_err(|error| {
             machine.fail("command", format!("cannot run {}: {error}", self.name));
             OpError::Definite(error)
@@ -154,14 +154,14 @@ impl Ticket {
         machine: &mut Machine,
         has_acted: &mut bool,
     ) -> Result<Option<CommandEnd>, OpError> {
-        if self.gate.lock().is_over && !self.is_last() {
+        if self.scheduler.lock().is_over && !self.is_last() {
             return Err(OpError::Indeterminate("it was ended, because the end of the run is tested".into()));
         }
         let Some((program, began)) = &mut self.running else { return Ok(None) };
         *has_acted |= machine.run(program).1;
-        let mut gate = self.gate.lock();
+        let mut scheduler = self.scheduler.lock();
         let Some(end) = result(program) else {
-            let timeout = gate.rules.timeout;
+            let timeout = scheduler.rules.timeout;
             if machine.now.steady - *began < timeout {
                 return Ok(None);
             }
@@ -169,7 +169,7 @@ impl Ticket {
                 format!("{} did not end within {timeout:?}; `command_timeout_s` sets that time", self.name);
             // Faults can legitimately block these commands. All other kinds run without faults.
             if self.kind.is_driver() || self.kind == CommandKind::Anytime {
-                gate.remark(text.clone());
+                scheduler.add_note(text.clone());
             } else {
                 machine.fail("command-timeout", format!("has a command that hangs: {text}"));
             }
@@ -177,10 +177,10 @@ impl Ticket {
         };
         self.running = None;
         if end.code != 0 {
-            gate.failure.get_or_insert_with(|| (Arc::clone(&self.name), end.clone()));
+            scheduler.failure.get_or_insert_with(|| (Arc::clone(&self.name), end.clone()));
         }
         if end.code != 0 && self.kind == CommandKind::First {
-            // The branch builds the violation later, from the failure recorded in `gate`.
+            // The branch builds the violation later, from the failure recorded in `scheduler`.
             machine.fail_for(
                 Blame::Elsewhere,
                 "first-command",
@@ -198,55 +198,55 @@ fn result(program: &mut MachineProgram) -> Option<CommandEnd> {
         End::Killed(signal) => (KILLED + signal, String::new()),
         End::Stuck(reason) => (KILLED, format!("was ended: {reason}")),
     };
-    let last_words = program.program.stop();
-    let errors = last_words.trim_start_matches("; it wrote last: ");
+    let output_tail = program.program.stop();
+    let errors = output_tail.trim_start_matches("; it wrote last: ");
     Some(CommandEnd { code, errors: if code == 0 { String::new() } else { reason + errors } })
 }
 
 /// The running and waiting test commands on one machine.
 #[derive(Debug)]
 pub(crate) struct CommandClients {
-    gate: Gate,
+    scheduler: CommandScheduler,
     programs: Arc<ProgramRun>,
-    tickets: BTreeMap<RequestId, Ticket>,
+    tickets: BTreeMap<RequestId, ScheduledCommand>,
     /// Pending cluster health queries, each with its deadline.
-    questions: Vec<(RequestId, Duration)>,
+    health_queries: Vec<(RequestId, Duration)>,
 }
 
 impl CommandClients {
-    pub(crate) fn new(gate: &Gate, programs: &Arc<ProgramRun>) -> Self {
+    pub(crate) fn new(scheduler: &CommandScheduler, programs: &Arc<ProgramRun>) -> Self {
         Self {
-            gate: gate.clone(),
+            scheduler: scheduler.clone(),
             programs: Arc::clone(programs),
             tickets: BTreeMap::new(),
-            questions: Vec::new(),
+            health_queries: Vec::new(),
         }
     }
 
     /// Returns true if the system is ready for the first command.
     fn is_ready(&self, machine: &mut Machine) -> bool {
-        let (mut gate, now) = (self.gate.lock(), squall_engine::sim::elapsed());
-        let formed = *gate.formed.get_or_insert(now);
-        match gate.rules {
-            GateRules { setup_max: Some(time), .. } if formed + time <= now => true,
-            GateRules { waits_for_setup: true, .. } => self.programs.is_set_up(),
+        let (mut scheduler, now) = (self.scheduler.lock(), squall_engine::sim::elapsed());
+        let formed = *scheduler.formed.get_or_insert(now);
+        match scheduler.rules {
+            SchedulerRules { setup_max: Some(time), .. } if formed + time <= now => true,
+            SchedulerRules { waits_for_setup: true, .. } => self.programs.is_set_up(),
             // Requests reach this point only after all roles are ready.
             _ if machine.cluster().has_roles => true,
-            GateRules { test_machine: Some(_), .. } => gate.is_server_listening,
+            SchedulerRules { test_machine: Some(_), .. } => scheduler.is_server_listening,
             _ => machine.connect(PortKind::Client).is_ok(),
         }
     }
 
     /// Records whether this machine's server is listening, so that the test machine knows when to start.
     fn watch_server(&self, machine: &mut Machine) {
-        let mut gate = self.gate.lock();
-        let is_asked = gate.rules.test_machine.is_some_and(|number| number != machine.number);
+        let mut scheduler = self.scheduler.lock();
+        let is_asked = scheduler.rules.test_machine.is_some_and(|number| number != machine.number);
         if is_asked
             && !machine.cluster().has_roles
-            && !gate.rules.waits_for_setup
-            && !gate.is_server_listening
+            && !scheduler.rules.waits_for_setup
+            && !scheduler.is_server_listening
         {
-            gate.is_server_listening = machine.connect(PortKind::Client).is_ok();
+            scheduler.is_server_listening = machine.connect(PortKind::Client).is_ok();
         }
     }
 }
@@ -257,7 +257,7 @@ impl Clients for CommandClients {
     fn request(&mut self, id: RequestId, op: RunCommand, machine: &mut Machine) -> Result<(), OpError> {
         let name = op.0.unwrap_or_else(|| "look".into());
         if &*name == HEALTH {
-            self.questions.push((id, machine.now.steady + QUESTION));
+            self.health_queries.push((id, machine.now.steady + HEALTH_QUERY_TIMEOUT));
             return Ok(());
         }
         let kind = CommandKind::of(&name);
@@ -267,16 +267,19 @@ impl Clients for CommandClients {
         if kind.is_none_or(|kind| kind == CommandKind::First) && !self.is_ready(machine) {
             return Err(OpError::Definite("the system is not set up".into()));
         }
-        let mut gate = self.gate.lock();
-        gate.has_begun = true;
+        let mut scheduler = self.scheduler.lock();
+        scheduler.has_begun = true;
         let is_repeatable = |kind: CommandKind| kind.is_driver() || kind == CommandKind::Anytime;
-        let Some(kind) = kind.filter(|kind| is_repeatable(*kind) || gate.once.insert(Arc::clone(&name)))
+        let Some(kind) = kind.filter(|kind| is_repeatable(*kind) || scheduler.once.insert(Arc::clone(&name)))
         else {
             return Err(OpError::Refused("there is nothing to run".into()));
         };
-        gate.commands.insert(id, (kind, false));
-        drop(gate);
-        self.tickets.insert(id, Ticket { gate: self.gate.clone(), id, name, kind, running: None });
+        scheduler.commands.insert(id, (kind, false));
+        drop(scheduler);
+        self.tickets.insert(
+            id,
+            ScheduledCommand { scheduler: self.scheduler.clone(), id, name, kind, running: None },
+        );
         Ok(())
     }
 
@@ -284,7 +287,7 @@ impl Clients for CommandClients {
         self.watch_server(machine);
         let (mut ended, mut has_acted) = (BTreeMap::new(), false);
         for ticket in self.tickets.values_mut().filter(|ticket| ticket.running.is_none()) {
-            if ticket.is_last() || !self.gate.lock().is_over {
+            if ticket.is_last() || !self.scheduler.lock().is_over {
                 ended.extend(ticket.begin(machine).err().map(|error| (ticket.id, Err(error))));
             }
         }
@@ -293,10 +296,10 @@ impl Clients for CommandClients {
             ended.extend(ticket.advance(machine, &mut has_acted).transpose().map(|end| (ticket.id, end)));
         }
         self.tickets.retain(|id, _| !ended.contains_key(id));
-        self.questions.retain(|(id, until)| {
-            let illness = machine.readiness().illness(machine.cluster());
-            self.gate.lock().illness.clone_from(&illness);
-            let answer = match illness {
+        self.health_queries.retain(|(id, until)| {
+            let health_error = machine.readiness().health_error(machine.cluster());
+            self.scheduler.lock().health_error.clone_from(&health_error);
+            let answer = match health_error {
                 None => Ok(CommandEnd { code: 0, errors: String::new() }),
                 Some(words) if *until <= machine.now.steady => Err(OpError::Definite(words)),
                 Some(_) => return true,
@@ -308,7 +311,7 @@ impl Clients for CommandClients {
     }
 
     fn continues_at(&self, machine: &Machine) -> Option<Duration> {
-        let next = |ticket: &Ticket| match &ticket.running {
+        let next = |ticket: &ScheduledCommand| match &ticket.running {
             Some((program, _)) => program.program.continues_at(machine.now),
             None => Some(machine.now.steady + RETRY),
         };

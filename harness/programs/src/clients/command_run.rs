@@ -17,7 +17,7 @@ use squall_workloads::workload::RunRules;
 use squall_workloads::{ClientScript, Decide, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 use crate::ServerSystem;
-use crate::clients::command_clients::{CommandClients, Gate, GateRules};
+use crate::clients::command_clients::{CommandClients, CommandScheduler, SchedulerRules};
 use crate::running::assertions::merge_assertions;
 use crate::running::program_run::ProgramRun;
 
@@ -36,7 +36,7 @@ struct Branch {
     commands: TestCommands,
     first: Option<Arc<str>>,
     last: Option<Arc<str>>,
-    gate: Gate,
+    scheduler: CommandScheduler,
     rules: RunRules,
 }
 
@@ -79,7 +79,7 @@ impl ServerSystem {
             if other.verdict() != Verdict::Vacuous {
                 std::mem::swap(&mut outcome, &mut other);
             }
-            outcome.processor_time += other.processor_time;
+            outcome.cpu_time += other.cpu_time;
             outcome.is_repeatable &= other.is_repeatable;
             merge_assertions(&mut outcome, &other);
         }
@@ -103,11 +103,11 @@ impl ServerSystem {
             None => (!unchecked.is_empty()).then_some(PROBE_EXTRA_MS),
         };
         let mut outcome = self.run_branch(health, (None, None), setup_ms, plan, context).0;
-        outcome.findings.add(Finding::remark(WITHOUT_HISTORY.to_owned()));
+        outcome.findings.add(Finding::note(WITHOUT_HISTORY.to_owned()));
         if !unchecked.is_empty() {
             outcome
                 .findings
-                .add(Finding::remark(format!("there is no health check for {}", unchecked.join(", "))));
+                .add(Finding::note(format!("there is no health check for {}", unchecked.join(", "))));
         }
         outcome
     }
@@ -166,7 +166,7 @@ impl ServerSystem {
     ) -> (RunResult, bool) {
         let has_test_machine = self.cluster.has_test_machine();
         let is_signal_open = self.cluster.has_roles && self.cluster.signals_setup.get().is_none();
-        let gate = Gate::new(GateRules {
+        let scheduler = CommandScheduler::new(SchedulerRules {
             setup_max: setup_ms.filter(|_| is_signal_open).map(Duration::from_millis),
             waits_for_setup: setup_ms.is_some(),
             test_machine: has_test_machine.then_some(plan.config.nodes),
@@ -181,13 +181,13 @@ impl ServerSystem {
             (minima.ok, minima.ok_percent, minima.concurrent_percent) = (0, 0, 0);
         }
         rules.start_extra_ms = setup_ms.unwrap_or(0);
-        let branch = Branch { commands: commands.clone(), first, last, gate: gate.clone(), rules };
-        let of_clients = gate.clone();
+        let branch = Branch { commands: commands.clone(), first, last, scheduler: scheduler.clone(), rules };
+        let of_clients = scheduler.clone();
         let mut outcome = self.run(programs, &branch, &plan, context, move |programs| {
             CommandClients::new(&of_clients, programs)
         });
-        let mut state = gate.lock();
-        outcome.findings.add_remarks(state.remarks.drain(..));
+        let mut state = scheduler.lock();
+        outcome.findings.add_notes(state.notes.drain(..));
         if setup_ms.is_some() && !state.has_begun {
             let text = "; no program has signalled setup_complete, for which the test commands wait";
             for finding in &mut outcome.findings.0 {
@@ -198,8 +198,8 @@ impl ServerSystem {
                 }
             }
         }
-        if let Some(illness) = &state.illness {
-            name_illness(&mut outcome, illness, Duration::from_millis(plan.config.recovery_ms));
+        if let Some(health_error) = &state.health_error {
+            describe_health_error(&mut outcome, health_error, Duration::from_millis(plan.config.recovery_ms));
         }
         // The history omits the `first_` command, and commands whose client was partitioned or had crashed.
         if let Some((name, end)) = state.failure.take()
@@ -212,13 +212,14 @@ impl ServerSystem {
 }
 
 /// Rewrites a liveness violation to say why the machines did not become healthy within `time`.
-fn name_illness(outcome: &mut RunResult, illness: &str, time: Duration) {
+fn describe_health_error(outcome: &mut RunResult, health_error: &str, time: Duration) {
     let since = if outcome.faults.is_empty() { "without any fault" } else { "after all faults had ended" };
     for finding in &mut outcome.findings.0 {
         if let Finding::Violation { violation, .. } = finding
             && violation.check == "recovery"
         {
-            let words = format!("the machines were not healthy within {time:?} {since}, because {illness}");
+            let words =
+                format!("the machines were not healthy within {time:?} {since}, because {health_error}");
             **violation = Violation::new(HEALTH, "unhealthy", words);
         }
     }
@@ -277,6 +278,6 @@ impl Workload for Branch {
     }
 
     fn is_in_progress(&self, process: Option<ProcessId>) -> bool {
-        self.gate.lock().has_command_of(process)
+        self.scheduler.lock().has_command_of(process)
     }
 }

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn doubtful_lines_make_the_client_unusable() {
+    fn ambiguous_lines_make_the_client_unusable() {
         let (read, list) = (Call::Read("x".into()), Call::ReadList("x".into()));
         for (call, line) in [
             (&read, "yes"),

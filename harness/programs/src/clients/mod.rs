@@ -13,7 +13,7 @@ pub(crate) mod http_headers;
 pub(crate) mod line_client;
 pub(crate) mod redis_client;
 pub(crate) mod rust_clients;
-mod served_promises;
+mod served_guarantees;
 pub(crate) mod served_workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,12 +21,12 @@ use std::fmt;
 use std::time::Duration;
 
 use squall_checker::Spec;
-use squall_engine::driven::{Blame, RequestId};
 use squall_engine::facts::GapCause;
+use squall_engine::sans_io::{Blame, RequestId};
 use squall_workloads::OpError;
 
 use crate::clients::calls::{Call, Reply, shortened};
-use crate::clients::client_connections::{ClientConnection, KeptConnections, closed};
+use crate::clients::client_connections::{ClientConnection, ConnectionPool, closed};
 use crate::clients::client_protocol::ClientProtocol;
 use crate::clients::http_client::{HttpStep, keeps_connection};
 use crate::servers::machine::{Machine, MachineProgram};
@@ -94,7 +94,7 @@ impl<W: ServedWorkload> WorkloadClients<W> {
             requests: BTreeMap::new(),
             idle: Vec::new(),
             since: None,
-            kept: KeptConnections::default(),
+            kept: ConnectionPool::default(),
         };
         Self { workload, operations: BTreeMap::new(), trying: BTreeSet::new(), callers }
     }
@@ -134,7 +134,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
     fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
         let call = self.workload.call(&op);
         // Until a write succeeds, the only operations are the reads that probe whether the run can start.
-        let write = machine.readiness().trial_write(|number| self.workload.trial_write(&call, number));
+        let write = machine.readiness().probe_write(|number| self.workload.probe_write(&call, number));
         let is_trying = write.is_some();
         if let Err(reply) = self.callers.begin(id, write.unwrap_or(call), machine) {
             return self.result(&op, reply, machine).map(drop);
@@ -165,9 +165,9 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
     }
 
     fn continues_at(&self, machine: &Machine) -> Option<Duration> {
-        let programs = self.callers.requests.values().filter_map(|request| match &request.way {
-            Way::Program(client) => client.running.program.continues_at(machine.now),
-            Way::Connection(_) | Way::SecondConnection(_) => None,
+        let programs = self.callers.requests.values().filter_map(|request| match &request.transport {
+            Transport::Program(client) => client.running.program.continues_at(machine.now),
+            Transport::Connection(_) | Transport::SecondConnection(_) => None,
         });
         programs.min()
     }
@@ -180,9 +180,9 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
         };
         let mut survivors = Self::new(self.workload.clone(), protocol.clone(), *timeout);
         requests.values_mut().for_each(|request| request.is_outlived = true);
-        let busy = requests.values_mut().filter_map(|request| match &mut request.way {
-            Way::Program(client) => Some(&mut **client),
-            Way::Connection(_) | Way::SecondConnection(_) => None,
+        let busy = requests.values_mut().filter_map(|request| match &mut request.transport {
+            Transport::Program(client) => Some(&mut **client),
+            Transport::Connection(_) | Transport::SecondConnection(_) => None,
         });
         busy.chain(&mut *idle).for_each(|client| client.errors_since_crash = Some(0));
         (survivors.callers.requests, survivors.callers.idle) =
@@ -201,7 +201,7 @@ struct Callers {
     idle: Vec<ClientProgram>,
     /// The time at which the server has started.
     since: Option<Duration>,
-    kept: KeptConnections,
+    kept: ConnectionPool,
 }
 
 #[derive(Debug)]
@@ -226,7 +226,7 @@ impl ClientProgram {
 #[derive(Debug)]
 struct Request {
     call: Call,
-    way: Way,
+    transport: Transport,
     received: Vec<u8>,
     abandoned_at: Duration,
     /// True if the server crashed after the request was sent. A success then does not prove that the client
@@ -236,7 +236,7 @@ struct Request {
 
 /// The transport that carries a request to the server.
 #[derive(Debug)]
-enum Way {
+enum Transport {
     Connection(ClientConnection),
     /// The connection for the second request of a compare-and-set, after it has read the version.
     SecondConnection(ClientConnection),
@@ -246,8 +246,10 @@ enum Way {
 impl Callers {
     /// Starts a call. If it completes immediately, returns its reply as the error.
     fn begin(&mut self, id: RequestId, call: Call, machine: &mut Machine) -> Result<(), Reply> {
-        let way = match &self.protocol {
-            ClientProtocol::Redis => Way::Connection(self.kept.send(&redis_client::request(&call), machine)?),
+        let transport = match &self.protocol {
+            ClientProtocol::Redis => {
+                Transport::Connection(self.kept.send(&redis_client::request(&call), machine)?)
+            }
             ClientProtocol::Http(http) => {
                 let bytes = http.request(&call).ok_or_else(|| match call {
                     Call::Cas { .. } | Call::Delete(_) => {
@@ -255,7 +257,7 @@ impl Callers {
                     }
                     _ => Reply::Unusable(format!("has no request {}; add it to [client]", call.function())),
                 })?;
-                Way::Connection(self.kept.send(&bytes, machine)?)
+                Transport::Connection(self.kept.send(&bytes, machine)?)
             }
             ClientProtocol::Command { command, .. } => {
                 let mut client = match self.idle.pop() {
@@ -271,12 +273,12 @@ impl Callers {
                         .map_err(|error| Reply::Unusable(format!("does not start: {error}")))?,
                 };
                 client.running.program.write_input(&line_client::request(&call));
-                Way::Program(client.into())
+                Transport::Program(client.into())
             }
         };
         let abandoned_at = machine.now.steady + self.timeout + ABANDON;
         self.requests
-            .insert(id, Request { call, way, received: Vec::new(), abandoned_at, is_outlived: false });
+            .insert(id, Request { call, transport, received: Vec::new(), abandoned_at, is_outlived: false });
         Ok(())
     }
 
@@ -288,7 +290,7 @@ impl Callers {
             let (mut reply, acted) = request.advance(&self.protocol, &mut self.kept, machine);
             let is_too_long = request.received.len() > ANSWER_BYTES_MAX;
             if reply.is_none() && (is_too_long || machine.now.steady >= request.abandoned_at) {
-                if let Way::Program(client) = &mut request.way {
+                if let Transport::Program(client) = &mut request.transport {
                     client.running.program.stop();
                 }
                 reply = Some(if is_too_long {
@@ -298,7 +300,7 @@ impl Callers {
                 });
                 has_acted = true;
             }
-            if let (Way::Program(client), Some(reply)) = (&mut request.way, &reply)
+            if let (Transport::Program(client), Some(reply)) = (&mut request.transport, &reply)
                 && !request.is_outlived
             {
                 client.note(reply, has_had_time);
@@ -309,12 +311,12 @@ impl Callers {
         let ended: Vec<_> = replies.iter().filter_map(|(id, _)| self.requests.remove(id)).collect();
         // Idle keep-alive connections could tie up all of a server's workers and starve a new connection.
         let may_keep = !self.requests.values().any(Request::has_new_connection);
-        for Request { way, received, .. } in ended {
-            match way {
-                Way::Program(client) => {
+        for Request { transport, received, .. } in ended {
+            match transport {
+                Transport::Program(client) => {
                     self.idle.extend(client.running.program.is_running().then_some(*client))
                 }
-                Way::Connection(connection) | Way::SecondConnection(connection) => {
+                Transport::Connection(connection) | Transport::SecondConnection(connection) => {
                     if may_keep && keeps_connection(&received) {
                         self.kept.add(connection);
                     } else if matches!(self.protocol, ClientProtocol::Http(_)) {
@@ -329,20 +331,22 @@ impl Callers {
 
 impl Request {
     fn has_new_connection(&self) -> bool {
-        matches!(&self.way, Way::Connection(way) | Way::SecondConnection(way) if way.is_new)
+        matches!(&self.transport, Transport::Connection(transport) | Transport::SecondConnection(transport) if transport.is_new)
     }
 
     /// Reads the available response bytes. Returns the reply if it is complete, and whether the client made progress.
     fn advance(
         &mut self,
         protocol: &ClientProtocol,
-        kept: &mut KeptConnections,
+        kept: &mut ConnectionPool,
         machine: &mut Machine,
     ) -> (Option<Reply>, bool) {
-        let is_second = matches!(self.way, Way::SecondConnection(_));
-        let connection = match &mut self.way {
-            Way::Connection(way) | Way::SecondConnection(way) => &mut way.connection,
-            Way::Program(client) => {
+        let is_second = matches!(self.transport, Transport::SecondConnection(_));
+        let connection = match &mut self.transport {
+            Transport::Connection(transport) | Transport::SecondConnection(transport) => {
+                &mut transport.connection
+            }
+            Transport::Program(client) => {
                 let ClientProgram { running, errors_since_crash } = &mut **client;
                 let (output, has_acted) = machine.run(running);
                 self.received.extend(output);
@@ -373,7 +377,9 @@ impl Request {
             Some(HttpStep::Request(bytes)) => {
                 self.received.clear();
                 (
-                    kept.send(&bytes, machine).map(|second| self.way = Way::SecondConnection(second)).err(),
+                    kept.send(&bytes, machine)
+                        .map(|second| self.transport = Transport::SecondConnection(second))
+                        .err(),
                     true,
                 )
             }

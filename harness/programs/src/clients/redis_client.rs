@@ -69,30 +69,30 @@ pub(crate) fn request(call: &Call) -> Vec<u8> {
 }
 
 /// Why a RESP response could not be parsed.
-enum Unread {
+enum ParseError {
     Incomplete,
     Malformed,
 }
 
 /// Parses and consumes one response from the front of `rest`. An error response becomes `{"error": TEXT}`.
-fn take_answer(rest: &mut &[u8], depth: u32) -> Result<Json, Unread> {
-    let end = rest.windows(2).position(|pair| pair == b"\r\n").ok_or(Unread::Incomplete)?;
-    let (kind, line) = rest[..end].split_first().ok_or(Unread::Malformed)?;
+fn take_answer(rest: &mut &[u8], depth: u32) -> Result<Json, ParseError> {
+    let end = rest.windows(2).position(|pair| pair == b"\r\n").ok_or(ParseError::Incomplete)?;
+    let (kind, line) = rest[..end].split_first().ok_or(ParseError::Malformed)?;
     let line = String::from_utf8_lossy(line);
     *rest = &rest[end + 2..];
-    let count = || line.parse::<u32>().map(|count| count as usize).map_err(|_| Unread::Malformed);
+    let count = || line.parse::<u32>().map(|count| count as usize).map_err(|_| ParseError::Malformed);
     match kind {
         b'+' => Ok(json!(line)),
         b'-' => Ok(json!({ "error": line })),
-        b':' => line.parse::<i64>().map(Json::from).map_err(|_| Unread::Malformed),
+        b':' => line.parse::<i64>().map(Json::from).map_err(|_| ParseError::Malformed),
         b'$' | b'*' if line == "-1" => Ok(Json::Null),
         b'$' => {
-            let (text, after) = rest.split_at_checked(count()? + 2).ok_or(Unread::Incomplete)?;
+            let (text, after) = rest.split_at_checked(count()? + 2).ok_or(ParseError::Incomplete)?;
             *rest = after;
             Ok(json!(String::from_utf8_lossy(&text[..text.len() - 2])))
         }
         b'*' if depth < DEPTH_MAX => (0..count()?).map(|_| take_answer(rest, depth + 1)).collect(),
-        _ => Err(Unread::Malformed),
+        _ => Err(ParseError::Malformed),
     }
 }
 
@@ -102,8 +102,8 @@ pub(crate) fn reply(call: &Call, received: &[u8]) -> Option<Reply> {
     for _ in commands(call) {
         last = match take_answer(&mut rest, 0) {
             Ok(answer) => answer,
-            Err(Unread::Incomplete) => return None,
-            Err(Unread::Malformed) => {
+            Err(ParseError::Incomplete) => return None,
+            Err(ParseError::Malformed) => {
                 let text = shortened(&String::from_utf8_lossy(received));
                 return Some(Reply::Info(format!("the answer is not that of Redis: {text}")));
             }

@@ -6,8 +6,8 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use squall_checker::Spec;
-use squall_engine::driven::{Blame, RequestId};
 use squall_engine::facts::GapCause;
+use squall_engine::sans_io::{Blame, RequestId};
 use squall_engine::trial::own_process::{ANSWER_MARK, Answer, Request, Role, SentError};
 use squall_workloads::OpError;
 

@@ -43,7 +43,7 @@ pub(crate) trait ServedWorkload:
     fn call(&self, op: &OpOf<Self>) -> Call;
 
     /// Returns a probe write to send instead of `read`, to test whether the servers accept writes. `number` is unique.
-    fn trial_write(&self, read: &Call, number: i64) -> Option<Call> {
+    fn probe_write(&self, read: &Call, number: i64) -> Option<Call> {
         read.write_beside(number)
     }
 

@@ -6,24 +6,24 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use squall_engine::nemesis::{ServerNames, SurvivedDamage};
+use squall_engine::nemesis::{ServerNames, ToleratedCorruption};
 use squall_engine::trial::limits::WAIT_MS_MAX;
 use squall_workloads::test_commands::{TestCommands, test_commands};
 
-use crate::clients::client_protocol::{ClientProtocol, Words};
+use crate::clients::client_protocol::{ClientProtocol, CommandLine};
 use crate::cluster::compose;
 use crate::cluster::container::TESTS;
 use crate::cluster::description::Description;
 use crate::cluster::disk_keys::FileSystem;
-use crate::cluster::leader::LeaderSign;
-use crate::cluster::life_cycle::LifeCycle;
+use crate::cluster::leader::LeaderDetection;
+use crate::cluster::lifecycle::Lifecycle;
 use crate::cluster::machine_keys::{Date, Limits};
 use crate::cluster::members::Member;
-use crate::cluster::placeholders::{Mistake, Placeholders, Seat};
+use crate::cluster::placeholders::{ConfigError, Placeholders, Placement};
 use crate::cluster::ports::{PortKind, Ports};
 use crate::cluster::role::Role;
 use crate::cluster::rust_nodes::RustNodes;
-use crate::cluster::test_folder;
+use crate::cluster::test_directory;
 
 /// The default timeout for a test command, in simulated seconds.
 const COMMAND_TIMEOUT_S: u32 = 600;
@@ -36,15 +36,15 @@ pub struct ClusterFile {
     pub(crate) nodes: u32,
     pub(crate) members: Vec<Member>,
     /// The machines that run under every workload. The key `test_machine` adds one for test commands.
-    seats: Vec<Seat>,
+    placements: Vec<Placement>,
     /// True if the machines are defined by roles or by a Compose file.
     pub(crate) has_roles: bool,
     pub(super) compose: Option<PathBuf>,
     /// Notes about settings in the file that have no effect in the simulation.
-    pub(crate) remarks: Vec<String>,
+    pub(crate) notes: Vec<String>,
     /// The client port, if each machine has its own IP address.
     port: Option<u16>,
-    pub(crate) life_cycle: LifeCycle,
+    pub(crate) lifecycle: Lifecycle,
     /// How soon the servers must serve requests again after faults end, if configured.
     pub(crate) recovery_ms: Option<u64>,
     /// The client operation timeout, if configured.
@@ -65,11 +65,11 @@ pub struct ClusterFile {
     pub(crate) is_direct: bool,
     workload: Option<String>,
     pub(crate) disk: FileSystem,
-    pub(crate) survives: SurvivedDamage,
+    pub(crate) survives: ToleratedCorruption,
     /// The node configuration, if the cluster comes from a Rust test.
     pub(crate) rust: Option<RustNodes>,
     /// The directory that contains the cluster file.
-    pub(super) folder: PathBuf,
+    pub(super) directory: PathBuf,
     path: PathBuf,
 }
 
@@ -82,7 +82,7 @@ pub struct ClusterFileError {
 }
 
 /// Prefixes an error message with the number of the first non-comment line that contains the offending text.
-fn locate(text: &str, Mistake(part, words): Mistake) -> String {
+fn locate(text: &str, ConfigError(part, words): ConfigError) -> String {
     let line = text
         .lines()
         .position(|line| !part.is_empty() && !line.trim_start().starts_with('#') && line.contains(&part));
@@ -107,12 +107,13 @@ impl ClusterFile {
     pub fn read(path: &Path) -> Result<Self, ClusterFileError> {
         let error = |reason| ClusterFileError { path: path.display().to_string(), reason };
         let text = fs::read_to_string(path).map_err(|reason| error(reason.to_string()))?;
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let folder = fs::canonicalize(folder).map_err(|reason| error(reason.to_string()))?;
+        let directory =
+            path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let directory = fs::canonicalize(directory).map_err(|reason| error(reason.to_string()))?;
         let cluster = match path.file_name().filter(|_| compose::is_compose_file(path) && !is_toml(&text)) {
-            Some(name) => Self::described(Description::of_compose(name.into()), folder)
-                .map_err(|Mistake(_, words)| words),
-            None => Self::parse(&text, folder),
+            Some(name) => Self::described(Description::of_compose(name.into()), directory)
+                .map_err(|ConfigError(_, words)| words),
+            None => Self::parse(&text, directory),
         };
         Ok(Self { path: path.to_owned(), ..cluster.map_err(error)? })
     }
@@ -123,53 +124,53 @@ impl ClusterFile {
         ClusterFileError { path: self.path.display().to_string(), reason }
     }
 
-    pub(super) fn parse(text: &str, folder: PathBuf) -> Result<Self, String> {
+    pub(super) fn parse(text: &str, directory: PathBuf) -> Result<Self, String> {
         let description: Description = toml::from_str(text).map_err(|error| error.to_string())?;
-        Self::described(description, folder).map_err(|mistake| locate(text, mistake))
+        Self::described(description, directory).map_err(|mistake| locate(text, mistake))
     }
 
-    fn described(mut description: Description, folder: PathBuf) -> Result<Self, Mistake> {
-        let compose = description.compose.as_ref().map(|name| folder.join(name));
+    fn described(mut description: Description, directory: PathBuf) -> Result<Self, ConfigError> {
+        let compose = description.compose.as_ref().map(|name| directory.join(name));
         let services = compose.as_deref().map(compose::roles).transpose();
-        let (services, remarks) =
-            services.map_err(|words| Mistake("compose".into(), words))?.unwrap_or_default();
-        let members = description.take_members(services, &folder)?;
-        let (life_cycle, has_roles) =
-            (description.take_life_cycle(&members, &folder)?, description.has_roles());
+        let (services, notes) =
+            services.map_err(|words| ConfigError("compose".into(), words))?.unwrap_or_default();
+        let members = description.take_members(services, &directory)?;
+        let (lifecycle, has_roles) =
+            (description.take_lifecycle(&members, &directory)?, description.has_roles());
         let Description { environment, client, tests, direct, .. } = description;
         if client.is_none() && tests.is_none() && !has_roles {
-            return Err(Mistake(
+            return Err(ConfigError(
                 String::new(),
                 "it needs a [client], or `tests`, the directory of test commands".into(),
             ));
         }
         if let Some(mistake) = client.as_ref().and_then(ClientProtocol::mistake) {
-            return Err(Mistake("[client]".into(), mistake));
+            return Err(ConfigError("[client]".into(), mistake));
         }
         let tests = tests
-            .map(|tests| folder.join(tests))
-            .map(|tests| test_folder::commands(&tests).map(|names| (tests, names)))
+            .map(|tests| directory.join(tests))
+            .map(|tests| test_directory::commands(&tests).map(|names| (tests, names)))
             .transpose();
-        let tests = tests.map_err(|words| Mistake("tests".into(), words))?;
+        let tests = tests.map_err(|words| ConfigError("tests".into(), words))?;
         let command_timeout =
             Duration::from_secs(description.command_timeout_s.map_or(COMMAND_TIMEOUT_S, Into::into).into());
         let signals_setup = description.setup_complete.map_or_else(OnceLock::new, OnceLock::from);
         let timeout_ms = description.operation_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000);
         if timeout_ms.is_some_and(|timeout_ms| timeout_ms > WAIT_MS_MAX) {
             let words = format!("operation_timeout_s must be at most {}", WAIT_MS_MAX / 1_000);
-            return Err(Mistake("operation_timeout_s".into(), words));
+            return Err(ConfigError("operation_timeout_s".into(), words));
         }
         let seated = members.iter().filter(|member| has_roles || member.role.has_faults);
         let cluster = Self {
-            servers: count(members.iter().filter(|member| member.role.is_asked).count()),
+            servers: count(members.iter().filter(|member| member.role.is_client_facing).count()),
             nodes: count(members.iter().filter(|member| member.role.has_faults).count()),
-            seats: seated.map(|member| member.seat.clone()).collect(),
+            placements: seated.map(|member| member.placement.clone()).collect(),
             members,
             has_roles,
             compose,
-            remarks,
+            notes,
             port: description.port.map(u16::from),
-            life_cycle,
+            lifecycle,
             recovery_ms: description.recovery_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000),
             timeout_ms,
             has_boot_faults: description.boot_faults.unwrap_or(true),
@@ -185,33 +186,33 @@ impl ClusterFile {
             disk: description.disk,
             survives: description.survives,
             rust: None,
-            folder,
+            directory,
             path: PathBuf::new(),
         };
-        cluster.check_places()?;
+        cluster.check_placeholders()?;
         Ok(cluster)
     }
 
     /// Checks that every placeholder is known and that no command is empty after substitution.
-    fn check_places(&self) -> Result<(), Mistake> {
+    fn check_placeholders(&self) -> Result<(), ConfigError> {
         let ports = self.simulated_ports();
-        for (number, Member { role, seat, .. }) in (1..).zip(&self.members) {
+        for (number, Member { role, placement, .. }) in (1..).zip(&self.members) {
             let places = self.places(number, &ports);
-            for command in self.life_cycle.commands().chain(self.client_command()).chain(role.commands()) {
+            for command in self.lifecycle.commands().chain(self.client_command()).chain(role.commands()) {
                 if places.fill_words(command.words())?.is_empty() {
                     let first = &command.words()[0];
-                    return Err(Mistake(
+                    return Err(ConfigError(
                         first.clone(),
-                        format!("a command is empty on {}; `true` does nothing", seat.name),
+                        format!("a command is empty on {}; `true` does nothing", placement.name),
                     ));
                 }
             }
             for text in self.environment.values().chain(role.environment.values()) {
                 places.fill(text)?;
             }
-            for (name, text) in &self.life_cycle.files {
-                places.fill(text).map_err(|Mistake(_, words)| {
-                    Mistake(name.clone(), format!("the file {name}: {words}"))
+            for (name, text) in &self.lifecycle.files {
+                places.fill(text).map_err(|ConfigError(_, words)| {
+                    ConfigError(name.clone(), format!("the file {name}: {words}"))
                 })?;
             }
         }
@@ -219,10 +220,10 @@ impl ClusterFile {
     }
 
     pub(super) fn places<'a>(&'a self, node: u32, ports: &'a Ports) -> Placeholders<'a> {
-        Placeholders { node, servers: self.servers, seats: &self.seats, ports }
+        Placeholders { node, servers: self.servers, placements: &self.placements, ports }
     }
 
-    pub(super) fn client_command(&self) -> Option<&Words> {
+    pub(super) fn client_command(&self) -> Option<&CommandLine> {
         if let Some(ClientProtocol::Command { command, .. }) = &self.client { Some(command) } else { None }
     }
 
@@ -240,8 +241,8 @@ impl ClusterFile {
     }
 
     /// Returns the number of nodes that run under every workload.
-    pub(crate) fn seats(&self) -> u32 {
-        count(self.seats.len())
+    pub(crate) fn placements(&self) -> u32 {
+        count(self.placements.len())
     }
 
     pub(crate) fn member(&self, node: u32) -> &Member {
@@ -253,12 +254,18 @@ impl ClusterFile {
     }
 
     pub(crate) fn name(&self, node: u32) -> &str {
-        &self.member(node).seat.name
+        &self.member(node).placement.name
     }
 
     /// Returns the custom node names, or an empty list if the nodes have their default names.
     pub(crate) fn names(&self) -> ServerNames {
-        ServerNames(self.seats.iter().filter(|_| self.has_roles).map(|seat| seat.name.clone()).collect())
+        ServerNames(
+            self.placements
+                .iter()
+                .filter(|_| self.has_roles)
+                .map(|placement| placement.name.clone())
+                .collect(),
+        )
     }
 
     /// Returns true if a run can be checked by machine health alone, without clients or test commands.
@@ -315,14 +322,14 @@ impl ClusterFile {
     }
 
     /// Returns true if the test commands come from a host directory rather than an image.
-    pub(crate) fn has_test_folder(&self) -> bool {
+    pub(crate) fn has_test_directory(&self) -> bool {
         self.tests.is_some()
     }
 
     /// Returns the path of a test command, or `None` if this node's image does not contain it.
     pub(crate) fn test_command(&self, node: u32, name: &str) -> Option<PathBuf> {
         match &self.tests {
-            Some((folder, _)) => Some(folder.join(name)),
+            Some((directory, _)) => Some(directory.join(name)),
             None => {
                 self.role(node).tests().iter().any(|own| own == name).then(|| Path::new(TESTS).join(name))
             }
@@ -330,15 +337,15 @@ impl ClusterFile {
     }
 
     /// Returns the commands for a node's long-running processes: the server, then its sidecars.
-    pub(crate) fn services(&self, node: u32, is_upgraded: bool) -> Vec<&Words> {
-        let upgrade = self.life_cycle.operator.upgrade.as_ref().filter(|_| is_upgraded);
-        let sidecars = self.life_cycle.sidecars.iter().filter(|_| node <= self.servers);
+    pub(crate) fn services(&self, node: u32, is_upgraded: bool) -> Vec<&CommandLine> {
+        let upgrade = self.lifecycle.operator.upgrade.as_ref().filter(|_| is_upgraded);
+        let sidecars = self.lifecycle.sidecars.iter().filter(|_| node <= self.servers);
         [upgrade.unwrap_or(&self.role(node).command)].into_iter().chain(sidecars).collect()
     }
 
     /// Returns how to detect that `node` is the leader. Always `None` for monitor nodes.
-    pub(crate) fn leader_sign(&self, node: u32) -> Option<&LeaderSign> {
-        self.life_cycle.leader.as_ref().filter(|_| node <= self.servers)
+    pub(crate) fn leader_detection(&self, node: u32) -> Option<&LeaderDetection> {
+        self.lifecycle.leader.as_ref().filter(|_| node <= self.servers)
     }
 
     /// Returns true if the cluster file specifies a client port for `node`.
@@ -357,7 +364,7 @@ impl ClusterFile {
     }
 
     /// Describes a server's readiness condition, for use in error messages.
-    pub(crate) fn duty(&self, node: u32, ports: &Ports) -> String {
+    pub(crate) fn readiness_condition(&self, node: u32, ports: &Ports) -> String {
         if self.serves_clients(node) {
             return format!("listened on its client port, {}", ports.of(node, PortKind::Client));
         }
@@ -385,7 +392,10 @@ mod tests {
             ),
             ("nodes = 2\ncommand = 's'\nready = 'r {port}'", "line 3: {port} is unknown; known are {name}"),
             ("nodes = 2\ncommand = '{first:s|}'", "line 2: a command is empty on n2"),
-            ("nodes = 2\ncommand = 's ${HOME'", "line 2: unclosed brace: {HOME; write {{ for a literal brace"),
+            (
+                "nodes = 2\ncommand = 's ${HOME'",
+                "line 2: unclosed brace: {HOME; write {{ for a literal brace",
+            ),
             ("nodes = 2\ncommand = 's'\nfiles.a = 'b { c }'", "the file a: { c } is unknown"),
             ("nodes = 2\ncommand = 's'\nfiles.'../a' = ''", "line 3: the file \"../a\" is not below {dir}"),
             ("nodes = 2\ncommand = 's'\nfiles.xy = { template = 'none' }", "line 3: cannot read none"),
@@ -397,7 +407,10 @@ mod tests {
             ("nodes = 2\ncommand = 's'\noperator.stop = 'SIGSTOP'", "line 3: stop cannot be SIGSTOP; write"),
             ("nodes = 2\ncommand = 's'\n[operator]\nremove = 'r'", "line 3: a server that is removed must"),
             ("nodes = 2\ncommand = 's'\nleader = 1", "a log message, or { command"),
-            ("nodes = 2\ncommand = 's'\nmaintenance.'a: b' = 'c'", "line 3: \"a: b\" is not a valid maintenance task name"),
+            (
+                "nodes = 2\ncommand = 's'\nmaintenance.'a: b' = 'c'",
+                "line 3: \"a: b\" is not a valid maintenance task name",
+            ),
             ("", "it needs `nodes` and `command`, or tables"),
             ("nodes = 2\nroles.a.command = 's'", "line 1: `nodes` is for a file without roles"),
             ("roles.a.command = 's'", "line 2: the clients need the `port`"),

@@ -9,10 +9,10 @@ use std::time::Duration;
 use squall_images::{HealthCheck, Image, Login};
 use squall_tracer::{Account, ContainerFiles, Mount};
 
-use crate::clients::client_protocol::Words;
-use crate::cluster::life_cycle::{Pace, ReadyCheck};
+use crate::clients::client_protocol::CommandLine;
+use crate::cluster::lifecycle::{ReadyCheck, RetryPolicy};
 use crate::cluster::placeholders::literal;
-use crate::cluster::test_folder::{self, is_command};
+use crate::cluster::test_directory::{self, is_command};
 
 /// The directory where Antithesis projects keep their test commands.
 pub(crate) const TESTS: &str = "/opt/antithesis/test/v1";
@@ -28,7 +28,7 @@ pub(crate) struct Container {
     pub(crate) account: Account,
     /// The image's environment variables. They contain no placeholders.
     pub(crate) environment: BTreeMap<String, String>,
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
     /// The names of the test commands in the container.
     pub(crate) tests: Vec<String>,
 }
@@ -38,7 +38,7 @@ pub(crate) struct Container {
 pub(crate) struct Changes {
     pub(crate) user: Option<String>,
     pub(crate) groups: Vec<String>,
-    pub(crate) folder: Option<String>,
+    pub(crate) directory: Option<String>,
     /// The mounts, each with its path in the container. The paths may contain symlinks.
     pub(crate) mounts: Vec<(String, Mount)>,
 }
@@ -48,16 +48,16 @@ impl Container {
         let settings = &image.settings;
         let who = changes.user.or(settings.user.clone()).unwrap_or_default();
         let Login { user, group, groups, home } = image.log_in(&who, &changes.groups)?;
-        let folder = changes.folder.or(settings.working_dir.clone()).unwrap_or_default();
+        let directory = changes.directory.or(settings.working_dir.clone()).unwrap_or_default();
         let variables = settings.env.iter().flatten().filter_map(|line| line.split_once('='));
         let variables = [("PATH", SEARCH_PATH), ("HOME", &home)].into_iter().chain(variables);
-        let directories = settings.volumes.iter().flat_map(BTreeMap::keys).chain([&folder]);
+        let directories = settings.volumes.iter().flat_map(BTreeMap::keys).chain([&directory]);
         let directories = directories.map(|path| (path.clone(), Mount::Directory));
         let files = files(&image, directories.chain(changes.mounts))?;
         Ok(Self {
             account: Account { user, group, groups },
             environment: variables.map(|(name, value)| (name.into(), value.into())).collect(),
-            folder: Path::new("/").join(folder),
+            directory: Path::new("/").join(directory),
             tests: tests(&image, &files),
             files: files.into(),
             image,
@@ -69,12 +69,13 @@ impl Container {
         &self,
         entry: Option<Vec<String>>,
         command: Option<Vec<String>>,
-    ) -> Result<Words, String> {
+    ) -> Result<CommandLine, String> {
         let settings = &self.image.settings;
         let command = command.or(settings.cmd.as_deref().filter(|_| entry.is_none()).map(literals));
         let entry = entry.or(settings.entrypoint.as_deref().map(literals));
         let words = entry.into_iter().chain(command).flatten().skip_while(String::is_empty);
-        Words::new(words.collect()).ok_or_else(|| "its image does not specify a program; give it a `command`".into())
+        CommandLine::new(words.collect())
+            .ok_or_else(|| "its image does not specify a program; give it a `command`".into())
     }
 
     /// Returns the effective health check. The user's settings take precedence, then the image's, then Docker's
@@ -98,10 +99,10 @@ impl Container {
         let pause = if start_period.is_zero() { interval } else { time(|check| check.start_interval, 5) };
         let retries = both.iter().map(|check| check.retries).find(|count| *count > 0).unwrap_or(3);
         Some(ReadyCheck {
-            command: Words::new(command)?,
-            pace: Pace { limit: time(|check| check.timeout, 30), pause },
+            command: CommandLine::new(command)?,
+            retry_policy: RetryPolicy { limit: time(|check| check.timeout, 30), pause },
             delay: pause,
-            patience: start_period.saturating_add(interval.saturating_mul(retries)),
+            startup_grace: start_period.saturating_add(interval.saturating_mul(retries)),
         })
     }
 }
@@ -169,7 +170,7 @@ fn tests(image: &Image, files: &ContainerFiles) -> Vec<String> {
     names.retain(|name| files.source_of(&top.join(name)).is_none());
     for place in files.mounts.keys().chain([&top]) {
         if let (Ok(name), Some(source)) = (place.strip_prefix(&top), files.source_of(place)) {
-            let inner = test_folder::files(&source).unwrap_or_default();
+            let inner = test_directory::files(&source).unwrap_or_default();
             names.extend(
                 inner.iter().map(|file| name.join(file)).chain(source.is_file().then(|| name.to_owned())),
             );

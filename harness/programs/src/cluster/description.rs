@@ -7,18 +7,18 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use serde::Deserialize;
-use squall_engine::nemesis::SurvivedDamage;
+use squall_engine::nemesis::ToleratedCorruption;
 use squall_engine::trial::limits::MACHINES_MAX;
 
-use crate::clients::client_protocol::{ClientProtocol, Words};
+use crate::clients::client_protocol::{ClientProtocol, CommandLine};
 use crate::cluster::disk_keys::{FileSystem, survived_damage};
-use crate::cluster::leader::LeaderSign;
-use crate::cluster::life_cycle::{LifeCycle, ReadyCheck};
+use crate::cluster::leader::LeaderDetection;
+use crate::cluster::lifecycle::{Lifecycle, ReadyCheck};
 use crate::cluster::machine_keys::{Date, Limits};
 use crate::cluster::maintenance::Maintenance;
 use crate::cluster::members::{self, Member};
 use crate::cluster::operator::Operator;
-use crate::cluster::placeholders::Mistake;
+use crate::cluster::placeholders::ConfigError;
 use crate::cluster::role::Role;
 use crate::cluster::role_tables::{self, RoleTable};
 
@@ -36,15 +36,15 @@ pub(super) struct Description {
     #[serde(default)]
     roles: BTreeMap<String, RoleTable>,
     pub(super) compose: Option<PathBuf>,
-    command: Option<Words>,
+    command: Option<CommandLine>,
     #[serde(default)]
-    commands: Vec<Words>,
+    commands: Vec<CommandLine>,
     #[serde(default)]
     pub(super) environment: BTreeMap<String, String>,
     pub(super) client: Option<ClientProtocol>,
     pub(super) workload: Option<String>,
     pub(super) tests: Option<PathBuf>,
-    test_machine: Option<Words>,
+    test_machine: Option<CommandLine>,
     pub(super) command_timeout_s: Option<NonZeroU32>,
     pub(super) boot_faults: Option<bool>,
     pub(super) setup_complete: Option<bool>,
@@ -53,20 +53,20 @@ pub(super) struct Description {
     #[serde(default)]
     pub(super) disk: FileSystem,
     #[serde(default, deserialize_with = "survived_damage")]
-    pub(super) survives: SurvivedDamage,
+    pub(super) survives: ToleratedCorruption,
     pub(super) port: Option<NonZeroU16>,
     #[serde(default)]
     files: BTreeMap<String, Template>,
-    setup: Option<Words>,
+    setup: Option<CommandLine>,
     #[serde(default)]
-    sidecars: Vec<Words>,
+    sidecars: Vec<CommandLine>,
     monitors: Option<Monitors>,
-    ready: Option<Words>,
+    ready: Option<CommandLine>,
     ready_timeout_s: Option<NonZeroU32>,
-    after_start: Option<Words>,
+    after_start: Option<CommandLine>,
     #[serde(default)]
     restart: bool,
-    leader: Option<LeaderSign>,
+    leader: Option<LeaderDetection>,
     #[serde(default)]
     operator: Operator,
     #[serde(default)]
@@ -84,7 +84,7 @@ pub(super) struct Description {
 #[serde(deny_unknown_fields)]
 struct Monitors {
     nodes: u32,
-    command: Words,
+    command: CommandLine,
 }
 
 /// A file template, which may contain placeholders.
@@ -109,13 +109,13 @@ impl Description {
     pub(super) fn take_members(
         &mut self,
         services: Vec<Role>,
-        folder: &Path,
-    ) -> Result<Vec<Member>, Mistake> {
+        directory: &Path,
+    ) -> Result<Vec<Member>, ConfigError> {
         let mut roles =
-            if self.has_roles() { self.named_roles(services, folder)? } else { self.take_short_form()? };
+            if self.has_roles() { self.named_roles(services, directory)? } else { self.take_short_form()? };
         for role in &mut roles {
             role.restarts |= self.restart;
-            if role.is_asked
+            if role.is_client_facing
                 && let Some(ready) = &self.ready
             {
                 role.check = Some(ReadyCheck::new(ready.clone()));
@@ -124,7 +124,7 @@ impl Description {
         if self.has_roles() { members::of_roles(roles) } else { Ok(members::numbered(roles)) }
     }
 
-    fn named_roles(&self, services: Vec<Role>, folder: &Path) -> Result<Vec<Role>, Mistake> {
+    fn named_roles(&self, services: Vec<Role>, directory: &Path) -> Result<Vec<Role>, ConfigError> {
         let short_form = [
             ("nodes", self.nodes.is_some()),
             ("command", self.command.is_some()),
@@ -133,7 +133,7 @@ impl Description {
             ("test_machine", self.test_machine.is_some()),
         ];
         if let Some((key, _)) = short_form.into_iter().find(|(_, is_given)| *is_given) {
-            return Err(Mistake(
+            return Err(ConfigError(
                 key.into(),
                 format!(
                     "`{key}` is for a file without roles; describe these machines in a table [roles.NAME]"
@@ -141,15 +141,16 @@ impl Description {
             ));
         }
         if self.client.is_some() && self.port.is_none() {
-            return Err(Mistake(
+            return Err(ConfigError(
                 "[client]".into(),
                 "the clients need the `port` at which the roles serve them".into(),
             ));
         }
-        let mut roles = role_tables::apply(&self.roles, services, folder)?;
-        role_tables::choose_asked(&mut roles, self.client.is_some())?;
-        if self.setup.is_some() && roles.iter().any(|role| role.is_asked && role.container.is_some()) {
-            return Err(Mistake(
+        let mut roles = role_tables::apply(&self.roles, services, directory)?;
+        role_tables::choose_client_facing(&mut roles, self.client.is_some())?;
+        if self.setup.is_some() && roles.iter().any(|role| role.is_client_facing && role.container.is_some())
+        {
+            return Err(ConfigError(
                 "setup".into(),
                 "`setup` cannot run in an image; let its entry point do that work".into(),
             ));
@@ -158,9 +159,9 @@ impl Description {
     }
 
     /// Consumes the keys of a file without roles. Creates one role for each server, monitor and test machine.
-    fn take_short_form(&mut self) -> Result<Vec<Role>, Mistake> {
+    fn take_short_form(&mut self) -> Result<Vec<Role>, ConfigError> {
         let missing = || {
-            Mistake(
+            ConfigError(
                 String::new(),
                 "it needs `nodes` and `command`, or tables [roles.NAME], or `compose`".into(),
             )
@@ -168,8 +169,8 @@ impl Description {
         let servers = self.nodes.ok_or_else(missing)?;
         let commands = self.take_commands(servers)?;
         let nodes = commands.len();
-        let role = |(number, command): (usize, Words)| Role {
-            is_asked: number <= servers as usize,
+        let role = |(number, command): (usize, CommandLine)| Role {
+            is_client_facing: number <= servers as usize,
             has_faults: number <= nodes,
             ..Role::new(format!("n{number}"), command)
         };
@@ -180,34 +181,36 @@ impl Description {
     fn ready_timeout(&self, members: &[Member]) -> Option<Duration> {
         let is_awaited =
             self.has_roles() || self.port.is_some() || self.ready.is_some() || self.after_start.is_some();
-        let roles =
-            members.iter().filter(|member| member.seat.number == 1).map(|member| member.role.patience());
+        let roles = members
+            .iter()
+            .filter(|member| member.placement.number == 1)
+            .map(|member| member.role.startup_grace());
         let usual = roles.fold(READY_TIMEOUT, Duration::saturating_add).min(READY_TIMEOUT_MAX);
         self.ready_timeout_s
             .map(|seconds| Duration::from_secs(seconds.get().into()))
             .or(is_awaited.then_some(usual))
     }
 
-    /// Consumes the lifecycle keys and builds the server lifecycle. Template paths are relative to `folder`.
-    pub(super) fn take_life_cycle(
+    /// Consumes the lifecycle keys and builds the server lifecycle. Template paths are relative to `directory`.
+    pub(super) fn take_lifecycle(
         &mut self,
         members: &[Member],
-        folder: &Path,
-    ) -> Result<LifeCycle, Mistake> {
+        directory: &Path,
+    ) -> Result<Lifecycle, ConfigError> {
         let read = |(name, template): (String, Template)| {
             if name.is_empty()
                 || !Path::new(&name).components().all(|part| matches!(part, Component::Normal(_)))
             {
-                return Err(Mistake(
+                return Err(ConfigError(
                     name.clone(),
                     format!("the file {name:?} is not below {{dir}}; give it a relative path"),
                 ));
             }
             match template {
                 Template::Text(text) => Ok((name, text)),
-                Template::File { template } => match fs::read_to_string(folder.join(&template)) {
+                Template::File { template } => match fs::read_to_string(directory.join(&template)) {
                     Ok(text) => Ok((name, text)),
-                    Err(error) => Err(Mistake(
+                    Err(error) => Err(ConfigError(
                         name,
                         format!(
                             "cannot read {}: {error}; the path is relative to this file",
@@ -218,13 +221,13 @@ impl Description {
             }
         };
         if let Some(mistake) = self.operator.mistake() {
-            return Err(Mistake("operator".into(), mistake));
+            return Err(ConfigError("operator".into(), mistake));
         }
         if let Some((task, mistake)) = self.maintenance.mistake() {
-            return Err(Mistake(task, mistake));
+            return Err(ConfigError(task, mistake));
         }
         let ready_timeout = self.ready_timeout(members);
-        Ok(LifeCycle {
+        Ok(Lifecycle {
             files: std::mem::take(&mut self.files).into_iter().map(read).collect::<Result<_, _>>()?,
             setup: self.setup.take(),
             sidecars: std::mem::take(&mut self.sidecars),
@@ -233,15 +236,15 @@ impl Description {
             leader: self
                 .leader
                 .take()
-                .filter(|sign| !matches!(sign, LeaderSign::Text(text) if text.is_empty())),
+                .filter(|sign| !matches!(sign, LeaderDetection::Text(text) if text.is_empty())),
             operator: std::mem::take(&mut self.operator),
             maintenance: std::mem::take(&mut self.maintenance),
         })
     }
 
     /// Consumes and returns the server commands, followed by the monitor commands.
-    fn take_commands(&mut self, nodes: u32) -> Result<Vec<Words>, Mistake> {
-        let mistake = |key: &str, words: &str| Err(Mistake(key.into(), words.into()));
+    fn take_commands(&mut self, nodes: u32) -> Result<Vec<CommandLine>, ConfigError> {
+        let mistake = |key: &str, words: &str| Err(ConfigError(key.into(), words.into()));
         let (most, unless) = if self.port.is_some() {
             (MACHINES_MAX, "")
         } else {

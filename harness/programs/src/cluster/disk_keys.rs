@@ -1,7 +1,7 @@
 //! Parses the `disk` and `survives` keys of a cluster file.
 
 use serde::{Deserialize, Deserializer};
-use squall_engine::nemesis::SurvivedDamage;
+use squall_engine::nemesis::ToleratedCorruption;
 
 /// The file system whose crash semantics the simulated disks follow.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -13,6 +13,6 @@ pub(crate) enum FileSystem {
 }
 
 /// Deserializes a comma-separated list of fault names.
-pub(crate) fn survived_damage<'de, D: Deserializer<'de>>(value: D) -> Result<SurvivedDamage, D::Error> {
+pub(crate) fn survived_damage<'de, D: Deserializer<'de>>(value: D) -> Result<ToleratedCorruption, D::Error> {
     String::deserialize(value)?.parse().map_err(serde::de::Error::custom)
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::clients::client_protocol::Words;
+use crate::clients::client_protocol::CommandLine;
 
 /// The half-life with which traffic scores decay.
 const HALF_LIFE: Duration = Duration::from_millis(200);
@@ -16,11 +16,11 @@ const BYTES_PER_WEIGHT: u64 = 4;
 /// How to detect that a server is the leader.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged, deny_unknown_fields, expecting = "a log message, or { command = \"COMMAND\" }")]
-pub(crate) enum LeaderSign {
+pub(crate) enum LeaderDetection {
     /// The server logs this string when it becomes the leader.
     Text(String),
     /// This command succeeds on the server's machine while the server is the leader.
-    Command { command: Words },
+    Command { command: CommandLine },
 }
 
 /// Recent traffic per server, used to guess the leader: it talks to all followers, and they talk mostly to it.

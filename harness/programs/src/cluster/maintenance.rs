@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::clients::client_protocol::Words;
+use crate::clients::client_protocol::CommandLine;
 
 /// Maintenance commands, keyed by task name.
 #[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Maintenance(BTreeMap<String, Words>);
+pub(crate) struct Maintenance(BTreeMap<String, CommandLine>);
 
 impl Maintenance {
     pub(crate) fn tasks(&self) -> Vec<String> {
         self.0.keys().cloned().collect()
     }
 
-    pub(crate) fn command(&self, task: &str) -> &Words {
+    pub(crate) fn command(&self, task: &str) -> &CommandLine {
         self.0.get(task).expect("only tasks with commands begin")
     }
 
-    pub(crate) fn commands(&self) -> impl Iterator<Item = &Words> {
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &CommandLine> {
         self.0.values()
     }
 

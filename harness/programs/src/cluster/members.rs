@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use squall_engine::trial::limits::MACHINES_MAX;
 
-use crate::cluster::placeholders::{Mistake, Seat};
+use crate::cluster::placeholders::{ConfigError, Placement};
 use crate::cluster::ports::server_address;
 use crate::cluster::role::Role;
 
@@ -18,28 +18,30 @@ const NAME_BYTES_MAX: usize = 60;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
-    pub(crate) seat: Seat,
+    pub(crate) placement: Placement,
     pub(crate) role: Arc<Role>,
     pub(crate) address: Ipv4Addr,
 }
 
 impl Member {
     pub(crate) fn host_name(&self) -> &str {
-        self.role.presence.host_name.as_ref().unwrap_or(&self.seat.name)
+        self.role.network_identity.host_name.as_ref().unwrap_or(&self.placement.name)
     }
 
     /// Returns true if this machine can resolve the host names of `other`.
     pub(crate) fn knows(&self, other: &Self) -> bool {
-        let (own, others) = (&self.role.presence.networks, &other.role.presence.networks);
+        let (own, others) = (&self.role.network_identity.networks, &other.role.network_identity.networks);
         own.is_empty() || others.is_empty() || !own.is_disjoint(others)
     }
 
     /// Returns this machine's `/etc/hosts` entry: its address and all its names.
     pub(crate) fn hosts_line(&self) -> String {
-        let (presence, host_name) = (&self.role.presence, self.host_name());
-        let mut names = presence.aliases.clone();
-        names.extend([self.seat.name.clone(), self.role.name.clone()]);
-        names.extend(presence.numbered_alias.iter().map(|stem| format!("{stem}{}", self.seat.number)));
+        let (network_identity, host_name) = (&self.role.network_identity, self.host_name());
+        let mut names = network_identity.aliases.clone();
+        names.extend([self.placement.name.clone(), self.role.name.clone()]);
+        names.extend(
+            network_identity.numbered_alias.iter().map(|stem| format!("{stem}{}", self.placement.number)),
+        );
         names.remove(host_name);
         names.iter().fold(format!("{} {host_name}", self.address), |line, name| line + " " + name)
     }
@@ -48,42 +50,42 @@ impl Member {
 /// Builds the machines for a cluster file without roles, where each machine has its own implicit role.
 pub(super) fn numbered(roles: Vec<Role>) -> Vec<Member> {
     let member = |(number, role): (u32, Role)| {
-        let seat = Seat { name: role.name.clone(), role: role.name.clone(), number };
-        Member { seat, role: role.into(), address: server_address(number) }
+        let placement = Placement { name: role.name.clone(), role: role.name.clone(), number };
+        Member { placement, role: role.into(), address: server_address(number) }
     };
     (1..).zip(roles).map(member).collect()
 }
 
 /// Expands roles into individual machines.
-pub(super) fn of_roles(mut roles: Vec<Role>) -> Result<Vec<Member>, Mistake> {
+pub(super) fn of_roles(mut roles: Vec<Role>) -> Result<Vec<Member>, ConfigError> {
     let count: u64 = roles.iter().map(|role| u64::from(role.count)).sum();
     if count > MACHINES_MAX.into() {
-        return Err(Mistake(
+        return Err(ConfigError(
             String::new(),
             format!("it has {count} machines, and at most {MACHINES_MAX} can run; remove some"),
         ));
     }
     check_order(&roles)?;
-    roles.sort_by_key(|role| (!role.is_asked, !role.has_faults, !role.tests().is_empty()));
-    let mut taken: BTreeSet<_> = roles.iter().filter_map(|role| role.presence.address).collect();
+    roles.sort_by_key(|role| (!role.is_client_facing, !role.has_faults, !role.tests().is_empty()));
+    let mut taken: BTreeSet<_> = roles.iter().filter_map(|role| role.network_identity.address).collect();
     let mut members: Vec<Member> = Vec::new();
     for role in roles.into_iter().map(Arc::new) {
-        let mistake = |words: String| Mistake(role.name.clone(), words);
+        let mistake = |words: String| ConfigError(role.name.clone(), words);
         check_name(&role.name).map_err(mistake)?;
         for number in 1..=role.count {
             // Docker reserves the first address in a subnet for the gateway.
             let first = role
-                .presence
+                .network_identity
                 .subnet
                 .map_or(server_address(1).to_bits(), |start| start.to_bits().wrapping_add(2));
             let mut free = (0..).map(|offset| Ipv4Addr::from_bits(first.wrapping_add(offset)));
             let address = role
-                .presence
+                .network_identity
                 .address
                 .or_else(|| free.find(|one| taken.insert(*one)))
                 .expect("addresses are many");
             let name = machine_name(&role, number);
-            if members.iter().any(|other| other.seat.name == name) {
+            if members.iter().any(|other| other.placement.name == name) {
                 return Err(mistake(format!("two machines have the name {name}; rename a role")));
             }
             if members.iter().any(|other| other.address == address) {
@@ -92,7 +94,7 @@ pub(super) fn of_roles(mut roles: Vec<Role>) -> Result<Vec<Member>, Mistake> {
                 )));
             }
             members.push(Member {
-                seat: Seat { name, role: role.name.clone(), number },
+                placement: Placement { name, role: role.name.clone(), number },
                 role: Arc::clone(&role),
                 address,
             });
@@ -121,7 +123,7 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
 }
 
 /// Checks that the startup dependencies between roles contain no cycles or unknown roles.
-fn check_order(roles: &[Role]) -> Result<(), Mistake> {
+fn check_order(roles: &[Role]) -> Result<(), ConfigError> {
     let mut started = BTreeSet::new();
     for _ in roles {
         for role in roles {
@@ -135,8 +137,12 @@ fn check_order(roles: &[Role]) -> Result<(), Mistake> {
     match awaited.filter(|(_, other)| !started.contains(other)).min_by_key(|(_, other)| exists(other)) {
         None => Ok(()),
         Some((name, other)) => {
-            let reason = if exists(other) { "and the dependencies form a cycle" } else { "which is not a role" };
-            Err(Mistake(name.clone(), format!("{name} starts after {other}, {reason}; change that order")))
+            let reason =
+                if exists(other) { "and the dependencies form a cycle" } else { "which is not a role" };
+            Err(ConfigError(
+                name.clone(),
+                format!("{name} starts after {other}, {reason}; change that order"),
+            ))
         }
     }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use serde::Deserialize;
 use squall_engine::nemesis::{Action, FaultId};
 
-use crate::clients::client_protocol::Words;
+use crate::clients::client_protocol::CommandLine;
 
 /// The signals that `stop` accepts instead of a command, with their Linux signal numbers.
 const SIGNALS: [(&str, i32); 3] = [("SIGINT", 2), ("SIGQUIT", 3), ("SIGTERM", 15)];
@@ -17,12 +17,12 @@ const SIGNALS: [(&str, i32); 3] = [("SIGINT", 2), ("SIGQUIT", 3), ("SIGTERM", 15
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Operator {
-    pub(crate) stop: Option<Words>,
-    pub(crate) transfer: Option<Words>,
-    pub(crate) remove: Option<Words>,
-    pub(crate) add: Option<Words>,
+    pub(crate) stop: Option<CommandLine>,
+    pub(crate) transfer: Option<CommandLine>,
+    pub(crate) remove: Option<CommandLine>,
+    pub(crate) add: Option<CommandLine>,
     /// The command that starts the server after an upgrade.
-    pub(crate) upgrade: Option<Words>,
+    pub(crate) upgrade: Option<CommandLine>,
 }
 
 impl Operator {
@@ -43,7 +43,7 @@ impl Operator {
         SIGNALS.into_iter().find(|(name, _)| words == [*name]).map(|(_, number)| number)
     }
 
-    pub(crate) fn commands(&self) -> impl Iterator<Item = &Words> {
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &CommandLine> {
         let stop = self.stop.iter().filter(|_| self.signal().is_none());
         stop.chain(&self.transfer).chain(&self.remove).chain(&self.add).chain(&self.upgrade)
     }
@@ -78,14 +78,14 @@ pub(crate) enum Step {
 
 /// The queue of pending operator steps for a node.
 #[derive(Debug, Default)]
-pub(crate) struct Agenda {
+pub(crate) struct OperatorQueue {
     steps: VecDeque<Step>,
     /// The faults whose operator actions are in progress.
     active: BTreeSet<FaultId>,
     pub(crate) is_upgraded: bool,
 }
 
-impl Agenda {
+impl OperatorQueue {
     /// Queues the steps of an action. Returns false if they are already queued for this fault.
     pub(crate) fn begin(&mut self, fault: FaultId, action: Action) -> bool {
         let steps: &[Step] = match action {

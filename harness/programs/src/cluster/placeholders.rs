@@ -6,11 +6,11 @@ use crate::cluster::ports::{PortKind, Ports};
 
 /// A cluster file error: the offending text, and a message that says how to fix it.
 #[derive(Debug)]
-pub(crate) struct Mistake(pub(crate) String, pub(crate) String);
+pub(crate) struct ConfigError(pub(crate) String, pub(crate) String);
 
 /// A machine's placement in the cluster: its name, role and number.
 #[derive(Clone, Debug)]
-pub(crate) struct Seat {
+pub(crate) struct Placement {
     pub(crate) name: String,
     pub(crate) role: String,
     /// The machine's 1-based number within its role, or within the cluster if there are no roles.
@@ -24,14 +24,14 @@ pub(crate) struct Placeholders<'a> {
     /// The number of servers.
     pub(crate) servers: u32,
     /// The machines that placeholders can refer to.
-    pub(crate) seats: &'a [Seat],
+    pub(crate) placements: &'a [Placement],
     pub(crate) ports: &'a Ports,
 }
 
 impl Placeholders<'_> {
     /// Expands placeholders in a command's arguments. An unquoted placeholder containing spaces expands to multiple
     /// arguments, and arguments that become empty are dropped.
-    pub(crate) fn fill_words(self, words: &[String]) -> Result<Vec<String>, Mistake> {
+    pub(crate) fn fill_words(self, words: &[String]) -> Result<Vec<String>, ConfigError> {
         let (mut filled, mut words) = (Vec::new(), words.iter());
         while let Some(word) = words.next() {
             let mut text = word.clone();
@@ -49,7 +49,7 @@ impl Placeholders<'_> {
     }
 
     /// Expands the placeholders in `text`, and unescapes `{{` and the matching `}}` to single braces.
-    pub(crate) fn fill(self, text: &str) -> Result<String, Mistake> {
+    pub(crate) fn fill(self, text: &str) -> Result<String, ConfigError> {
         let (mut filled, mut rest, mut escaped) = (String::new(), text, 0);
         while let Some(letter) = rest.chars().next() {
             let length = if rest.starts_with("{{") || escaped > 0 && rest.starts_with("}}") {
@@ -58,8 +58,12 @@ impl Placeholders<'_> {
                 2
             } else if letter == '{' {
                 let line = rest.lines().next().unwrap_or_default();
-                let unended =
-                    || Mistake(line.into(), format!("unclosed brace: {line}; write {{{{ for a literal brace"));
+                let unended = || {
+                    ConfigError(
+                        line.into(),
+                        format!("unclosed brace: {line}; write {{{{ for a literal brace"),
+                    )
+                };
                 let end = position_outside(&rest[1..], '}').ok_or_else(unended)?;
                 filled += &self.value(&rest[1..=end])?;
                 end + 2
@@ -72,21 +76,25 @@ impl Placeholders<'_> {
         Ok(filled)
     }
 
-    fn value(self, place: &str) -> Result<String, Mistake> {
-        let mistake = |words: &str| Mistake(format!("{{{place}}}"), format!("{{{place}}} {words}"));
-        let seats = || (1..).zip(self.seats);
+    fn value(self, place: &str) -> Result<String, ConfigError> {
+        let mistake = |words: &str| ConfigError(format!("{{{place}}}"), format!("{{{place}}} {words}"));
+        let placements = || (1..).zip(self.placements);
         if let Some((head, rest)) = place.split_once(':')
             && let Some((text, separator)) = rest.rsplit_once('|')
             && (head == "each" || head.ends_with(".each"))
         {
-            let is_meant = |(node, seat): &(u32, &Seat)| {
-                head.strip_suffix(".each").map_or(*node <= self.servers, |role| seat.role == role)
+            let is_meant = |(node, placement): &(u32, &Placement)| {
+                head.strip_suffix(".each").map_or(*node <= self.servers, |role| placement.role == role)
             };
-            let each = seats().filter(is_meant).map(|(node, _)| Self { node, ..self }.fill(text));
+            let each = placements().filter(is_meant).map(|(node, _)| Self { node, ..self }.fill(text));
             let each: Vec<_> = each.collect::<Result<_, _>>()?;
-            return if each.is_empty() { Err(mistake("refers to an unknown role")) } else { Ok(each.join(separator)) };
+            return if each.is_empty() {
+                Err(mistake("refers to an unknown role"))
+            } else {
+                Ok(each.join(separator))
+            };
         }
-        let own = self.seats.get(self.node as usize - 1);
+        let own = self.placements.get(self.node as usize - 1);
         if let Some(texts) = place.strip_prefix("first:")
             && let Some(middle) = position_outside(texts, '|')
         {
@@ -95,21 +103,25 @@ impl Placeholders<'_> {
         }
         let (node, name) = match place.rsplit_once('.').filter(|_| !place.contains(char::is_whitespace)) {
             Some((other, name)) => {
-                let all: Vec<_> = self.seats.iter().map(|seat| seat.name.as_str()).collect();
-                let found = seats().find(|(_, seat)| seat.name == other);
+                let all: Vec<_> = self.placements.iter().map(|placement| placement.name.as_str()).collect();
+                let found = placements().find(|(_, placement)| placement.name == other);
                 (
-                    found.ok_or_else(|| mistake(&format!("refers to an unknown node; there are {}", all.join(", "))))?.0,
+                    found
+                        .ok_or_else(|| {
+                            mistake(&format!("refers to an unknown node; there are {}", all.join(", ")))
+                        })?
+                        .0,
                     name,
                 )
             }
             // On the test machine, placeholders resolve to the first server's addresses.
             None => (if own.is_some() { self.node } else { 1 }, place),
         };
-        let seat = &self.seats[node as usize - 1];
+        let placement = &self.placements[node as usize - 1];
         let (host, port) = (self.ports.host(node), |kind| self.ports.of(node, kind));
         Ok(match name {
-            "name" => seat.name.clone(),
-            "number" => seat.number.to_string(),
+            "name" => placement.name.clone(),
+            "number" => placement.number.to_string(),
             "dir" => if self.ports.has_own_addresses() { DATA_DIRECTORY } else { "." }.into(),
             "host" => host.to_string(),
             "peer" => format!("{host}:{}", port(PortKind::Peer)),
@@ -162,12 +174,12 @@ mod tests {
 
     fn filled(command: &str, node: u32, ports: &Ports) -> Vec<String> {
         let words = shlex::split(command).expect("words");
-        let seats = &[(1, "a"), (2, "b"), (3, "b")].map(|(number, role)| Seat {
+        let placements = &[(1, "a"), (2, "b"), (3, "b")].map(|(number, role)| Placement {
             name: format!("n{number}"),
             role: role.into(),
             number,
         });
-        Placeholders { node, servers: 2, seats, ports }.fill_words(&words).expect("known placeholders")
+        Placeholders { node, servers: 2, placements, ports }.fill_words(&words).expect("known placeholders")
     }
 
     #[test]

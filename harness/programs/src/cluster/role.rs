@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use crate::clients::client_protocol::Words;
+use crate::clients::client_protocol::CommandLine;
 use crate::cluster::container::Container;
-use crate::cluster::life_cycle::ReadyCheck;
+use crate::cluster::lifecycle::ReadyCheck;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Role {
@@ -15,7 +15,7 @@ pub(crate) struct Role {
     /// The number of machines in this role.
     pub(crate) count: u32,
     /// The start command. Both it and `environment` may contain placeholders.
-    pub(crate) command: Words,
+    pub(crate) command: CommandLine,
     pub(crate) environment: BTreeMap<String, String>,
     /// The role's container, or `None` if it runs host executables.
     pub(crate) container: Option<Container>,
@@ -23,12 +23,12 @@ pub(crate) struct Role {
     /// The roles that this role waits for before it first starts.
     pub(crate) after: BTreeMap<String, Condition>,
     /// True if clients send requests to this role.
-    pub(crate) is_asked: bool,
+    pub(crate) is_client_facing: bool,
     pub(crate) has_faults: bool,
     /// True if the program is restarted after it exits on its own.
     pub(crate) restarts: bool,
-    pub(crate) ending: Ending,
-    pub(crate) presence: Presence,
+    pub(crate) ending: CompletionPolicy,
+    pub(crate) network_identity: NetworkIdentity,
 }
 
 /// The state that a role must reach before a dependent role starts.
@@ -41,7 +41,7 @@ pub(crate) enum Condition {
 
 /// When exit code 0 counts as successful completion for a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub(crate) enum CompletionPolicy {
     Never,
     /// Only if the program never listened on a port. Compose files do not distinguish servers from one-off jobs.
     UnlessItHasListened,
@@ -50,7 +50,7 @@ pub(crate) enum Ending {
 
 /// The network identity of a role's machines: host names, networks and addresses.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Presence {
+pub(crate) struct NetworkIdentity {
     pub(crate) host_name: Option<String>,
     /// Additional host names shared by all machines in the role.
     pub(crate) aliases: BTreeSet<String>,
@@ -67,7 +67,7 @@ pub(crate) struct Presence {
 
 impl Role {
     /// Creates a single-machine role that runs a host executable and does not serve clients.
-    pub(crate) fn new(name: String, command: Words) -> Self {
+    pub(crate) fn new(name: String, command: CommandLine) -> Self {
         Self {
             name,
             count: 1,
@@ -76,15 +76,15 @@ impl Role {
             container: None,
             check: None,
             after: BTreeMap::new(),
-            is_asked: false,
+            is_client_facing: false,
             has_faults: true,
             restarts: false,
-            ending: Ending::Never,
-            presence: Presence::default(),
+            ending: CompletionPolicy::Never,
+            network_identity: NetworkIdentity::default(),
         }
     }
 
-    pub(crate) fn commands(&self) -> impl Iterator<Item = &Words> {
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &CommandLine> {
         [&self.command].into_iter().chain(self.check.as_ref().map(|check| &check.command))
     }
 
@@ -94,7 +94,7 @@ impl Role {
     }
 
     /// Returns the extra startup time that the role's readiness check allows.
-    pub(crate) fn patience(&self) -> Duration {
-        self.check.as_ref().map_or(Duration::ZERO, |check| check.patience)
+    pub(crate) fn startup_grace(&self) -> Duration {
+        self.check.as_ref().map_or(Duration::ZERO, |check| check.startup_grace)
     }
 }

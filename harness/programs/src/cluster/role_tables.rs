@@ -8,22 +8,22 @@ use std::path::Path;
 use serde::Deserialize;
 use squall_images::{HealthCheck, Images};
 
-use crate::clients::client_protocol::Words;
+use crate::clients::client_protocol::CommandLine;
 use crate::cluster::container::{Changes, Container};
-use crate::cluster::life_cycle::ReadyCheck;
-use crate::cluster::placeholders::Mistake;
-use crate::cluster::role::{Condition, Ending, Role};
+use crate::cluster::lifecycle::ReadyCheck;
+use crate::cluster::placeholders::ConfigError;
+use crate::cluster::role::{CompletionPolicy, Condition, Role};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RoleTable {
     nodes: Option<NonZeroU32>,
-    command: Option<Words>,
+    command: Option<CommandLine>,
     image: Option<String>,
     user: Option<String>,
     #[serde(default)]
     environment: BTreeMap<String, String>,
-    ready: Option<Words>,
+    ready: Option<CommandLine>,
     #[serde(default)]
     after: Vec<String>,
     #[serde(default)]
@@ -61,10 +61,12 @@ impl RoleTable {
         role.count = self.nodes.map_or(role.count, u32::from);
         role.environment.extend(self.environment.clone());
         role.check = self.ready.clone().map(ReadyCheck::new).or(role.check.take());
-        role.is_asked = self.clients;
+        role.is_client_facing = self.clients;
         role.has_faults = self.faults.unwrap_or(role.has_faults);
         role.restarts = self.restart.unwrap_or(role.restarts);
-        role.ending = self.ends.map_or(role.ending, |ends| if ends { Ending::Always } else { Ending::Never });
+        role.ending = self.ends.map_or(role.ending, |ends| {
+            if ends { CompletionPolicy::Always } else { CompletionPolicy::Never }
+        });
     }
 }
 
@@ -72,12 +74,12 @@ impl RoleTable {
 pub(super) fn apply(
     tables: &BTreeMap<String, RoleTable>,
     services: Vec<Role>,
-    folder: &Path,
-) -> Result<Vec<Role>, Mistake> {
+    directory: &Path,
+) -> Result<Vec<Role>, ConfigError> {
     let mut roles: BTreeMap<_, _> = services.into_iter().map(|role| (role.name.clone(), role)).collect();
-    let mut images = Images::of_project(folder);
+    let mut images = Images::of_project(directory);
     for (name, table) in tables {
-        let mistake = |words: String| Mistake(format!("roles.{name}"), format!("role {name}: {words}"));
+        let mistake = |words: String| ConfigError(format!("roles.{name}"), format!("role {name}: {words}"));
         let mut role = match roles.remove(name) {
             Some(_) if table.command.is_some() || table.image.is_some() || table.user.is_some() => {
                 return Err(mistake(
@@ -88,9 +90,10 @@ pub(super) fn apply(
             None => table.new_role(name, &mut images).map_err(mistake)?,
         };
         table.change(&mut role);
-        if role.is_asked && !role.has_faults {
+        if role.is_client_facing && !role.has_faults {
             return Err(mistake(
-                "a role that serves clients cannot be exempt from faults; remove `faults` or `clients`".into(),
+                "a role that serves clients cannot be exempt from faults; remove `faults` or `clients`"
+                    .into(),
             ));
         }
         roles.insert(name.clone(), role);
@@ -98,7 +101,7 @@ pub(super) fn apply(
     for (name, other) in
         tables.iter().flat_map(|(name, table)| table.after.iter().map(move |other| (name, other)))
     {
-        let ends = roles.get(other).is_some_and(|other| other.ending == Ending::Always);
+        let ends = roles.get(other).is_some_and(|other| other.ending == CompletionPolicy::Always);
         let role = roles.get_mut(name).expect("each table has become a role");
         role.after.insert(other.clone(), if ends { Condition::Ended } else { Condition::Ready });
     }
@@ -114,7 +117,7 @@ fn spare_tester(roles: &mut [Role], tables: &BTreeMap<String, RoleTable>) {
     if let [tester] = &mut testers[..]
         && has_others
         && tester.count == 1
-        && !tester.is_asked
+        && !tester.is_client_facing
     {
         tester.has_faults = tables.get(&tester.name).and_then(|table| table.faults).unwrap_or(false);
     }
@@ -122,13 +125,13 @@ fn spare_tester(roles: &mut [Role], tables: &BTreeMap<String, RoleTable>) {
 
 /// Chooses which roles serve clients if no table specifies it. An explicit choice is needed only with a `[client]`
 /// table.
-pub(super) fn choose_asked(roles: &mut [Role], has_client: bool) -> Result<(), Mistake> {
-    if roles.iter().any(|role| role.is_asked) {
+pub(super) fn choose_client_facing(roles: &mut [Role], has_client: bool) -> Result<(), ConfigError> {
+    if roles.iter().any(|role| role.is_client_facing) {
         return Ok(());
     }
     let mut candidates: Vec<_> = roles.iter_mut().filter(|role| role.has_faults).collect();
     if candidates.is_empty() {
-        return Err(Mistake(
+        return Err(ConfigError(
             "faults".into(),
             "at least one role must be subject to faults; remove a `faults` key".into(),
         ));
@@ -136,11 +139,11 @@ pub(super) fn choose_asked(roles: &mut [Role], has_client: bool) -> Result<(), M
     if has_client && candidates.len() > 1 {
         let words =
             format!("specify which roles serve clients, as in roles.{}.clients = true", candidates[0].name);
-        return Err(Mistake("[client]".into(), words));
+        return Err(ConfigError("[client]".into(), words));
     }
     if candidates.iter().any(|role| !role.tests().is_empty()) {
         candidates.retain(|role| !role.tests().is_empty());
     }
-    candidates.into_iter().for_each(|role| role.is_asked = true);
+    candidates.into_iter().for_each(|role| role.is_client_facing = true);
     Ok(())
 }

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use squall_engine::driven::driven;
 use squall_engine::released_run_functions;
+use squall_engine::sans_io::sans_io;
 use squall_engine::sim::MessageCounts;
 use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemUnderTest};
 use squall_workloads::maelstrom::MaelstromStep;
@@ -42,8 +42,8 @@ impl MaelstromSystem {
         plan: &RunSpec<MaelstromStep>,
         context: &RunContext,
     ) -> RunResult {
-        let folder = tempfile::Builder::new().prefix("squall-nodes-").tempdir();
-        let folder = folder
+        let directory = tempfile::Builder::new().prefix("squall-nodes-").tempdir();
+        let directory = directory
             .unwrap_or_else(|error| panic!("the nodes have no directory for their assertions: {error}"));
         let pace = test.pace();
         let names = Names { first: pace.map_or(1, |pace| pace.first_node), nodes: plan.config.nodes.into() };
@@ -56,11 +56,11 @@ impl MaelstromSystem {
             names,
             clients: plan.config.clients,
             decide: Decide::new(plan.key),
-            folder: folder.path().to_owned(),
+            directory: directory.path().to_owned(),
             shared: Mutex::default(),
         });
         let of_nodes = Arc::clone(&run);
-        let system = driven(plan.config.nodes, move |boot| ProgramNode::new(&boot, &of_nodes));
+        let system = sans_io(plan.config.nodes, move |boot| ProgramNode::new(&boot, &of_nodes));
         let system = system.server_latency(pace.map(|pace| pace.latency)).with_machines(run.hardware.clone());
         let mut outcome =
             system.run_spec(test, &names.to_world(plan), &program_context(context, self.is_in_real_time));

@@ -11,9 +11,9 @@ use squall_tracer::widen;
 
 use crate::network::wire::WireStream;
 
-/// The maximum number of bytes to read at once, in chunks of `PIECE_BYTES`.
+/// The maximum number of bytes to read at once, in chunks of `CHUNK_BYTES`.
 const READ_BYTES_MAX: usize = 1 << 20;
-const PIECE_BYTES: usize = 1 << 14;
+const CHUNK_BYTES: usize = 1 << 14;
 /// The real-time timeout after which a connection counts as refused. A successful loopback `connect` is immediate.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 /// The `listen` backlog.
@@ -147,9 +147,9 @@ impl Connection {
         if self.has_ended {
             return None;
         }
-        let (mut sent, mut buffer) = (Sent::default(), [0; PIECE_BYTES]);
+        let (mut sent, mut buffer) = (Sent::default(), [0; CHUNK_BYTES]);
         while sent.bytes.len() < bytes_max {
-            let buffer = &mut buffer[..PIECE_BYTES.min(bytes_max - sent.bytes.len())];
+            let buffer = &mut buffer[..CHUNK_BYTES.min(bytes_max - sent.bytes.len())];
             let read = match &mut self.stream {
                 Stream::Socket(socket) => socket.read(buffer),
                 Stream::Wire(stream) => stream.read(buffer),

@@ -5,8 +5,8 @@ pub(crate) mod connection;
 pub(crate) mod own_network;
 pub(crate) mod packets;
 pub(crate) mod payloads;
+pub(crate) mod peer_message;
 pub(crate) mod peers;
-pub(crate) mod pieces;
 pub(crate) mod shared_network;
 pub(crate) mod wire;
 
@@ -19,7 +19,7 @@ use crate::network::connection::Connection;
 use crate::network::packets::Datagram;
 use crate::network::wire::Wire;
 use crate::running::node_program::NodeProgram;
-use crate::snapshots::taped::TapedRoutes;
+use crate::snapshots::logged::LoggedRoutes;
 
 /// Selects a node's server machine or its client machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(crate) enum Outgoing {
 #[derive(Debug)]
 pub(crate) struct ClientsSide {
     wire: Wire,
-    routes: TapedRoutes,
+    routes: LoggedRoutes,
 }
 
 /// The function that starts a program.
@@ -55,7 +55,7 @@ pub(crate) trait Network: fmt::Debug {
     fn start(&mut self, side: Side, program: &mut NodeProgram, launch: &Launch<'_>) -> Result<(), String>;
 
     /// Collects the traffic that a program sent during its last time slice.
-    fn note_turn(&mut self, side: Side, program: &mut NodeProgram, now: Duration);
+    fn collect_traffic(&mut self, side: Side, program: &mut NodeProgram, now: Duration);
 
     /// Collects the packets that the kernel sent while closing the sockets of killed processes.
     fn note_kill(&mut self, now: Duration);

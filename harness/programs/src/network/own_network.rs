@@ -11,12 +11,12 @@ use squall_tracer::Routes;
 use crate::cluster::ports::{PortKind, Ports, Target};
 use crate::network::connection::Connection;
 use crate::network::packets::Datagram;
-use crate::network::wire::{Departure, Wire};
+use crate::network::wire::{OutboundEvent, Wire};
 use crate::network::{ClientsSide, Launch, Network, Outgoing, Side};
 use crate::running::node_program::NodeProgram;
 use crate::servers::server_run::ServerRun;
-use crate::snapshots::tape::Slot;
-use crate::snapshots::taped::TapedRoutes;
+use crate::snapshots::logged::LoggedRoutes;
+use crate::snapshots::replay_log::Slot;
 
 /// Source ports for Squall's built-in clients. They are below the ephemeral port range that programs use.
 const SOURCES: std::ops::Range<u16> = 10_000..30_000;
@@ -31,7 +31,7 @@ pub(crate) struct OwnNetwork {
     server: Wire,
     /// The client machine's network link, created when its first program starts.
     clients: Option<Wire>,
-    client_routes: TapedRoutes,
+    client_routes: LoggedRoutes,
     /// The source port most recently used by a built-in client.
     source: u16,
 }
@@ -77,7 +77,7 @@ impl OwnNetwork {
                 "{} tried to reach {address}, which is not a machine in the cluster",
                 self.run.cluster.name(self.node)
             );
-            self.run.programs.gaps.remark(text);
+            self.run.programs.gaps.add_note(text);
         }
         nodes
     }
@@ -94,18 +94,19 @@ impl Network for OwnNetwork {
             self.clients =
                 Some(wire.map_err(|error| self.run.programs.note_launch(self.node.into(), &error))?);
         }
-        let (card, routes) = match (side, &self.clients) {
-            (Side::Clients, Some(wire)) => (wire.card(), &self.client_routes),
-            _ => (self.server.card(), self.run.routes(self.node)),
+        let (nic, routes) = match (side, &self.clients) {
+            (Side::Clients, Some(wire)) => (wire.nic(), &self.client_routes),
+            _ => (self.server.nic(), self.run.routes(self.node)),
         };
-        card.enter(|| launch(program))?;
-        program.simulated().expect("only simulated time has addresses").ask((routes, &card), |program| {
-            program.join_own_network(&routes.real(), self.node, &card.real())
-        });
+        nic.enter(|| launch(program))?;
+        program
+            .simulated()
+            .expect("only simulated time has addresses")
+            .ask((routes, &nic), |program| program.join_own_network(&routes.real(), self.node, &nic.real()));
         Ok(())
     }
 
-    fn note_turn(&mut self, side: Side, _program: &mut NodeProgram, now: Duration) {
+    fn collect_traffic(&mut self, side: Side, _program: &mut NodeProgram, now: Duration) {
         self.clients.as_ref().filter(|_| side == Side::Clients).unwrap_or(&self.server).listen(now);
     }
 
@@ -115,9 +116,9 @@ impl Network for OwnNetwork {
 
     fn take_outgoing(&mut self) -> Vec<Outgoing> {
         let mut outgoing = Vec::new();
-        for departure in self.wires().flat_map(Wire::take_departures) {
-            match departure {
-                Departure::Connection(from, to, stream) => {
+        for outbound_event in self.wires().flat_map(Wire::take_outbound_events) {
+            match outbound_event {
+                OutboundEvent::Connection(from, to, stream) => {
                     let node = self.nodes_at((*to.ip()).into()).pop();
                     let is_of_client = *from.ip() == self.run.ports.client_host(self.node);
                     let caller = if is_of_client { PortKind::Client } else { PortKind::Peer };
@@ -125,20 +126,22 @@ impl Network for OwnNetwork {
                         Outgoing::Connection(node, Target::Between(from, to, caller), stream.into())
                     }));
                 }
-                Departure::Datagram(datagram) => {
+                OutboundEvent::Datagram(datagram) => {
                     let nodes = self.nodes_at(datagram.to.ip()).into_iter();
                     outgoing.extend(nodes.map(|node| Outgoing::Datagram(node, datagram.clone())));
                 }
-                Departure::TimeWait(address, since) if *address.ip() == self.run.ports.host(self.node) => {
+                OutboundEvent::TimeWait(address, since)
+                    if *address.ip() == self.run.ports.host(self.node) =>
+                {
                     let until_ns =
                         u64::try_from((since + TIME_WAIT).as_nanos()).expect("a time of this century");
                     self.run
                         .routes(self.node)
                         .ask((address, until_ns), |routes| routes.note_time_wait(address.port(), until_ns));
                 }
-                Departure::TimeWait(..) => {}
-                Departure::Lost(words) => {
-                    self.run.programs.gaps.note(format!("{} {words}", self.run.cluster.name(self.node)))
+                OutboundEvent::TimeWait(..) => {}
+                OutboundEvent::Lost(words) => {
+                    self.run.programs.gaps.add_fatal(format!("{} {words}", self.run.cluster.name(self.node)))
                 }
             }
         }

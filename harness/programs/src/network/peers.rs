@@ -15,7 +15,7 @@ use std::time::Duration;
 use crate::cluster::ports::Target;
 use crate::network::Outgoing;
 use crate::network::connection::{Connection, Sent};
-use crate::network::pieces::{ConnectionId, Piece, Report, is_of_client};
+use crate::network::peer_message::{ConnectionId, PeerMessage, Report, is_of_client};
 use crate::servers::machine::Machine;
 
 /// The interval between keepalive reports for open connections, and between connection attempts.
@@ -79,7 +79,7 @@ impl PeerConnection {
     }
 
     /// Splits `bytes`, the most recently sent part of the stream, into messages.
-    fn parts(&self, id: ConnectionId, mut bytes: &[u8], machine: &Machine) -> Vec<(u64, Piece)> {
+    fn parts(&self, id: ConnectionId, mut bytes: &[u8], machine: &Machine) -> Vec<(u64, PeerMessage)> {
         let (ConnectionId([node, restarts, number], is_opener), mut parts) = (id, Vec::new());
         while !bytes.is_empty() {
             let before = self.sent - bytes.len() as u64;
@@ -87,7 +87,7 @@ impl PeerConnection {
             let more = machine.draw_for_stream(&[node, restarts, number, is_opener.into(), before], most);
             let segments = 1 + usize::try_from(more).expect("few segments");
             let (part, rest) = bytes.split_at(bytes.len().min(segments * SEGMENT_BYTES));
-            parts.push((self.peer, Piece::Bytes(id, before, part.into())));
+            parts.push((self.peer, PeerMessage::Bytes(id, before, part.into())));
             bytes = rest;
         }
         parts
@@ -111,7 +111,7 @@ pub(crate) struct Peers {
     opened: u64,
     reported: Duration,
     /// Outgoing messages, each with its destination node, which may be this node.
-    pub(crate) outbox: VecDeque<(u64, Piece)>,
+    pub(crate) outbox: VecDeque<(u64, PeerMessage)>,
 }
 
 impl Peers {
@@ -120,7 +120,7 @@ impl Peers {
         for outgoing in machine.take_outgoing() {
             match outgoing {
                 Outgoing::Datagram(peer, datagram) => {
-                    self.outbox.push_back((peer.into(), Piece::Datagram(datagram)))
+                    self.outbox.push_back((peer.into(), PeerMessage::Datagram(datagram)))
                 }
                 Outgoing::Connection(peer, target, connection) => {
                     self.opened += 1;
@@ -131,7 +131,7 @@ impl Peers {
                         ..PeerConnection::new(id, peer.into(), target, connection, machine)
                     };
                     self.connections.insert(id, open);
-                    self.outbox.push_back((peer.into(), Piece::Open(id, target)));
+                    self.outbox.push_back((peer.into(), PeerMessage::Open(id, target)));
                 }
             }
         }
@@ -150,7 +150,7 @@ impl Peers {
             }
         }
         for (id, open) in std::mem::take(&mut self.connections) {
-            self.outbox.extend((!open.connection.has_ended()).then_some((open.peer, Piece::Reset(id))));
+            self.outbox.extend((!open.connection.has_ended()).then_some((open.peer, PeerMessage::Reset(id))));
         }
     }
 
@@ -163,7 +163,7 @@ impl Peers {
             let is_broken = !open.connection.flush();
             if open.taken() >= open.reported + ROOM_BYTES {
                 open.reported = open.taken();
-                self.outbox.push_back((open.peer, Piece::Room(*id, open.reported)));
+                self.outbox.push_back((open.peer, PeerMessage::Room(*id, open.reported)));
             }
             let read =
                 if readable.next() == Some(true) { open.connection.read_up_to(open.room()) } else { None };
@@ -173,9 +173,9 @@ impl Peers {
             open.unconfirmed.iter_mut().for_each(|unconfirmed| unconfirmed.extend(&bytes));
             self.outbox.extend(open.parts(*id, &bytes, machine));
             if is_broken || is_reset {
-                self.outbox.push_back((open.peer, Piece::Reset(*id)));
+                self.outbox.push_back((open.peer, PeerMessage::Reset(*id)));
             } else if has_ended {
-                self.outbox.push_back((open.peer, Piece::End(*id, open.sent)));
+                self.outbox.push_back((open.peer, PeerMessage::End(*id, open.sent)));
             }
             !(is_broken || is_reset || open.connection.is_over())
         });
@@ -194,7 +194,7 @@ impl Peers {
             let mut reports = Vec::new();
             for (id, open) in self.connections.iter().filter(|(_, open)| open.peer == peer) {
                 match open.wanted {
-                    Some(target) => self.outbox.push_back((peer, Piece::Open(*id, target))),
+                    Some(target) => self.outbox.push_back((peer, PeerMessage::Open(*id, target))),
                     None => reports.push(Report {
                         id: *id,
                         sent: open.sent,
@@ -203,27 +203,27 @@ impl Peers {
                     }),
                 }
             }
-            self.outbox.push_back((peer, Piece::Alive(reports.into())));
+            self.outbox.push_back((peer, PeerMessage::Alive(reports.into())));
         }
     }
 
     /// Returns true if the message carries server-to-server data.
-    pub(crate) fn is_between_servers(&self, piece: &Piece) -> bool {
-        match piece {
-            Piece::Bytes(id, ..) => {
+    pub(crate) fn is_between_servers(&self, message: &PeerMessage) -> bool {
+        match message {
+            PeerMessage::Bytes(id, ..) => {
                 self.connections.get(&id.other_end()).is_some_and(|open| !open.is_of_client)
             }
-            _ => matches!(piece, Piece::Datagram(_)),
+            _ => matches!(message, PeerMessage::Datagram(_)),
         }
     }
 
     /// Delivers a message to this node's machines. Returns false if it had no effect visible to any program.
-    pub(crate) fn receive(&mut self, from: u64, piece: Piece, machine: &mut Machine) -> bool {
-        match piece {
-            Piece::Datagram(datagram) => machine.deliver(&datagram),
-            Piece::Open(id, target) => self.open(from, id.other_end(), target, machine),
-            Piece::Accept(id) => self.update(from, id, |_| true),
-            Piece::Bytes(id, before, bytes) => self.update(from, id, |open| {
+    pub(crate) fn receive(&mut self, from: u64, message: PeerMessage, machine: &mut Machine) -> bool {
+        match message {
+            PeerMessage::Datagram(datagram) => machine.deliver(&datagram),
+            PeerMessage::Open(id, target) => self.open(from, id.other_end(), target, machine),
+            PeerMessage::Accept(id) => self.update(from, id, |_| true),
+            PeerMessage::Bytes(id, before, bytes) => self.update(from, id, |open| {
                 if open.received != before {
                     return open.unconfirmed.is_some();
                 }
@@ -231,19 +231,19 @@ impl Peers {
                 open.connection.write(&bytes)
             }),
             // If the connection is unknown, both sides have already closed it.
-            Piece::End(id, _) if !self.connections.contains_key(&id.other_end()) => {}
-            Piece::End(id, before) => self.update(from, id, |open| {
+            PeerMessage::End(id, _) if !self.connections.contains_key(&id.other_end()) => {}
+            PeerMessage::End(id, before) => self.update(from, id, |open| {
                 if open.received == before { open.connection.end() } else { open.unconfirmed.is_some() }
             }),
-            Piece::Again(id, position) => self.repeat(id.other_end(), position, machine),
-            Piece::Room(id, position) => {
+            PeerMessage::Again(id, position) => self.repeat(id.other_end(), position, machine),
+            PeerMessage::Room(id, position) => {
                 let Some(open) = self.connections.get_mut(&id.other_end()) else { return false };
                 let was_full = open.room() == 0;
                 open.confirm(position);
                 machine.may_have_sent |= was_full;
                 return was_full;
             }
-            Piece::Reset(id) => {
+            PeerMessage::Reset(id) => {
                 // A connection that both sides have closed must still deliver its buffered bytes.
                 let is_ending =
                     |open: &PeerConnection| open.connection.has_ended() && open.connection.is_ending();
@@ -251,7 +251,7 @@ impl Peers {
                     self.connections.remove(&id.other_end());
                 }
             }
-            Piece::Alive(reports) => {
+            PeerMessage::Alive(reports) => {
                 reports.iter().for_each(|report| self.compare(from, *report));
                 // Bytes that did not fit in the window are read in the next time slice.
                 machine.may_have_sent = true;
@@ -264,11 +264,11 @@ impl Peers {
     fn open(&mut self, from: u64, id: ConnectionId, target: Target, machine: &mut Machine) {
         if !self.connections.contains_key(&id) {
             let Ok(connection) = machine.connect_to(target) else {
-                return self.outbox.push_back((from, Piece::Reset(id)));
+                return self.outbox.push_back((from, PeerMessage::Reset(id)));
             };
             self.connections.insert(id, PeerConnection::new(id, from, target, connection, machine));
         }
-        self.outbox.extend(matches!(target, Target::Between(..)).then_some((from, Piece::Accept(id))));
+        self.outbox.extend(matches!(target, Target::Between(..)).then_some((from, PeerMessage::Accept(id))));
     }
 
     /// Applies `change` to the local end of a connection. Resets the connection if it is unknown or `change` returns
@@ -287,7 +287,7 @@ impl Peers {
         });
         if !is_open {
             self.connections.remove(&id);
-            self.outbox.push_back((from, Piece::Reset(id)));
+            self.outbox.push_back((from, PeerMessage::Reset(id)));
         }
     }
 
@@ -300,7 +300,7 @@ impl Peers {
             again = (!is_complete && open.unconfirmed.is_some()).then_some(open.received);
             is_complete || again.is_some()
         });
-        self.outbox.extend(again.map(|position| (from, Piece::Again(report.id.other_end(), position))));
+        self.outbox.extend(again.map(|position| (from, PeerMessage::Again(report.id.other_end(), position))));
     }
 
     /// Retransmits all data from byte offset `position` onward.
@@ -309,6 +309,7 @@ impl Peers {
         open.confirm(position);
         let bytes: Vec<u8> = open.unconfirmed.iter().flatten().copied().collect();
         self.outbox.extend(open.parts(id, &bytes, machine));
-        self.outbox.extend(open.connection.has_ended().then_some((open.peer, Piece::End(id, open.sent))));
+        self.outbox
+            .extend(open.connection.has_ended().then_some((open.peer, PeerMessage::End(id, open.sent))));
     }
 }

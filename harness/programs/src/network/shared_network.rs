@@ -98,7 +98,7 @@ impl Network for SharedNetwork {
         Ok(())
     }
 
-    fn note_turn(&mut self, _side: Side, program: &mut NodeProgram, _now: Duration) {
+    fn collect_traffic(&mut self, _side: Side, program: &mut NodeProgram, _now: Duration) {
         let connection =
             |accepted: io::Result<(TcpStream, _)>| accepted.and_then(|(socket, _)| Connection::new(socket));
         if let Some(program) = program.simulated() {
@@ -143,7 +143,7 @@ impl Network for SharedNetwork {
                 "UDP to n{} was not delivered: {error}; Squall needs the capability NET_RAW",
                 self.node
             );
-            self.run.programs.gaps.note(text);
+            self.run.programs.gaps.add_fatal(text);
         }
     }
 

@@ -20,8 +20,8 @@ use smoltcp::wire::{HardwareAddress, IpCidr};
 use squall_tracer::LaunchError;
 
 use crate::network::packets::{Datagram, PACKET_BYTES_MAX, Packet};
-use crate::snapshots::tape::Slot;
-use crate::snapshots::taped::TapedCard;
+use crate::snapshots::logged::LoggedInterface;
+use crate::snapshots::replay_log::Slot;
 
 /// The TCP window size in each direction, in bytes.
 const WINDOW_BYTES: usize = 65_535;
@@ -33,7 +33,7 @@ type Pair = (SocketAddrV4, SocketAddrV4);
 
 /// An outbound network event from a machine.
 #[derive(Debug)]
-pub(crate) enum Departure {
+pub(crate) enum OutboundEvent {
     /// A connection attempt with its source and destination. Dropping it before accepting it refuses the connection.
     Connection(SocketAddrV4, SocketAddrV4, WireStream),
     Datagram(Datagram),
@@ -48,7 +48,7 @@ pub(crate) enum Departure {
 pub(crate) struct Wire(Rc<RefCell<Stack>>);
 
 struct Stack {
-    card: TapedCard,
+    nic: LoggedInterface,
     interface: Interface,
     sockets: SocketSet<'static>,
     queues: Queues,
@@ -59,7 +59,7 @@ struct Stack {
     /// The sequence number of the latest SYN for each address pair.
     requests: BTreeMap<Pair, i32>,
     new_connections: Vec<(Pair, u64)>,
-    departures: Vec<Departure>,
+    outbound_events: Vec<OutboundEvent>,
     has_delivered: bool,
 }
 
@@ -87,7 +87,7 @@ impl Wire {
         interface.routes_mut().add_default_ipv4_route(ROUTER).expect("room for a route");
         interface.set_any_ip(true);
         Ok(Self(Rc::new(RefCell::new(Stack {
-            card: Slot::of_card(address)?,
+            nic: Slot::of_interface(address)?,
             interface,
             sockets: SocketSet::new(Vec::new()),
             queues,
@@ -96,7 +96,7 @@ impl Wire {
             opened: 0,
             requests: BTreeMap::new(),
             new_connections: Vec::new(),
-            departures: Vec::new(),
+            outbound_events: Vec::new(),
             has_delivered: false,
         }))))
     }
@@ -105,8 +105,8 @@ impl Wire {
         WireStream { stack: Rc::clone(&self.0), pair, number, may_wait_for_room: false }
     }
 
-    pub(crate) fn card(&self) -> TapedCard {
-        self.0.borrow().card.clone()
+    pub(crate) fn nic(&self) -> LoggedInterface {
+        self.0.borrow().nic.clone()
     }
 
     /// Advances the link's clock to `now`, then receives and acknowledges the machine's packets.
@@ -117,12 +117,13 @@ impl Wire {
     }
 
     /// Drains and returns the machine's outbound network events.
-    pub(crate) fn take_departures(&self) -> Vec<Departure> {
+    pub(crate) fn take_outbound_events(&self) -> Vec<OutboundEvent> {
         let mut stack = self.0.borrow_mut();
-        let connection =
-            |(pair, number): (Pair, u64)| Departure::Connection(pair.0, pair.1, self.stream(pair, number));
+        let connection = |(pair, number): (Pair, u64)| {
+            OutboundEvent::Connection(pair.0, pair.1, self.stream(pair, number))
+        };
         let connections: Vec<_> = stack.new_connections.drain(..).map(connection).collect();
-        connections.into_iter().chain(stack.departures.drain(..)).collect()
+        connections.into_iter().chain(stack.outbound_events.drain(..)).collect()
     }
 
     /// Returns true if a packet has reached the machine since the last call.
@@ -202,8 +203,8 @@ impl Stack {
         self.interface.poll(self.now, &mut self.queues, &mut self.sockets);
         let has_sent = !self.queues.to_machine.is_empty();
         for packet in self.queues.to_machine.drain(..) {
-            if let Err(error) = self.card.send(&packet) {
-                self.departures.push(Departure::Lost(format!("did not get a packet: {error}")));
+            if let Err(error) = self.nic.send(&packet) {
+                self.outbound_events.push(OutboundEvent::Lost(format!("did not get a packet: {error}")));
             }
         }
         self.has_delivered |= has_sent;
@@ -214,8 +215,8 @@ impl Stack {
     fn exchange(&mut self) {
         self.send();
         loop {
-            let packets = self.card.receive().unwrap_or_else(|error| {
-                self.departures.push(Departure::Lost(format!("has lost packets: {error}")));
+            let packets = self.nic.receive().unwrap_or_else(|error| {
+                self.outbound_events.push(OutboundEvent::Lost(format!("has lost packets: {error}")));
                 Vec::new()
             });
             let is_silent = packets.is_empty();
@@ -246,14 +247,15 @@ impl Stack {
                 if let Some((_, End::Open(handle))) = self.ends.get(&(from, to))
                     && self.sockets.get::<Socket<'_>>(*handle).state() == State::Established
                 {
-                    self.departures.push(Departure::TimeWait(from, (self.now - Instant::ZERO).into()));
+                    self.outbound_events
+                        .push(OutboundEvent::TimeWait(from, (self.now - Instant::ZERO).into()));
                 }
                 self.queues.from_machine.push_back(packet);
             }
             Packet::Segment => self.queues.from_machine.push_back(packet),
-            Packet::Datagram(datagram) => self.departures.push(Departure::Datagram(datagram)),
+            Packet::Datagram(datagram) => self.outbound_events.push(OutboundEvent::Datagram(datagram)),
             Packet::Ignored => {}
-            Packet::Unknown(what) => self.departures.push(Departure::Lost(format!("sends {what}"))),
+            Packet::Unknown(what) => self.outbound_events.push(OutboundEvent::Lost(format!("sends {what}"))),
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Counts server activity such as leader changes and crashes, so that a soak can report what it exercised.
 
-use squall_engine::facts::{Happening, ServerEvent};
-use squall_engine::nemesis::{CueEvent, Family};
-use squall_engine::trial::{CallKinds, RunResult, ServerActivity};
-use squall_tracer::RareCall;
+use squall_engine::facts::{ServerEvent, ServerEventKind};
+use squall_engine::nemesis::{Family, TriggerEvent};
+use squall_engine::trial::{CrashPointKinds, RunResult, ServerActivity};
+use squall_tracer::CrashPoint;
 
 /// Activity counters that cannot be derived from the run result alone.
 #[derive(Debug, Default)]
@@ -41,8 +41,9 @@ impl Activity {
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
         let crashes = outcome.node_events.iter().filter(|event| event.what.is_crash());
         let effective = outcome.faults.iter().filter(|fault| fault.effective > 0);
-        let aimed = effective.filter(|fault| fault.cue.as_ref().is_some_and(CueEvent::is_rare_call));
-        let crashed = aimed.clone().filter(|fault| fault.family == Family::Process).filter_map(|fault| {
+        let targeted =
+            effective.filter(|fault| fault.trigger.as_ref().is_some_and(TriggerEvent::is_crash_point));
+        let crashed = targeted.clone().filter(|fault| fault.family == Family::Process).filter_map(|fault| {
             let is_before = |event: &&ServerEvent| {
                 event.time_us < fault.start_us && fault.targets.contains(&outcome.nodes[event.server])
             };
@@ -50,15 +51,15 @@ impl Activity {
             call(last).filter(|_| fault.start_us - last.time_us <= 1_000)
         });
         outcome.activity = Some(ServerActivity {
-            calls_seen: CallKinds::of(outcome.node_events.iter().filter_map(call)),
-            calls_crashed: CallKinds::of(crashed),
+            calls_seen: CrashPointKinds::of(outcome.node_events.iter().filter_map(call)),
+            calls_crashed: CrashPointKinds::of(crashed),
             crashes: crashes.count() as u64,
-            faults_at_rare_calls: aimed.count() as u64,
+            faults_at_crash_points: targeted.count() as u64,
             ..self.counts
         });
     }
 }
 
-fn call(event: &ServerEvent) -> Option<&RareCall> {
-    if let Happening::RareCall(call) = &event.what { Some(call) } else { None }
+fn call(event: &ServerEvent) -> Option<&CrashPoint> {
+    if let ServerEventKind::CrashPoint(call) = &event.what { Some(call) } else { None }
 }

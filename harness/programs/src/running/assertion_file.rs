@@ -28,7 +28,7 @@ pub(crate) struct AssertionFile {
 
 /// The saved read position in a program's assertion files.
 #[derive(Clone, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct ReadPosition {
     current: u64,
     known: u64,
     open: Vec<(u64, Option<u64>)>,
@@ -36,13 +36,13 @@ pub(crate) struct Reading {
 
 impl AssertionFile {
     /// Creates the directory and the assertion file in it.
-    pub(crate) fn new(folder: &Path) -> Result<Self, String> {
-        let path = folder.join(FILE_NAME);
-        let files = fs::create_dir_all(folder).and_then(|()| WriterFiles::create(&path));
+    pub(crate) fn new(directory: &Path) -> Result<Self, String> {
+        let path = directory.join(FILE_NAME);
+        let files = fs::create_dir_all(directory).and_then(|()| WriterFiles::create(&path));
         let files = files.map_err(|error| format!("has no file for its assertions: {error}"))?;
         // Older projects write to this name.
         #[cfg(unix)]
-        let _ = std::os::unix::fs::symlink(FILE_NAME, folder.join("sdk.json"));
+        let _ = std::os::unix::fs::symlink(FILE_NAME, directory.join("sdk.json"));
         Ok(Self { files, known: 0, open: Vec::new() })
     }
 
@@ -65,13 +65,16 @@ impl AssertionFile {
         lines
     }
 
-    pub(crate) fn reading(&self) -> Reading {
-        Reading { current: self.files.current(), known: self.known, open: self.open.clone() }
+    pub(crate) fn read_position(&self) -> ReadPosition {
+        ReadPosition { current: self.files.current(), known: self.known, open: self.open.clone() }
     }
 
     /// Resumes reading from a saved position in a restored copy of the directory.
-    pub(crate) fn resume(folder: &Path, Reading { current, known, open }: Reading) -> io::Result<Self> {
-        Ok(Self { files: WriterFiles::resume(&folder.join(FILE_NAME), current)?, known, open })
+    pub(crate) fn resume(
+        directory: &Path,
+        ReadPosition { current, known, open }: ReadPosition,
+    ) -> io::Result<Self> {
+        Ok(Self { files: WriterFiles::resume(&directory.join(FILE_NAME), current)?, known, open })
     }
 }
 
@@ -105,10 +108,10 @@ mod tests {
 
     #[test]
     fn lines_are_read_once_and_whole_whatever_other_writers_do() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let mut file = AssertionFile::new(folder.path()).expect("a file");
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut file = AssertionFile::new(directory.path()).expect("a file");
         assert!(file.take_lines().is_empty());
-        let path = folder.path().join(FILE_NAME);
+        let path = directory.path().join(FILE_NAME);
         let mut first = File::create(&path).expect("a file");
         first.write_all(b"\"antithesis_1\nan event\n\"antithesis_").expect("space");
         fs::write(&path, "\"antithesis_2\n").expect("space");

@@ -123,7 +123,7 @@ impl Assertions {
             outcome.findings.add(Finding::Undecided { words });
         }
         if self.wanted.len() == ASSERTIONS_MAX {
-            outcome.findings.add(Finding::remark(format!(
+            outcome.findings.add(Finding::note(format!(
                 "only the first {ASSERTIONS_MAX} assertions are listed if they are not met"
             )));
         }
@@ -181,7 +181,7 @@ mod tests {
         let unmet = |assertions: &Assertions| {
             let mut result = RunResult::empty(Vec::new());
             assertions.complete(&mut result);
-            result.findings.remarks()
+            result.findings.notes_and_unmet_assertions()
         };
         for kind in ["always", "sometimes", "reachability"] {
             assertions.note(&line(kind, true, false, false));

@@ -9,9 +9,9 @@ use squall_engine::trial::RunResult;
 /// The simulation gaps (unsimulated behaviour) that nodes encountered during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
-    /// Descriptions of the gaps that prevent a verdict. `remarks` holds the gaps that only limit its scope.
+    /// Descriptions of the gaps that prevent a verdict. `notes` holds the gaps that only limit its scope.
     fatal: Mutex<BTreeSet<String>>,
-    remarks: Mutex<BTreeSet<String>>,
+    notes: Mutex<BTreeSet<String>>,
 }
 
 fn lock(sentences: &Mutex<BTreeSet<String>>) -> MutexGuard<'_, BTreeSet<String>> {
@@ -20,7 +20,7 @@ fn lock(sentences: &Mutex<BTreeSet<String>>) -> MutexGuard<'_, BTreeSet<String>>
 
 impl Gaps {
     /// Records a simulation gap that prevents a verdict.
-    pub(crate) fn note(&self, sentence: String) {
+    pub(crate) fn add_fatal(&self, sentence: String) {
         lock(&self.fatal).insert(sentence);
     }
 
@@ -30,13 +30,13 @@ impl Gaps {
     }
 
     /// Records a non-fatal simulation gap, which only makes faults milder than intended.
-    pub(crate) fn remark(&self, sentence: String) {
-        lock(&self.remarks).insert(sentence);
+    pub(crate) fn add_note(&self, sentence: String) {
+        lock(&self.notes).insert(sentence);
     }
 
     /// Adds the simulation gaps to a run's findings. Any violations may be side effects of Squall stopping the program.
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
-        outcome.findings.add_remarks(lock(&self.remarks).iter().cloned());
+        outcome.findings.add_notes(lock(&self.notes).iter().cloned());
         outcome.findings.add_gaps(GapCause::NotSimulated, lock(&self.fatal).iter().cloned());
     }
 }

@@ -6,23 +6,23 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
 
-use squall_engine::facts::{Happening, WaitReason};
+use squall_engine::facts::{ServerEventKind, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
-use squall_engine::nemesis::{CueEvent, ServerFault};
-use squall_engine::sim::{MachineNews, Pause, ServerMachines, Timing};
+use squall_engine::nemesis::{ServerFault, TriggerEvent};
+use squall_engine::sim::{MachineEvents, Pause, ServerMachines, Timing};
 use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
-use squall_tracer::{DiskRules, FileDamage, Program, StallChoice, Stalls, Tearing};
+use squall_tracer::{DiskRules, FileCorruption, Program, StallChoice, Stalls, Tearing};
 use squall_workloads::Decide;
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::disk_keys::FileSystem;
 use crate::cluster::leader::Traffic;
-use crate::cluster::operator::Agenda;
+use crate::cluster::operator::OperatorQueue;
 use crate::running::disk_faults::DiskFaults;
 use crate::running::program_run::ProgramRun;
-use crate::running::standing::lock;
-use crate::snapshots::taped::TapedMachine;
-use crate::snapshots::taped_program::TapedProgram;
+use crate::running::progress::lock;
+use crate::snapshots::logged::LoggedMachine;
+use crate::snapshots::logged_program::LoggedProgram;
 
 /// Strategies for selecting the system calls at which threads stall. Each stall fault picks one at random.
 const STALL_CHOICES: [StallChoice; 4] =
@@ -43,7 +43,7 @@ pub(crate) struct Hardware {
     is_traced: bool,
     awaits_lines: bool,
     /// True if a trigger is waiting for a crash point.
-    awaits_rare_calls: bool,
+    awaits_crash_points: bool,
     /// The names of the configured maintenance tasks.
     tasks: Vec<String>,
     /// The available operator actions, which apply to the first `servers` nodes.
@@ -65,21 +65,21 @@ pub(crate) struct Tuning {
 /// A node's machine and its active faults.
 #[derive(Debug, Default)]
 struct NodeHardware {
-    machine: Option<TapedMachine>,
+    machine: Option<LoggedMachine>,
     disk: DiskFaults,
     /// The number of times that the server has started.
     starts: u64,
     /// The last fault whose failed fsync made the server restart without a reboot.
     restarted_by: Option<u64>,
-    /// True if the server has restarted after a failed fsync since the last call to `take_news`.
+    /// True if the server has restarted after a failed fsync since the last call to `take_machine_events`.
     has_restarted: bool,
     /// True if the machine has rebooted since the last call to `take_reboot`.
     has_rebooted: bool,
     stalls: Option<Stalls>,
-    agenda: Agenda,
+    operator_queue: OperatorQueue,
     /// Queued maintenance tasks that have not started.
     tasks: VecDeque<String>,
-    /// True if a program has crashed due to its own bug since the last call to `take_news`.
+    /// True if a program has crashed due to its own bug since the last call to `take_machine_events`.
     has_defect: bool,
     /// Output lines that the simulator has not collected yet.
     lines: Vec<String>,
@@ -93,19 +93,19 @@ impl Hardware {
         cluster: Option<&ClusterFile>,
     ) -> Arc<Self> {
         let servers = cluster.map_or(0, |cluster| cluster.servers);
-        let life_cycle = cluster.filter(|_| run.real_time.is_none()).map(|cluster| &cluster.life_cycle);
-        let cues = || plan.faults.iter().flat_map(|fault| &fault.on);
-        if let Some(undone) = &plan.config.undone {
-            run.undone.get_or_init(|| undone.clone());
+        let lifecycle = cluster.filter(|_| run.real_time.is_none()).map(|cluster| &cluster.lifecycle);
+        let triggers = || plan.faults.iter().flat_map(|fault| &fault.on);
+        if let Some(counterfactual) = &plan.config.counterfactual {
+            run.counterfactual.get_or_init(|| counterfactual.clone());
         }
         Arc::new(Self {
             run: Arc::clone(run),
             file_system: cluster.map(|cluster| cluster.disk),
             is_traced: options.trace,
-            awaits_lines: cues().any(|on| matches!(on.event, CueEvent::Line { .. })),
-            awaits_rare_calls: cues().any(|on| on.event.is_rare_call()),
-            tasks: life_cycle.map(|own| own.maintenance.tasks()).unwrap_or_default(),
-            actions: life_cycle.map(|own| own.operator.actions()).unwrap_or_default(),
+            awaits_lines: triggers().any(|on| matches!(on.event, TriggerEvent::Line { .. })),
+            awaits_crash_points: triggers().any(|on| on.event.is_crash_point()),
+            tasks: lifecycle.map(|own| own.maintenance.tasks()).unwrap_or_default(),
+            actions: lifecycle.map(|own| own.operator.actions()).unwrap_or_default(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),
             first_success: Once::new(),
@@ -118,7 +118,7 @@ impl Hardware {
 
     /// Registers a program on `node` (1-based) for fault injection. Files that exist before a machine's first program
     /// is registered are treated as durable.
-    pub(crate) fn install(&self, node: u64, machine: &TapedMachine, program: &TapedProgram) {
+    pub(crate) fn install(&self, node: u64, machine: &LoggedMachine, program: &LoggedProgram) {
         let server = usize::try_from(node - 1).expect("few nodes");
         let is_new = self.machine(server).is_none();
         self.change(server, |own| own.machine = Some(Arc::clone(machine)));
@@ -132,7 +132,9 @@ impl Hardware {
             FileSystem::Strict => DiskRules::Strict,
         };
         if is_new && let Err(error) = machine.attempt((), |machine| machine.settle_disk(rules)) {
-            self.run.gaps.note(format!("the disk of {} was not simulated: {error}", self.run.name(node)));
+            self.run
+                .gaps
+                .add_fatal(format!("the disk of {} was not simulated: {error}", self.run.name(node)));
         }
         self.tune_disk(program);
     }
@@ -146,23 +148,23 @@ impl Hardware {
     }
 
     /// Configures a server program's fsync latency and its behaviour at crash points.
-    pub(crate) fn tune_disk(&self, program: &TapedProgram) {
+    pub(crate) fn tune_disk(&self, program: &LoggedProgram) {
         let Tuning { timing: Timing { sync_ms, .. }, is_shared } = self.tuning();
         // Crash points depend on syscall counts since the first boot, and any plan that shares this boot may wait for
         // one.
-        let halts = self.awaits_rare_calls || is_shared;
+        let halts = self.awaits_crash_points || is_shared;
         program.ask((sync_ms, halts, self.is_traced), |program| {
-            program.follow_disk(sync_ms.0 * 1_000_000..=sync_ms.1 * 1_000_000);
+            program.track_disk(sync_ms.0 * 1_000_000..=sync_ms.1 * 1_000_000);
             if halts || self.is_traced {
-                program.report_rare_calls(halts);
+                program.report_crash_points(halts);
             } else {
-                program.ignore_rare_calls();
+                program.ignore_crash_points();
             }
         });
     }
 
     /// Enables stalls for a client program if the plan specifies slow clients.
-    pub(crate) fn install_client(&self, machine: &TapedMachine, program: &TapedProgram) {
+    pub(crate) fn install_client(&self, machine: &LoggedMachine, program: &LoggedProgram) {
         if self.rules.slow_clients && !self.tuning().is_shared {
             let choice = StallChoice::Messages;
             machine.ask((), |machine| {
@@ -186,7 +188,7 @@ impl Hardware {
                 && let Err(error) = machine.attempt((), |machine| machine.write_back_disk())
             {
                 let name = self.run.name(*server as u64 + 1);
-                self.run.gaps.note(format!("the disk of {name} was not written back: {error}"));
+                self.run.gaps.add_fatal(format!("the disk of {name} was not written back: {error}"));
             }
         }
     }
@@ -227,8 +229,8 @@ impl Hardware {
     }
 
     /// Calls `act` with mutable access to the node's pending operator steps.
-    pub(crate) fn agenda<R>(&self, node: u32, act: impl FnOnce(&mut Agenda) -> R) -> R {
-        act(&mut self.machines().entry(node as usize - 1).or_default().agenda)
+    pub(crate) fn operator_queue<R>(&self, node: u32, act: impl FnOnce(&mut OperatorQueue) -> R) -> R {
+        act(&mut self.machines().entry(node as usize - 1).or_default().operator_queue)
     }
 
     /// Removes and returns the node's next maintenance task.
@@ -262,7 +264,7 @@ impl Hardware {
         self.machines.lock().expect("no panic while they are in use")
     }
 
-    fn machine(&self, server: usize) -> Option<TapedMachine> {
+    fn machine(&self, server: usize) -> Option<LoggedMachine> {
         self.machines().get(&server)?.machine.clone()
     }
 
@@ -291,7 +293,7 @@ impl ServerMachines for Hardware {
         };
         if !is_possible {
             let name = fault.name();
-            self.run.gaps.remark(format!(
+            self.run.gaps.add_note(format!(
                 "the fault {name} did not happen: it needs simulated time, and its command {command}"
             ));
         }
@@ -311,7 +313,7 @@ impl ServerMachines for Hardware {
     }
 
     fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]) {
-        let faults = DiskFaults::new(effects, (!self.rules.has_old_meaning).then_some(self.decide()));
+        let faults = DiskFaults::new(effects, (!self.rules.has_legacy_semantics).then_some(self.decide()));
         self.change(server, |own| own.disk = faults);
     }
 
@@ -323,7 +325,7 @@ impl ServerMachines for Hardware {
         self.change(server, |own| own.stalls = stalls);
     }
 
-    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening> {
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind> {
         self.traffic().forget(server);
         let tearing = match (loss, self.file_system) {
             (DiskLoss::Nothing, _) | (_, None) => return Vec::new(),
@@ -332,7 +334,7 @@ impl ServerMachines for Hardware {
         };
         let (node, gaps) = (server as u64 + 1, &self.run.gaps);
         if self.run.real_time.is_some() {
-            gaps.remark("in real time, a power loss only ends the processes, and loses no writes".into());
+            gaps.add_note("in real time, a power loss only ends the processes, and loses no writes".into());
         }
         let Some(machine) = self.machine(server) else { return Vec::new() };
         if let Some(spared) = self.run.spared() {
@@ -342,31 +344,37 @@ impl ServerMachines for Hardware {
         if let Err(error) = machine
             .attempt((seed, std::mem::discriminant(&tearing)), |machine| machine.lose_power(seed, tearing))
         {
-            gaps.note(format!("the power loss of {} was not simulated: {error}", self.run.name(node)));
+            gaps.add_fatal(format!("the power loss of {} was not simulated: {error}", self.run.name(node)));
         }
         self.change(server, |own| own.has_rebooted = true);
-        machine.ask((), |machine| machine.take_lost_changes()).into_iter().map(Happening::Lost).collect()
+        machine
+            .ask((), |machine| machine.take_lost_changes())
+            .into_iter()
+            .map(ServerEventKind::Lost)
+            .collect()
     }
 
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
         let damage = match effect {
-            DiskEffect::BitFlip => FileDamage::BitFlip,
-            DiskEffect::Truncate { records } => FileDamage::LostWrites(records),
-            _ => FileDamage::Wipe,
+            DiskEffect::BitFlip => FileCorruption::BitFlip,
+            DiskEffect::Truncate { records } => FileCorruption::LostWrites(records),
+            _ => FileCorruption::Wipe,
         };
         let node = server as u64 + 1;
         let seed = self.decide().at("machine.damage", &[node, fault.into()]).u64();
         let machine = self.machine(server)?;
-        if damage == FileDamage::Wipe {
+        if damage == FileCorruption::Wipe {
             self.change(server, |own| (own.machine, own.has_rebooted) = (None, true));
         }
-        machine.attempt((seed, damage), |machine| machine.damage_disk(seed, damage)).unwrap_or_else(|error| {
-            self.run.gaps.note(format!(
-                "the disk corruption on {} was not simulated: {error}",
-                self.run.name(node)
-            ));
-            None
-        })
+        machine.attempt((seed, damage), |machine| machine.corrupt_disk(seed, damage)).unwrap_or_else(
+            |error| {
+                self.run.gaps.add_fatal(format!(
+                    "the disk corruption on {} was not simulated: {error}",
+                    self.run.name(node)
+                ));
+                None
+            },
+        )
     }
 
     fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool {
@@ -379,12 +387,12 @@ impl ServerMachines for Hardware {
             own.tasks.push_back(task.clone());
             return true;
         }
-        fault.action().is_some_and(|action| own.agenda.begin(id, action))
+        fault.action().is_some_and(|action| own.operator_queue.begin(id, action))
     }
 
     fn end(&self, server: usize, id: FaultId) {
         if let Some(own) = self.machines().get_mut(&server) {
-            own.agenda.end(id);
+            own.operator_queue.end(id);
         }
     }
 
@@ -392,38 +400,38 @@ impl ServerMachines for Hardware {
         self.traffic().hub()
     }
 
-    fn take_news(&self, server: usize) -> MachineNews {
+    fn take_machine_events(&self, server: usize) -> MachineEvents {
         let lines =
             self.machines().get_mut(&server).map(|own| std::mem::take(&mut own.lines)).unwrap_or_default();
         let Some(machine) = self.machine(server) else {
-            return MachineNews { lines, ..MachineNews::default() };
+            return MachineEvents { lines, ..MachineEvents::default() };
         };
-        let (waits, disk_error, activity, rare_calls) = machine.ask((), |machine| {
+        let (waits, disk_error, activity, crash_points) = machine.ask((), |machine| {
             (
                 machine.take_waits(),
                 machine.take_disk_error(),
                 machine.take_activity(),
-                machine.take_rare_calls(),
+                machine.take_crash_points(),
             )
         });
         let has_restarted =
             self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_restarted));
-        let restart = has_restarted.then_some(Happening::RestartAfterFailedSync);
+        let restart = has_restarted.then_some(ServerEventKind::RestartAfterFailedSync);
         let has_defect =
             self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_defect));
-        let rare_calls = rare_calls
+        let crash_points = crash_points
             .into_iter()
-            .filter(|call| self.awaits_rare_calls || self.is_traced && !call.has_returned)
-            .map(Happening::RareCall);
-        MachineNews {
+            .filter(|call| self.awaits_crash_points || self.is_traced && !call.has_returned)
+            .map(ServerEventKind::CrashPoint);
+        MachineEvents {
             has_defect,
-            is_disk_disturbed: activity.is_disk_disturbed,
+            is_disk_fault_hit: activity.is_disk_fault_hit,
             has_unwritten_pages: self.machines()[&server].restarted_by.is_some(),
-            disk_error: disk_error.map(Happening::DiskError),
+            disk_error: disk_error.map(ServerEventKind::DiskError),
             has_stalled: waits
                 .iter()
                 .any(|wait| matches!(wait.reason, WaitReason::Stall { is_by_fault: true, .. })),
-            events: waits.into_iter().map(Happening::Wait).chain(rare_calls).chain(restart).collect(),
+            events: waits.into_iter().map(ServerEventKind::Wait).chain(crash_points).chain(restart).collect(),
             lines,
             has_begun_sync: activity.has_begun_sync,
             has_synced_after_stall: activity.has_synced_after_stall,
@@ -439,7 +447,7 @@ impl ServerMachines for Hardware {
 
     fn pause(&self, pause: Pause) -> bool {
         let Some(session) = &self.run.session else { return true };
-        let stops = self.run.standing().calls;
+        let stops = self.run.progress().calls;
         lock(session).pause(pause, stops)
     }
 }

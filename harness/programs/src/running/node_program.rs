@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_engine::driven::{DrivenNode, Io};
+use squall_engine::sans_io::{Io, SansIoNode};
 use squall_engine::sim::CLOCK_START;
 use squall_tracer::{Command, ContainerFiles, Cutoff, End, Program, are_programs_interrupted};
 
-use crate::running::last_words::LastWords;
-use crate::running::manner_of_end::{MannerOfEnd, SignsOfEnd};
+use crate::running::exit_reason::{CrashIndicators, ExitReason};
+use crate::running::output_tail::OutputTail;
 use crate::running::program_run::ProgramRun;
 use crate::running::real_program::RealProgram;
-use crate::running::real_time::TURN;
+use crate::running::real_time::TIME_SLICE;
 use crate::running::stream_log::StreamLog;
-use crate::snapshots::taped::TapedMachine;
-use crate::snapshots::taped_program::TapedProgram;
+use crate::snapshots::logged::LoggedMachine;
+use crate::snapshots::logged_program::LoggedProgram;
 
 /// The current time on a node's monotonic and wall clocks.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,7 +26,7 @@ pub(crate) struct NodeTime {
 }
 
 impl NodeTime {
-    pub(crate) fn of<N: DrivenNode>(io: &Io<N>) -> Self {
+    pub(crate) fn of<N: SansIoNode>(io: &Io<N>) -> Self {
         let nanoseconds = |time: Duration| i64::try_from(time.as_nanos()).expect("a time of this century");
         Self { steady: io.steady(), wall_ahead_ns: nanoseconds(io.now()) - nanoseconds(io.steady()) }
     }
@@ -54,8 +54,8 @@ pub(crate) struct NodeProgram {
     /// The container's file system, if the program runs in a container.
     pub(crate) container: Option<Arc<ContainerFiles>>,
     /// The tail of the program's stderr, including stdout for a server.
-    errors: LastWords,
-    signs: SignsOfEnd,
+    errors: OutputTail,
+    indicators: CrashIndicators,
     /// The stderr output (including stdout for a server) from the last time slice.
     pub(crate) new_errors: Vec<u8>,
     /// The log lines added during the last time slice.
@@ -64,7 +64,7 @@ pub(crate) struct NodeProgram {
 
 #[derive(Debug)]
 enum Running {
-    Simulated(TapedProgram),
+    Simulated(LoggedProgram),
     Real(RealProgram),
 }
 
@@ -77,8 +77,8 @@ impl NodeProgram {
             is_server: false,
             running: None,
             container: None,
-            errors: LastWords::default(),
-            signs: SignsOfEnd::default(),
+            errors: OutputTail::default(),
+            indicators: CrashIndicators::default(),
             new_errors: Vec::new(),
             new_lines: Vec::new(),
         }
@@ -97,7 +97,7 @@ impl NodeProgram {
     /// Returns a message that explains why the program failed to start.
     pub(crate) fn start_on(
         &mut self,
-        machine: Option<&TapedMachine>,
+        machine: Option<&LoggedMachine>,
         command: &Command,
         seed: u64,
         node: u64,
@@ -106,7 +106,7 @@ impl NodeProgram {
         self.node = node;
         let running = match (machine, &self.run.real_time) {
             (Some(machine), _) => {
-                TapedProgram::launch(machine, command, seed, now.steady_ns()).map(Running::Simulated)
+                LoggedProgram::launch(machine, command, seed, now.steady_ns()).map(Running::Simulated)
             }
             (None, time) => RealProgram::launch(command).map(|program| {
                 time.as_ref().expect("simulated time needs a machine").join(
@@ -133,7 +133,7 @@ impl NodeProgram {
     }
 
     /// Returns the program, if it runs in simulated time.
-    pub(crate) fn simulated(&mut self) -> Option<&mut TapedProgram> {
+    pub(crate) fn simulated(&mut self) -> Option<&mut LoggedProgram> {
         if let Some(Running::Simulated(program)) = &mut self.running { Some(program) } else { None }
     }
 
@@ -148,11 +148,11 @@ impl NodeProgram {
 
     /// Runs the program at time `now` until it blocks, and returns what it wrote to stdout.
     pub(crate) fn run(&mut self, now: NodeTime) -> Vec<u8> {
-        let mut standing = self.run.standing();
+        let mut progress = self.run.progress();
         // A setup command's clock starts at 0.
-        (standing.node, standing.time) =
+        (progress.node, progress.time) =
             (self.node, now.steady.checked_sub(CLOCK_START).unwrap_or(now.steady));
-        drop(standing);
+        drop(progress);
         let [output, errors] = match &mut self.running {
             Some(Running::Simulated(program)) => {
                 if self.log.as_ref().is_none_or(StreamLog::is_of_server)
@@ -164,7 +164,7 @@ impl NodeProgram {
                 let stops = program.status.stops;
                 let (streams, calls) =
                     program.run(now.steady_ns(), now.wall_ahead_ns, self.run.skips_stalls(self.node));
-                self.run.standing().calls += program.status.stops - stops;
+                self.run.progress().calls += program.status.stops - stops;
                 if let Some(ending) = &program.status.ending {
                     ending.cutoff.iter().for_each(|cutoff| self.run.note_cutoff(self.node, cutoff));
                     ending.unsupported.iter().for_each(|what| self.run.note_unsupported(self.node, what));
@@ -186,19 +186,21 @@ impl NodeProgram {
         self.new_lines = self.log.iter_mut().flat_map(|log| log.add([&output, &errors], has_ended)).collect();
         match &self.log {
             Some(_) if self.is_server => {
-                self.new_lines.iter().for_each(|line| self.run.sights.note_line(line));
+                self.new_lines.iter().for_each(|line| self.run.coverage_features.note_line(line));
                 self.new_lines
                     .last()
                     .into_iter()
-                    .for_each(|line| self.run.standing().note_line(self.node, line));
+                    .for_each(|line| self.run.progress().note_line(self.node, line));
             }
             Some(_) => {}
-            None => String::from_utf8_lossy(&errors).lines().for_each(|line| self.run.sights.note_line(line)),
+            None => String::from_utf8_lossy(&errors)
+                .lines()
+                .for_each(|line| self.run.coverage_features.note_line(line)),
         }
         if self.is_server {
             self.errors.add(&output, now.steady);
-            self.signs.add(&output, now.steady);
-            self.signs.add(&errors, now.steady);
+            self.indicators.add(&output, now.steady);
+            self.indicators.add(&errors, now.steady);
         }
         self.errors.add(&errors, now.steady);
         self.new_errors = errors;
@@ -215,7 +217,7 @@ impl NodeProgram {
     pub(crate) fn continues_at(&self, now: NodeTime) -> Option<Duration> {
         match self.running.as_ref()? {
             Running::Simulated(program) => program.status.next_deadline_ns.map(Duration::from_nanos),
-            Running::Real(_) => Some(now.steady + TURN),
+            Running::Real(_) => Some(now.steady + TIME_SLICE),
         }
     }
 
@@ -247,14 +249,14 @@ impl NodeProgram {
     }
 
     /// Classifies why a server exited. Returns `None` while it is running.
-    pub(crate) fn manner_of_end(&self) -> Option<MannerOfEnd> {
-        self.end().map(|end| self.signs.judge(end))
+    pub(crate) fn exit_reason(&self) -> Option<ExitReason> {
+        self.end().map(|end| self.indicators.judge(end))
     }
 
     /// Kills the program after a failure. Returns its last log lines as a suffix for the failure message.
     pub(crate) fn stop(&mut self) -> String {
         self.finish();
-        self.last_words()
+        self.output_tail()
     }
 
     fn finish(&mut self) {
@@ -266,7 +268,7 @@ impl NodeProgram {
     }
 
     /// Returns the program's last log lines, formatted as a message suffix.
-    pub(crate) fn last_words(&self) -> String {
+    pub(crate) fn output_tail(&self) -> String {
         self.errors.text()
     }
 }

@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 use crate::running::real_program::Signals;
 
 /// The interval between a node's time slices.
-pub(crate) const TURN: Duration = Duration::from_millis(1);
+pub(crate) const TIME_SLICE: Duration = Duration::from_millis(1);
 /// A node is considered paused once the other nodes have each run this many time slices without it.
-const MISSED_TURNS_MAX: usize = 10;
+const MISSED_SLICES_MAX: usize = 10;
 
 /// Paces a run to the real clock, and suspends the programs of paused nodes.
 #[derive(Debug)]
@@ -56,12 +56,12 @@ impl RealTime {
     }
 
     /// Sleeps until real time catches up with `now` on the node's clock.
-    pub(crate) fn begin_turn(&self, node: u64, now: Duration) {
+    pub(crate) fn begin_time_slice(&self, node: u64, now: Duration) {
         let State { clock, nodes } = &mut *self.0.lock().expect("no panic while the clock is in use");
         let others = nodes.len().saturating_sub(1);
         for (number, other) in &mut *nodes {
             other.missed = if *number == node { 0 } else { other.missed + 1 };
-            let is_paused = other.missed > MISSED_TURNS_MAX * others;
+            let is_paused = other.missed > MISSED_SLICES_MAX * others;
             if is_paused != other.is_stopped {
                 other.is_stopped = is_paused;
                 let signal = if is_paused { "STOP" } else { "CONT" };

@@ -10,12 +10,12 @@ use std::time::Duration;
 use std::{fmt, fs, io};
 
 use squall_engine::trial::RunContext;
-use squall_tracer::{DATA_DIRECTORY, Routes, SealedMachine};
+use squall_tracer::{DATA_DIRECTORY, Routes, Sandbox};
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
-use crate::running::standing::Stage;
+use crate::running::progress::Stage;
 use crate::servers::setup::{STEP, Setup, lone_machine};
 
 /// The archive's path inside a sandbox. It is outside the simulated disk.
@@ -57,7 +57,7 @@ impl ClassArchive {
     }
 
     /// Copies the archive into a sandbox, unless it has already been installed since the last boot.
-    pub(crate) fn install(&self, machine: &SealedMachine) -> io::Result<()> {
+    pub(crate) fn install(&self, machine: &Sandbox) -> io::Result<()> {
         let path = machine.path(PATH.as_ref());
         self.0
             .get()
@@ -79,7 +79,7 @@ fn record(
     cluster: &ClusterFile,
     setup: &Setup,
 ) -> Option<Vec<u8>> {
-    programs.standing().stage = Stage::Setup;
+    programs.progress().stage = Stage::Setup;
     let ports = cluster.simulated_ports();
     let machine = lone_machine(cluster, &ports).ok()?;
     setup.install(cluster, 1, &machine.real()).ok()?;

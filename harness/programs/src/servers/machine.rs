@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use squall_engine::driven::Blame;
+use squall_engine::sans_io::Blame;
 use squall_engine::trial::own_process;
 use squall_tracer::Command;
 use squall_workloads::OpError;
 
-use crate::clients::client_protocol::Words;
+use crate::clients::client_protocol::CommandLine;
 use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::leader::LeaderSign;
-use crate::cluster::life_cycle::Task;
-use crate::cluster::operator::{Agenda, Step};
+use crate::cluster::leader::LeaderDetection;
+use crate::cluster::lifecycle::Task;
+use crate::cluster::operator::{OperatorQueue, Step};
 use crate::cluster::placeholders::literal;
 use crate::cluster::ports::{PortKind, Ports, Target};
-use crate::cluster::role::{Condition, Ending, Role};
+use crate::cluster::role::{CompletionPolicy, Condition, Role};
 use crate::network::connection::Connection;
 use crate::network::own_network::OwnNetwork;
 use crate::network::packets::Datagram;
@@ -25,14 +25,14 @@ use crate::network::shared_network::SharedNetwork;
 use crate::network::{Network, Outgoing, Side};
 use crate::running::hardware::Tuning;
 use crate::running::node_program::{NodeProgram, NodeTime};
-use crate::running::standing::{Stage, lock};
+use crate::running::progress::{Stage, lock};
 use crate::running::stream_log::SERVER;
 use crate::servers::erlang;
-use crate::servers::readiness::{Lack, Readiness, Signs};
+use crate::servers::readiness::{NodeHealth, Readiness, UnmetCondition};
 use crate::servers::server_run::ServerRun;
 use crate::servers::setup::set_up_on_host;
 use crate::servers::site::Site;
-use crate::snapshots::taped::TapedAssertions;
+use crate::snapshots::logged::LoggedAssertions;
 
 /// In real-time mode, the interval between connection probes to a server that is not yet known to be up.
 const PROBE: Duration = Duration::from_millis(500);
@@ -44,7 +44,7 @@ const CONNECTIONS_PER_RESET: u64 = 4;
 pub(crate) struct MachineProgram {
     pub(crate) program: NodeProgram,
     side: Side,
-    assertions: TapedAssertions,
+    assertions: LoggedAssertions,
     tuning: Tuning,
 }
 
@@ -100,9 +100,11 @@ impl Machine {
     /// Returns true if exit code 0 counts as successful completion for this server.
     pub(crate) fn may_end(&self) -> bool {
         match self.role().ending {
-            Ending::Never => false,
-            Ending::UnlessItHasListened => !self.run.routes(self.number).has_listened(self.number, None),
-            Ending::Always => true,
+            CompletionPolicy::Never => false,
+            CompletionPolicy::UnlessItHasListened => {
+                !self.run.routes(self.number).has_listened(self.number, None)
+            }
+            CompletionPolicy::Always => true,
         }
     }
 
@@ -111,9 +113,9 @@ impl Machine {
         let awaited = self.readiness().awaited_by(self.number, self.cluster());
         let missing = match &awaited {
             Some(name) => format!("started, because it waits for {name}"),
-            None => self.cluster().duty(self.number, &self.run.ports),
+            None => self.cluster().readiness_condition(self.number, &self.run.ports),
         };
-        self.signs(|signs| signs.lack = Some(Lack::Listener(missing)));
+        self.health(|health| health.unmet = Some(UnmetCondition::Listener(missing)));
         awaited.is_some()
     }
 
@@ -131,9 +133,9 @@ impl Machine {
     }
 
     /// Begins a time slice at `now`. In real-time mode, sleeps until then.
-    pub(crate) fn begin_turn(&mut self, now: NodeTime) {
+    pub(crate) fn begin_time_slice(&mut self, now: NodeTime) {
         self.set_time(now);
-        self.run.programs.begin_turn(self.number.into(), now.steady);
+        self.run.programs.begin_time_slice(self.number.into(), now.steady);
     }
 
     pub(crate) fn set_time(&mut self, now: NodeTime) {
@@ -146,9 +148,9 @@ impl Machine {
 
     /// Records that a client received a result from this node.
     pub(crate) fn note_result<T>(&self, result: &Result<T, OpError>) {
-        self.signs(|signs| signs.note_result(result));
+        self.health(|health| health.note_result(result));
         if result.is_ok() {
-            self.run.programs.standing().stage = Stage::Work;
+            self.run.programs.progress().stage = Stage::Work;
             self.run.hardware.note_success();
         }
     }
@@ -192,13 +194,14 @@ impl Machine {
             (None, 0) => set_up_on_host(&run.cluster, number, self.ports(), &site.data),
             _ => Ok(()),
         };
-        set_up.inspect_err(|error| run.programs.gaps.note(error.clone()))
+        set_up.inspect_err(|error| run.programs.gaps.add_fatal(error.clone()))
     }
 
     /// Starts the server if `index` is 0, and otherwise the sidecar with that number.
     pub(crate) fn start_service(&mut self, index: usize) -> Result<MachineProgram, String> {
         let name = if index == 0 { SERVER.into() } else { format!("sidecar {index}") };
-        let is_upgraded = self.run.hardware.agenda(self.number, |agenda| agenda.is_upgraded);
+        let is_upgraded =
+            self.run.hardware.operator_queue(self.number, |operator_queue| operator_queue.is_upgraded);
         let command =
             self.service_command(self.cluster().services(self.number, is_upgraded)[index].words())?;
         let command = match &self.cluster().rust {
@@ -242,7 +245,11 @@ impl Machine {
     }
 
     /// Starts the helper command configured under `key` in the cluster file.
-    pub(crate) fn start_errand(&mut self, key: &str, words: &Words) -> Result<MachineProgram, String> {
+    pub(crate) fn start_helper_command(
+        &mut self,
+        key: &str,
+        words: &CommandLine,
+    ) -> Result<MachineProgram, String> {
         let command =
             self.site(Side::Server)?.with_python_module(self.command(Side::Server, words.words())?)?;
         self.start_at(Side::Server, key.into(), command)
@@ -266,7 +273,7 @@ impl Machine {
     /// Starts a test command, either in this node's container or on the client machine.
     pub(crate) fn start_test(&mut self, name: &str) -> Result<MachineProgram, String> {
         let path = self.cluster().test_command(self.number, name).expect("other commands are refused");
-        let side = if self.cluster().has_test_folder() { Side::Clients } else { Side::Server };
+        let side = if self.cluster().has_test_directory() { Side::Clients } else { Side::Server };
         let command = self.command(side, &[literal(&path.to_string_lossy())])?;
         let command = self.site(side)?.with_python_module(command)?;
         if side == Side::Server { self.start_at(side, name.into(), command) } else { self.start(command) }
@@ -327,14 +334,14 @@ impl Machine {
         self.may_have_sent |= has_acted || before.is_none();
         if has_acted || before.is_none() {
             let now = self.now.steady;
-            self.network().note_turn(running.side, &mut running.program, now);
+            self.network().collect_traffic(running.side, &mut running.program, now);
         }
         let lines = std::mem::take(&mut running.program.new_lines);
         if let Some(remedy) = lines.iter().find_map(|line| self.cluster().date.remedy(line)) {
-            self.remark(&remedy);
+            self.add_note(&remedy);
         }
         if running.side == Side::Server && !lines.is_empty() {
-            if let Some(LeaderSign::Text(text)) = self.cluster().leader_sign(self.number)
+            if let Some(LeaderDetection::Text(text)) = self.cluster().leader_detection(self.number)
                 && lines.iter().any(|line| line.contains(text))
             {
                 self.win_election();
@@ -375,15 +382,15 @@ impl Machine {
     }
 
     /// Calls `act` with mutable access to the server's readiness state.
-    pub(crate) fn signs<R: Default>(&self, act: impl FnOnce(&mut Signs) -> R) -> R {
+    pub(crate) fn health<R: Default>(&self, act: impl FnOnce(&mut NodeHealth) -> R) -> R {
         self.run.readiness.with(self.number, act).unwrap_or_default()
     }
 
     /// Checks whether the server has started listening, and updates its readiness state.
     pub(crate) fn check_listening(&mut self) {
-        if !self
-            .signs(|signs| signs.meets(Condition::Started) && matches!(signs.lack, Some(Lack::Listener(_))))
-        {
+        if !self.health(|health| {
+            health.meets(Condition::Started) && matches!(health.unmet, Some(UnmetCondition::Listener(_)))
+        }) {
             return;
         }
         let (run, node) = (Arc::clone(&self.run), self.number);
@@ -394,7 +401,7 @@ impl Machine {
         // A role that serves no clients is not required to use the network.
         is_listening |= port.is_none()
             && run.cluster.has_roles
-            && (is_checked || self.signs(|signs| signs.has_settled()));
+            && (is_checked || self.health(|health| health.has_settled()));
         if run.is_in_real_time() && self.now.steady >= self.probed + PROBE {
             self.probed = self.now.steady;
             is_listening |= self.connect(PortKind::Client).is_ok()
@@ -407,9 +414,9 @@ impl Machine {
                 "listened on {}:{port}, only on localhost; bind 0.0.0.0 or {{host}}",
                 run.ports.host(node)
             );
-            self.signs(|signs| signs.lack = Some(Lack::Listener(words)));
+            self.health(|health| health.unmet = Some(UnmetCondition::Listener(words)));
         } else if is_listening {
-            self.signs(|signs| signs.lack = is_checked.then_some(Lack::Success(None)));
+            self.health(|health| health.unmet = is_checked.then_some(UnmetCondition::Success(None)));
         }
     }
 
@@ -453,7 +460,7 @@ impl Machine {
     pub(crate) fn end_maintenance(&self, task: &str, result: Result<(), String>) {
         match result {
             Ok(()) => lock(&self.run.activity).note_maintenance_done(),
-            Err(words) => self.remark(&format!("has not completed `{task}`: {words}")),
+            Err(words) => self.add_note(&format!("has not completed `{task}`: {words}")),
         }
     }
 
@@ -464,17 +471,17 @@ impl Machine {
 
     /// Records data received from another node, for coverage and leader detection.
     pub(crate) fn note_bytes(&self, from: u64, bytes: &[u8]) {
-        self.run.programs.sights.note_message(bytes);
+        self.run.programs.coverage_features.note_message(bytes);
         self.run.hardware.note_traffic(from, self.number, bytes.len());
     }
 
     /// Returns the current operator step for this node, if any.
     pub(crate) fn step(&self) -> Option<Step> {
-        self.run.hardware.agenda(self.number, Agenda::step)
+        self.run.hardware.operator_queue(self.number, OperatorQueue::step)
     }
 
     pub(crate) fn finish_step(&self) {
-        self.run.hardware.agenda(self.number, Agenda::finish_step);
+        self.run.hardware.operator_queue(self.number, OperatorQueue::finish_step);
     }
 
     /// Returns true if the plan lets client programs outlive the crash of this node.
@@ -488,8 +495,8 @@ impl Machine {
     }
 
     /// Adds a note to the run result, prefixed with this node's name.
-    pub(crate) fn remark(&self, words: &str) {
-        self.run.programs.gaps.remark(format!("{} {words}", self.cluster().name(self.number)));
+    pub(crate) fn add_note(&self, words: &str) {
+        self.run.programs.gaps.add_note(format!("{} {words}", self.cluster().name(self.number)));
     }
 
     /// Removes and returns the recorded failure of a program that is still running.

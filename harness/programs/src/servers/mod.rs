@@ -1,10 +1,10 @@
 //! Runs a server as a simulated node, including its machine, processes and setup.
 
 pub(crate) mod class_archive;
+pub(crate) mod erased;
 pub(crate) mod erlang;
-pub(crate) mod errand;
+pub(crate) mod helper_command;
 pub(crate) mod machine;
-pub(crate) mod packed;
 pub(crate) mod processes;
 pub(crate) mod readiness;
 pub(crate) mod rust_system;

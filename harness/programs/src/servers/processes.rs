@@ -5,14 +5,14 @@ use std::time::Duration;
 use squall_engine::sim::elapsed;
 use squall_tracer::End;
 
-use crate::cluster::leader::LeaderSign;
-use crate::cluster::life_cycle::{CHECK, Pace, Task};
+use crate::cluster::leader::LeaderDetection;
+use crate::cluster::lifecycle::{CHECK, RetryPolicy, Task};
 use crate::cluster::operator::Step;
 use crate::cluster::role::Condition;
-use crate::running::manner_of_end::MannerOfEnd;
-use crate::servers::errand::Errand;
+use crate::running::exit_reason::ExitReason;
+use crate::servers::helper_command::HelperCommand;
 use crate::servers::machine::{Machine, MachineProgram};
-use crate::servers::readiness::Signs;
+use crate::servers::readiness::NodeHealth;
 
 /// The delay before restarting an exited process, if the cluster file enables restarts.
 const RESTART: Duration = Duration::from_secs(1);
@@ -22,13 +22,14 @@ const QUICK_RESTART: Duration = Duration::from_millis(10);
 /// The retry interval for health checks after faults have ended.
 const RECHECK: Duration = Duration::from_secs(1);
 /// The timeout and polling interval for the leader check command.
-const LEADER_CHECK: Pace = Pace { limit: Duration::from_secs(2), pause: Duration::from_millis(500) };
+const LEADER_CHECK: RetryPolicy =
+    RetryPolicy { limit: Duration::from_secs(2), pause: Duration::from_millis(500) };
 /// The timeout for a maintenance command, with no delay between commands.
-const MAINTENANCE: Pace = Pace { limit: Duration::from_secs(60), pause: Duration::ZERO };
+const MAINTENANCE: RetryPolicy = RetryPolicy { limit: Duration::from_secs(60), pause: Duration::ZERO };
 /// The grace period for a server to shut down before it is killed.
 const STOP_MAX: Duration = Duration::from_secs(5);
 /// The polling interval for operator steps and startup dependencies.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A failure's kind and description.
 pub(crate) type Failure = (&'static str, String);
@@ -48,11 +49,11 @@ pub(crate) struct Processes {
     /// The server, then its sidecars.
     services: Vec<Process>,
     /// The helper command for the node's current readiness check or `after_start` task.
-    task: Errand,
-    leader_check: Errand,
-    operator: Errand,
+    task: HelperCommand,
+    leader_check: HelperCommand,
+    operator: HelperCommand,
     /// The name and command of the maintenance task in progress.
-    maintenance: Option<(String, Errand)>,
+    maintenance: Option<(String, HelperCommand)>,
     /// When the server was asked to shut down, and whether the `stop` command has finished.
     stopping: Option<(Duration, bool)>,
 }
@@ -60,15 +61,15 @@ pub(crate) struct Processes {
 impl Processes {
     pub(crate) fn new(machine: &Machine) -> Self {
         let services = machine.cluster().services(machine.number, false).len();
-        let has_ended = machine.signs(|signs| signs.meets(Condition::Ended));
-        machine.signs(|signs| signs.up_since = signs.up_since.map(|_| elapsed()));
+        let has_ended = machine.health(|health| health.meets(Condition::Ended));
+        machine.health(|health| health.up_since = health.up_since.map(|_| elapsed()));
         Self {
             services: (0..services)
                 .map(|_| if has_ended { Process::Done } else { Process::Due(Duration::ZERO) })
                 .collect(),
-            task: Errand::default(),
-            leader_check: Errand::default(),
-            operator: Errand::default(),
+            task: HelperCommand::default(),
+            leader_check: HelperCommand::default(),
+            operator: HelperCommand::default(),
             maintenance: None,
             stopping: None,
         }
@@ -94,26 +95,26 @@ impl Processes {
         self.check_leader(machine);
         has_woken |= self.operate(machine);
         has_woken |= self.maintain(machine);
-        for errand in [&mut self.task, &mut self.leader_check, &mut self.operator] {
-            has_woken |= std::mem::take(&mut errand.has_acted);
+        for helper_command in [&mut self.task, &mut self.leader_check, &mut self.operator] {
+            has_woken |= std::mem::take(&mut helper_command.has_acted);
         }
         Ok(has_woken)
     }
 
     /// Returns true while the node's first start is blocked on other nodes.
     fn must_wait(&mut self, machine: &Machine) -> bool {
-        if !machine.signs(|signs| signs.up_since.is_none()) {
+        if !machine.health(|health| health.up_since.is_none()) {
             return false;
         }
         let now = machine.now.steady;
         if machine.waits_for_others() {
-            self.services.fill_with(|| Process::Due(now + LOOK));
+            self.services.fill_with(|| Process::Due(now + POLL_INTERVAL));
             return true;
         }
-        machine.signs(|signs| signs.up_since = Some(elapsed()));
+        machine.health(|health| health.up_since = Some(elapsed()));
         self.services.fill_with(|| Process::Due(Duration::ZERO));
         if let Some(check) = &machine.role().check {
-            self.task = Errand::due_at(now + check.delay);
+            self.task = HelperCommand::due_at(now + check.delay);
         }
         false
     }
@@ -124,26 +125,29 @@ impl Processes {
         let cluster = machine.shared_cluster();
         let check = cluster.role(machine.number).check.as_ref();
         let attempt = match task {
-            Task::Ready => check.map(|check| (&check.command, check.pace)),
-            Task::Recheck => check.map(|check| (&check.command, Pace { pause: RECHECK, ..check.pace })),
+            Task::Ready => check.map(|check| (&check.command, check.retry_policy)),
+            Task::Recheck => {
+                check.map(|check| (&check.command, RetryPolicy { pause: RECHECK, ..check.retry_policy }))
+            }
             Task::AfterStart => cluster
-                .life_cycle
+                .lifecycle
                 .after_start
                 .as_ref()
-                .map(|words| (words, Pace { limit: Duration::MAX, ..CHECK })),
+                .map(|words| (words, RetryPolicy { limit: Duration::MAX, ..CHECK })),
         };
-        let (words, pace) = attempt.expect("a task has a command");
-        if let Some(result) = self.task.advance(machine, (task.key(), words), pace) {
+        let (words, retry_policy) = attempt.expect("a task has a command");
+        if let Some(result) = self.task.advance(machine, (task.key(), words), retry_policy) {
             if result.is_ok() {
                 // The next task does not wait for the interval of a health check.
-                self.task.hasten(machine.now.steady + CHECK.pause);
+                self.task.schedule_by(machine.now.steady + CHECK.pause);
             }
             machine.note_attempt(task, result);
         }
     }
 
     fn check_leader(&mut self, machine: &mut Machine) {
-        if let Some(LeaderSign::Command { command }) = machine.shared_cluster().leader_sign(machine.number)
+        if let Some(LeaderDetection::Command { command }) =
+            machine.shared_cluster().leader_detection(machine.number)
             && let Some(result) = self.leader_check.advance(machine, ("leader", command), LEADER_CHECK)
         {
             machine.set_leading(result.is_ok());
@@ -153,13 +157,13 @@ impl Processes {
     /// Runs queued maintenance commands sequentially, without retries. Returns true if one made progress.
     fn maintain(&mut self, machine: &mut Machine) -> bool {
         if self.maintenance.is_none() {
-            self.maintenance = machine.begin_maintenance().map(|task| (task, Errand::default()));
+            self.maintenance = machine.begin_maintenance().map(|task| (task, HelperCommand::default()));
         }
-        let Some((task, errand)) = &mut self.maintenance else { return false };
+        let Some((task, helper_command)) = &mut self.maintenance else { return false };
         let cluster = machine.shared_cluster();
         let result =
-            errand.advance(machine, (task, cluster.life_cycle.maintenance.command(task)), MAINTENANCE);
-        let has_acted = std::mem::take(&mut errand.has_acted);
+            helper_command.advance(machine, (task, cluster.lifecycle.maintenance.command(task)), MAINTENANCE);
+        let has_acted = std::mem::take(&mut helper_command.has_acted);
         if let Some(result) = result {
             machine.end_maintenance(task, result);
             self.maintenance = None;
@@ -171,7 +175,7 @@ impl Processes {
     fn operate(&mut self, machine: &mut Machine) -> bool {
         let Some(step) = machine.step() else { return false };
         let cluster = machine.shared_cluster();
-        let operator = &cluster.life_cycle.operator;
+        let operator = &cluster.lifecycle.operator;
         let (key, words) = match step {
             Step::Stop => return self.stop(machine),
             Step::Transfer => ("transfer", &operator.transfer),
@@ -191,7 +195,7 @@ impl Processes {
     /// Shuts the server down gracefully, then kills its sidecars. Returns true if it made progress.
     fn stop(&mut self, machine: &mut Machine) -> bool {
         let (cluster, now) = (machine.shared_cluster(), machine.now.steady);
-        let (operator, is_first) = (&cluster.life_cycle.operator, self.stopping.is_none());
+        let (operator, is_first) = (&cluster.lifecycle.operator, self.stopping.is_none());
         let (since, has_asked) = self.stopping.get_or_insert((now, false));
         if let (Process::Running(server), Some(words)) = (&mut self.services[0], &operator.stop)
             && server.program.end().is_none()
@@ -208,9 +212,9 @@ impl Processes {
                 }
                 return is_first;
             }
-            machine.remark(&format!("did not end within {STOP_MAX:?} after `stop`, and was killed"));
+            machine.add_note(&format!("did not end within {STOP_MAX:?} after `stop`, and was killed"));
         }
-        (self.stopping, self.operator) = (None, Errand::default());
+        (self.stopping, self.operator) = (None, HelperCommand::default());
         self.services.fill_with(|| Process::Due(now));
         machine.may_have_sent = true;
         machine.set_leading(false);
@@ -227,7 +231,7 @@ impl Processes {
             let Some((kind, text)) = failure else { continue };
             let has_succeeded = running.program.end() == Some(&End::Exited(0));
             if has_succeeded && index == 0 && machine.may_end() {
-                machine.signs(Signs::note_end);
+                machine.health(NodeHealth::note_end);
                 *process = Process::Done;
                 continue;
             }
@@ -235,22 +239,24 @@ impl Processes {
             // Many services panic until their dependencies are up, and rely on being restarted.
             let is_early =
                 machine.role().restarts && machine.role().container.is_some() && machine.is_cluster_forming();
-            let manner = if is_early { Some(MannerOfEnd::Orderly) } else { running.program.manner_of_end() };
-            if manner == Some(MannerOfEnd::Defect) {
+            let exit_reason =
+                if is_early { Some(ExitReason::Orderly) } else { running.program.exit_reason() };
+            if exit_reason == Some(ExitReason::Defect) {
                 machine.note_defect();
             } else if kind == "exit" && machine.take_restart() {
                 *process = Process::Due(machine.now.steady + QUICK_RESTART);
                 continue;
             }
-            if kind != "exit" || manner != Some(MannerOfEnd::Orderly) || !machine.role().restarts {
+            if kind != "exit" || exit_reason != Some(ExitReason::Orderly) || !machine.role().restarts {
                 return Some((kind, text + &running.program.stop()));
             }
-            machine.remark(&format!("{text}, and was started again"));
+            machine.add_note(&format!("{text}, and was started again"));
             if !has_succeeded {
-                let last_words = running.program.last_words();
-                machine.signs(|signs| {
-                    (signs.up_since, signs.last_exit) = (Some(elapsed() + RESTART), Some(text + &last_words));
-                    signs.last_words = last_words;
+                let output_tail = running.program.output_tail();
+                machine.health(|health| {
+                    (health.up_since, health.last_exit) =
+                        (Some(elapsed() + RESTART), Some(text + &output_tail));
+                    health.output_tail = output_tail;
                 });
             }
             *process = Process::Due(machine.now.steady + RESTART);
@@ -260,16 +266,18 @@ impl Processes {
 
     /// Returns the earliest time at which any process wakes up or starts.
     pub(crate) fn continues_at(&self, machine: &Machine) -> Option<Duration> {
-        let (step, soon) = (machine.step(), machine.now.steady + LOOK);
+        let (step, soon) = (machine.step(), machine.now.steady + POLL_INTERVAL);
         let next = |process: &Process| match process {
             Process::Running(running) => running.program.continues_at(machine.now),
             Process::Due(time) => Some(*time).filter(|_| step.is_none()),
             Process::Done => None,
         };
-        let has_check =
-            matches!(machine.cluster().leader_sign(machine.number), Some(LeaderSign::Command { .. }));
-        let errands = [(&self.task, machine.task().is_some()), (&self.leader_check, has_check)];
-        let errands = errands.into_iter().filter(|(_, is_due)| *is_due);
+        let has_check = matches!(
+            machine.cluster().leader_detection(machine.number),
+            Some(LeaderDetection::Command { .. })
+        );
+        let helper_commands = [(&self.task, machine.task().is_some()), (&self.leader_check, has_check)];
+        let helper_commands = helper_commands.into_iter().filter(|(_, is_due)| *is_due);
         let of_operator = step.map(|_| {
             self.operator
                 .continues_at(machine)
@@ -277,15 +285,23 @@ impl Processes {
                 .unwrap_or(soon)
                 .min(soon)
         });
-        let errands = errands.filter_map(|(errand, _)| errand.continues_at(machine));
-        let of_maintenance = self.maintenance.as_ref().and_then(|(_, errand)| errand.continues_at(machine));
-        self.services.iter().filter_map(next).chain(errands).chain(of_maintenance).chain(of_operator).min()
+        let helper_commands =
+            helper_commands.filter_map(|(helper_command, _)| helper_command.continues_at(machine));
+        let of_maintenance =
+            self.maintenance.as_ref().and_then(|(_, helper_command)| helper_command.continues_at(machine));
+        self.services
+            .iter()
+            .filter_map(next)
+            .chain(helper_commands)
+            .chain(of_maintenance)
+            .chain(of_operator)
+            .min()
     }
 
     /// Returns the server's last log lines, formatted as a message suffix.
-    pub(crate) fn last_words(&self) -> Option<String> {
+    pub(crate) fn output_tail(&self) -> Option<String> {
         if let Some(Process::Running(server)) = self.services.first() {
-            Some(server.program.last_words())
+            Some(server.program.output_tail())
         } else {
             None
         }

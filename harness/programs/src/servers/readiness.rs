@@ -14,7 +14,7 @@ use squall_workloads::OpError;
 use squall_workloads::test_commands::HEALTH;
 
 use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::life_cycle::Task;
+use crate::cluster::lifecycle::Task;
 use crate::cluster::ports::Ports;
 use crate::cluster::role::Condition;
 
@@ -39,25 +39,25 @@ pub(crate) struct Readiness {
 
 #[derive(Debug)]
 struct State {
-    nodes: BTreeMap<u32, Signs>,
+    nodes: BTreeMap<u32, NodeHealth>,
     /// Why the `after_start` command is still pending, if it is.
-    after_start: Option<Lack>,
+    after_start: Option<UnmetCondition>,
     /// The number of probe writes attempted, or `None` once the cluster has accepted one.
-    trial_writes: Option<i64>,
+    probe_writes: Option<i64>,
     /// True once the post-fault health checks have been requested.
     is_rechecked: bool,
 }
 
 /// A readiness condition that has not been met yet.
 #[derive(Clone, Debug)]
-pub(crate) enum Lack {
+pub(crate) enum UnmetCondition {
     /// The server must start listening. Holds a description such as "listened on 127.0.0.1:22002".
     Listener(String),
     /// A command must succeed. Holds the error from its last attempt, if any.
     Success(Option<String>),
 }
 
-impl Lack {
+impl UnmetCondition {
     fn words(&self, task: Task) -> String {
         match self {
             Self::Listener(missing) => format!("it has not {missing}"),
@@ -69,11 +69,11 @@ impl Lack {
 
 /// The readiness and health of one server, tracked across restarts.
 #[derive(Debug, Default)]
-pub(crate) struct Signs {
+pub(crate) struct NodeHealth {
     name: String,
-    pub(crate) lack: Option<Lack>,
+    pub(crate) unmet: Option<UnmetCondition>,
     /// Why the post-fault health check is still pending, if it is.
-    recheck: Option<Lack>,
+    recheck: Option<UnmetCondition>,
     /// The simulated time since which the server has been up, or at which it will restart. `None` before its first
     /// start.
     pub(crate) up_since: Option<Duration>,
@@ -84,23 +84,23 @@ pub(crate) struct Signs {
     /// A description of a program failure on this node, phrased to follow the node name.
     pub(crate) failure: Option<String>,
     /// The server's last log lines, formatted as a message suffix.
-    pub(crate) last_words: String,
+    pub(crate) output_tail: String,
     pub(crate) requests: u64,
     has_answered: bool,
     has_served: bool,
     last_error: Option<String>,
 }
 
-impl Signs {
+impl NodeHealth {
     /// Records that the node's program completed successfully.
     pub(crate) fn note_end(&mut self) {
-        (self.has_ended, self.lack, self.recheck) = (true, None, None);
+        (self.has_ended, self.unmet, self.recheck) = (true, None, None);
     }
 
     pub(crate) fn meets(&self, condition: Condition) -> bool {
         match condition {
             Condition::Started => self.up_since.is_some(),
-            Condition::Ready => self.lack.is_none(),
+            Condition::Ready => self.unmet.is_none(),
             Condition::Ended => self.has_ended,
         }
     }
@@ -110,10 +110,12 @@ impl Signs {
     }
 
     /// Returns the reason why the node is not healthy after the faults.
-    fn illness(&self) -> Option<String> {
+    fn health_error(&self) -> Option<String> {
         let name = &self.name;
         match (&self.recheck, &self.last_exit) {
-            (Some(Lack::Success(Some(last))), _) => Some(format!("the check of {name} fails: {last}")),
+            (Some(UnmetCondition::Success(Some(last))), _) => {
+                Some(format!("the check of {name} fails: {last}"))
+            }
             (Some(_), _) => Some(format!("the check of {name} has not ended")),
             _ if self.has_ended || self.has_settled() => None,
             (None, Some(exit)) => Some(format!("{name} does not stay up: it {exit}")),
@@ -138,9 +140,9 @@ impl Signs {
     }
 
     /// Returns the reason why the server does not count as ready.
-    fn lack(&self, has_faults: bool) -> Option<String> {
-        match &self.lack {
-            Some(lack) => Some(lack.words(Task::Ready)),
+    fn unmet(&self, has_faults: bool) -> Option<String> {
+        match &self.unmet {
+            Some(unmet) => Some(unmet.words(Task::Ready)),
             None if !self.has_answered
                 && self.requests >= if has_faults { SILENT_REQUESTS_MIN } else { 1 } =>
             {
@@ -153,21 +155,21 @@ impl Signs {
 
 impl Readiness {
     pub(crate) fn new(cluster: &ClusterFile, ports: &Ports, settings: &RunSettings) -> Self {
-        let life_cycle = &cluster.life_cycle;
-        let signs = |node| {
-            let lack = Some(Lack::Listener(cluster.duty(node, ports)));
-            (node, Signs { name: cluster.name(node).into(), lack, ..Signs::default() })
+        let lifecycle = &cluster.lifecycle;
+        let health = |node| {
+            let unmet = Some(UnmetCondition::Listener(cluster.readiness_condition(node, ports)));
+            (node, NodeHealth { name: cluster.name(node).into(), unmet, ..NodeHealth::default() })
         };
-        let after_start = life_cycle.after_start.as_ref().map(|_| Lack::Success(None));
-        let trial_writes = (!settings.rules.has_old_meaning && !settings.rules.from_boot).then_some(0);
+        let after_start = lifecycle.after_start.as_ref().map(|_| UnmetCondition::Success(None));
+        let probe_writes = (!settings.rules.has_legacy_semantics && !settings.rules.from_boot).then_some(0);
         Self {
-            timeout: life_cycle.ready_timeout,
+            timeout: lifecycle.ready_timeout,
             must_all_serve: settings.workload != HEALTH,
             operation_timeout: Duration::from_millis(settings.timeout_ms),
             state: Mutex::new(State {
-                nodes: (1..=cluster.seats()).map(signs).collect(),
+                nodes: (1..=cluster.placements()).map(health).collect(),
                 after_start,
-                trial_writes,
+                probe_writes,
                 is_rechecked: false,
             }),
         }
@@ -178,7 +180,7 @@ impl Readiness {
     }
 
     /// Calls `act` with mutable access to a node's readiness state. Returns `None` if the node is not a server.
-    pub(crate) fn with<R>(&self, node: u32, act: impl FnOnce(&mut Signs) -> R) -> Option<R> {
+    pub(crate) fn with<R>(&self, node: u32, act: impl FnOnce(&mut NodeHealth) -> R) -> Option<R> {
         self.lock().nodes.get_mut(&node).map(act)
     }
 
@@ -190,43 +192,43 @@ impl Readiness {
 
     /// Returns the name of a dependency that is still blocking the first start of `node`.
     pub(crate) fn awaited_by(&self, node: u32, cluster: &ClusterFile) -> Option<String> {
-        let is_awaited = |(other, signs): &(&u32, &Signs)| {
+        let is_awaited = |(other, health): &(&u32, &NodeHealth)| {
             cluster
                 .role(node)
                 .after
                 .get(&cluster.role(**other).name)
-                .is_some_and(|condition| !signs.meets(*condition))
+                .is_some_and(|condition| !health.meets(*condition))
         };
-        self.lock().nodes.iter().find(is_awaited).map(|(_, signs)| signs.name.clone())
+        self.lock().nodes.iter().find(is_awaited).map(|(_, health)| health.name.clone())
     }
 
     /// Returns why some node is unhealthy, if any is. The first call schedules all health checks to run again.
-    pub(crate) fn illness(&self, cluster: &ClusterFile) -> Option<String> {
+    pub(crate) fn health_error(&self, cluster: &ClusterFile) -> Option<String> {
         let mut state = self.lock();
         if !std::mem::replace(&mut state.is_rechecked, true) {
-            for (node, signs) in state.nodes.iter_mut().filter(|(_, signs)| !signs.has_ended) {
-                signs.recheck = cluster.role(*node).check.as_ref().map(|_| Lack::Success(None));
+            for (node, health) in state.nodes.iter_mut().filter(|(_, health)| !health.has_ended) {
+                health.recheck = cluster.role(*node).check.as_ref().map(|_| UnmetCondition::Success(None));
             }
         }
-        state.nodes.values().find_map(Signs::illness)
+        state.nodes.values().find_map(NodeHealth::health_error)
     }
 
     /// Returns the next probe write, or `None` if the cluster has already accepted one. `write` receives a unique
     /// number.
-    pub(crate) fn trial_write<T>(&self, write: impl FnOnce(i64) -> Option<T>) -> Option<T> {
+    pub(crate) fn probe_write<T>(&self, write: impl FnOnce(i64) -> Option<T>) -> Option<T> {
         let mut state = self.lock();
-        let tried = state.trial_writes.as_mut()?;
+        let tried = state.probe_writes.as_mut()?;
         write(*tried + 1).inspect(|_| *tried += 1)
     }
 
     pub(crate) fn note_first_write(&self) {
-        self.lock().trial_writes = None;
+        self.lock().probe_writes = None;
     }
 
     /// Returns the task that `node` should run now, if any. Only the first node runs `after_start`.
     pub(crate) fn task(&self, node: u32) -> Option<Task> {
         let state = self.lock();
-        if matches!(state.nodes.get(&node)?.lack, Some(Lack::Success(_))) {
+        if matches!(state.nodes.get(&node)?.unmet, Some(UnmetCondition::Success(_))) {
             return Some(Task::Ready);
         }
         if state.nodes[&node].recheck.is_some() {
@@ -237,11 +239,11 @@ impl Readiness {
 
     /// Records the result of one attempt at a task: success or an error message.
     pub(crate) fn note_attempt(&self, node: u32, task: Task, result: Result<(), String>) {
-        let lack = result.err().map(|words| Lack::Success(Some(words)));
+        let unmet = result.err().map(|words| UnmetCondition::Success(Some(words)));
         match task {
-            Task::Ready => drop(self.with(node, |signs| signs.lack = lack)),
-            Task::Recheck => drop(self.with(node, |signs| signs.recheck = lack)),
-            Task::AfterStart => self.lock().after_start = lack,
+            Task::Ready => drop(self.with(node, |health| health.unmet = unmet)),
+            Task::Recheck => drop(self.with(node, |health| health.recheck = unmet)),
+            Task::AfterStart => self.lock().after_start = unmet,
         }
     }
 
@@ -267,14 +269,14 @@ impl Readiness {
         if let Some(timeout) = never_formed.filter(|_| outcome.first_violation().is_some()) {
             sentences = state.obstacles(timeout);
         } else {
-            for signs in state.nodes.values() {
-                let node = &signs.name;
-                if let Some(lack) = signs.lack(!outcome.faults.is_empty()) {
-                    sentences.push(format!("{node} never became ready: {lack}{}", signs.last_words));
+            for health in state.nodes.values() {
+                let node = &health.name;
+                if let Some(unmet) = health.unmet(!outcome.faults.is_empty()) {
+                    sentences.push(format!("{node} never became ready: {unmet}{}", health.output_tail));
                 } else if let Some(error) =
-                    signs.last_error.as_ref().filter(|_| self.must_all_serve && !signs.has_served)
+                    health.last_error.as_ref().filter(|_| self.must_all_serve && !health.has_served)
                 {
-                    outcome.findings.add(Finding::remark(format!(
+                    outcome.findings.add(Finding::note(format!(
                         "{node} has served no operation; last client error: {error}"
                     )));
                 }
@@ -310,34 +312,42 @@ fn never_served(outcome: &RunResult, timeout: Duration) -> Option<String> {
 
 impl State {
     fn are_all_ready(&self) -> bool {
-        self.nodes.values().all(|signs| signs.lack.is_none())
+        self.nodes.values().all(|health| health.unmet.is_none())
     }
 
     fn has_refused_writes(&self) -> bool {
-        self.trial_writes.is_some_and(|tried| tried > 0)
+        self.probe_writes.is_some_and(|tried| tried > 0)
     }
 
     /// Explains why clients have not started even though all servers are ready.
     fn silence(&self) -> String {
-        let missing =
-            if self.has_refused_writes() { "it has not accepted any write" } else { "no request was answered" };
-        let last_error = self.nodes.values().find_map(|signs| signs.last_error.as_deref()).unwrap_or("none");
+        let missing = if self.has_refused_writes() {
+            "it has not accepted any write"
+        } else {
+            "no request was answered"
+        };
+        let last_error =
+            self.nodes.values().find_map(|health| health.last_error.as_deref()).unwrap_or("none");
         format!("{missing}; last client error: {last_error}")
     }
 
     /// Returns the reasons why the cluster did not start serving within `timeout`.
     fn obstacles(&self, timeout: Duration) -> Vec<String> {
-        let failed = |signs: &Signs| {
-            let node = &signs.name;
-            Some(format!("the cluster never became ready: {node} {}", signs.failure.as_ref()?))
+        let failed = |health: &NodeHealth| {
+            let node = &health.name;
+            Some(format!("the cluster never became ready: {node} {}", health.failure.as_ref()?))
         };
         if let Some(sentence) = self.nodes.values().find_map(failed) {
             return vec![sentence];
         }
         let late = format!("never became ready within {timeout:?} (`ready_timeout_s`)");
-        let lacking = |signs: &Signs| {
-            let node = &signs.name;
-            Some(format!("{node} {late}: {}{}", signs.lack.as_ref()?.words(Task::Ready), signs.last_words))
+        let lacking = |health: &NodeHealth| {
+            let node = &health.name;
+            Some(format!(
+                "{node} {late}: {}{}",
+                health.unmet.as_ref()?.words(Task::Ready),
+                health.output_tail
+            ))
         };
         if !self.are_all_ready() {
             return self.nodes.values().filter_map(lacking).collect();
@@ -345,7 +355,7 @@ impl State {
 
         vec![format!(
             "the cluster {late}: {}",
-            self.after_start.as_ref().map_or_else(|| self.silence(), |lack| lack.words(Task::AfterStart))
+            self.after_start.as_ref().map_or_else(|| self.silence(), |unmet| unmet.words(Task::AfterStart))
         )]
     }
 }

@@ -55,7 +55,7 @@ impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<
         let mut outcome = ProgramRun::make(false, context, |programs| {
             servers.run(programs, workload, plan, context, move |_| RustClients::<W::Spec>::new(timeout))
         });
-        outcome.findings.add_remarks(self.outline.has_checks.then(|| WITHOUT_CHECKS.to_owned()));
+        outcome.findings.add_notes(self.outline.has_checks.then(|| WITHOUT_CHECKS.to_owned()));
         outcome
     }
 

@@ -4,22 +4,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_engine::driven::{Blame, Boot, DrivenNode, Io, RequestId};
 use squall_engine::facts::Content;
+use squall_engine::sans_io::{Blame, Boot, Io, RequestId, SansIoNode};
 use squall_workloads::OpError;
 
+use crate::network::peer_message::PeerMessage;
 use crate::network::peers::{ALIVE, Peers};
-use crate::network::pieces::Piece;
 use crate::running::node_program::NodeTime;
+use crate::servers::erased::{AnyClients, Erased, ErasedSpec};
 use crate::servers::machine::Machine;
-use crate::servers::packed::{AnyClients, Packed, PackedSpec};
 use crate::servers::processes::{Failure, Processes};
 use crate::servers::server_run::ServerRun;
 use crate::servers::survivors;
 
 /// The maximum number of time slices at one simulated instant. A program needs several if it fills its socket buffer or
 /// talks to local clients.
-const TURNS_MAX: usize = 1_000;
+const TIME_SLICES_MAX: usize = 1_000;
 
 /// A simulated node that runs a server. The field order ensures that connections close before their programs are
 /// killed.
@@ -48,18 +48,18 @@ impl ServerNode {
     /// Runs the node's programs at the current simulated time and forwards their traffic.
     fn advance(&mut self, io: &mut Io<Self>) {
         if !self.has_failed
-            && let Err((blame, (kind, text))) = self.take_turns(io)
+            && let Err((blame, (kind, text))) = self.run_time_slices(io)
         {
             (self.peers, self.processes, self.has_failed) = (Peers::default(), None, true);
-            self.machine.signs(|signs| signs.failure = Some(text.clone()));
+            self.machine.health(|health| health.failure = Some(text.clone()));
             io.fail_for(blame, kind, text);
         }
     }
 
-    fn take_turns(&mut self, io: &mut Io<Self>) -> Result<(), (Blame, Failure)> {
+    fn run_time_slices(&mut self, io: &mut Io<Self>) -> Result<(), (Blame, Failure)> {
         let of_node = |failure| (Blame::Node, failure);
         let Self { peers, clients, processes, machine, .. } = self;
-        machine.begin_turn(NodeTime::of(io));
+        machine.begin_time_slice(NodeTime::of(io));
         if processes.is_none() {
             machine.boot().map_err(|error| of_node(("start", error)))?;
             if let Some((programs, side)) = survivors::take(machine.number) {
@@ -69,7 +69,7 @@ impl ServerNode {
         }
         let processes = processes.get_or_insert_with(|| Processes::new(machine));
         machine.take_has_delivered();
-        for _ in 0..TURNS_MAX {
+        for _ in 0..TIME_SLICES_MAX {
             let has_woken = processes.advance(machine).map_err(of_node)?;
             let (results, has_client_acted) = clients.advance(machine);
             let has_more = peers.send(machine);
@@ -90,7 +90,7 @@ impl ServerNode {
             // The server's output is irrelevant to a client failure.
             Some((
                 blame,
-                (kind, text + &processes.last_words().filter(|_| kind == "assertion").unwrap_or_default()),
+                (kind, text + &processes.output_tail().filter(|_| kind == "assertion").unwrap_or_default()),
             ))
         });
         let next = processes.continues_at(machine).into_iter().chain(clients.continues_at(machine)).min();
@@ -103,19 +103,19 @@ impl ServerNode {
     /// any.
     fn dispatch(peers: &mut Peers, machine: &mut Machine, io: &mut Io<Self>) -> bool {
         let mut has_received = false;
-        while let Some((to, piece)) = peers.outbox.pop_front() {
+        while let Some((to, message)) = peers.outbox.pop_front() {
             if to == u64::from(machine.number) {
-                has_received |= peers.receive(to, piece, machine);
+                has_received |= peers.receive(to, message, machine);
             } else {
-                io.send(to, piece);
+                io.send(to, message);
             }
         }
         has_received
     }
 
-    fn keep_last_words(&self) {
-        if let Some(last_words) = self.processes.as_ref().and_then(Processes::last_words) {
-            self.machine.signs(|signs| signs.last_words = last_words);
+    fn save_output_tail(&self) {
+        if let Some(output_tail) = self.processes.as_ref().and_then(Processes::output_tail) {
+            self.machine.health(|health| health.output_tail = output_tail);
         }
     }
 
@@ -131,7 +131,7 @@ impl ServerNode {
 
 impl Drop for ServerNode {
     fn drop(&mut self) {
-        self.keep_last_words();
+        self.save_output_tail();
         if self.machine.has_lasting_clients()
             && let Some(programs) = self.clients.take_survivors()
             && let Some(side) = self.machine.network().take_clients_side()
@@ -141,45 +141,45 @@ impl Drop for ServerNode {
     }
 }
 
-impl DrivenNode for ServerNode {
-    type Spec = PackedSpec;
-    type Message = Piece;
+impl SansIoNode for ServerNode {
+    type Spec = ErasedSpec;
+    type Message = PeerMessage;
     type Record = ();
 
     fn tick(&mut self, io: &mut Io<Self>) {
         self.advance(io);
     }
 
-    fn receive(&mut self, from: u64, piece: Piece, io: &mut Io<Self>) {
+    fn receive(&mut self, from: u64, message: PeerMessage, io: &mut Io<Self>) {
         if self.begin(io) {
-            if self.peers.is_between_servers(&piece) {
-                self.machine.note_bytes(from, piece.payload());
+            if self.peers.is_between_servers(&message) {
+                self.machine.note_bytes(from, message.payload());
             }
-            let is_noticed = self.peers.receive(from, piece, &mut self.machine);
+            let is_noticed = self.peers.receive(from, message, &mut self.machine);
             if Self::dispatch(&mut self.peers, &mut self.machine, io) || is_noticed {
                 self.advance(io);
             }
         }
     }
 
-    fn request(&mut self, id: RequestId, op: Packed, io: &mut Io<Self>) {
+    fn request(&mut self, id: RequestId, op: Erased, io: &mut Io<Self>) {
         if !self.begin(io) || self.machine.is_cluster_forming() {
             return io.reply(id, Err(OpError::Definite("the cluster is not ready".into())));
         }
         match self.clients.request(id, op, &mut self.machine) {
             Ok(()) => {
-                self.machine.signs(|signs| signs.requests += 1);
+                self.machine.health(|health| health.requests += 1);
                 self.advance(io);
             }
             Err(error) => {
-                self.machine.signs(|signs| signs.note_error(Some(&error)));
+                self.machine.health(|health| health.note_error(Some(&error)));
                 io.reply(id, Err(error));
             }
         }
     }
 
-    fn kill(&mut self) -> Vec<(u64, Piece)> {
-        self.keep_last_words();
+    fn kill(&mut self) -> Vec<(u64, PeerMessage)> {
+        self.save_output_tail();
         if self.processes.take().is_none() {
             return Vec::new();
         }
@@ -188,8 +188,8 @@ impl DrivenNode for ServerNode {
         self.peers.outbox.drain(..).filter(|(to, _)| *to != u64::from(self.machine.number)).collect()
     }
 
-    fn refusals(piece: &Piece) -> Vec<Piece> {
-        piece.refusals()
+    fn refusals(message: &PeerMessage) -> Vec<PeerMessage> {
+        message.refusals()
     }
 
     fn is_leader(&self) -> bool {
@@ -200,16 +200,16 @@ impl DrivenNode for ServerNode {
         self.machine.election
     }
 
-    fn kind(piece: &Piece) -> &'static str {
-        piece.kind()
+    fn kind(message: &PeerMessage) -> &'static str {
+        message.kind()
     }
 
-    fn content(piece: &Piece) -> Option<Content> {
-        piece.content()
+    fn content(message: &PeerMessage) -> Option<Content> {
+        message.content()
     }
 
-    fn digest(piece: &Piece, bytes: &mut Vec<u8>) {
-        bytes.extend_from_slice(piece.kind().as_bytes());
-        bytes.extend_from_slice(piece.payload());
+    fn digest(message: &PeerMessage, bytes: &mut Vec<u8>) {
+        bytes.extend_from_slice(message.kind().as_bytes());
+        bytes.extend_from_slice(message.payload());
     }
 }

@@ -12,8 +12,8 @@ use crate::running::program_run::ProgramRun;
 use crate::servers::class_archive::ClassArchive;
 use crate::servers::readiness::Readiness;
 use crate::servers::setup::Setup;
-use crate::snapshots::tape::Slot;
-use crate::snapshots::taped::TapedRoutes;
+use crate::snapshots::logged::LoggedRoutes;
+use crate::snapshots::replay_log::Slot;
 
 /// The configuration and state shared by all servers in a run.
 #[derive(Debug)]
@@ -25,10 +25,10 @@ pub(crate) struct ServerRun {
     /// The ports that the servers listen on.
     pub(crate) ports: Ports,
     /// The addresses that programs have bound in the network of each node, in simulated time.
-    pub(crate) routes: OnceLock<Vec<TapedRoutes>>,
+    pub(crate) routes: OnceLock<Vec<LoggedRoutes>>,
     pub(crate) readiness: Arc<Readiness>,
     /// The directory for all servers' data in real-time mode. In simulated time, each machine has its own.
-    pub(crate) folder: Option<PathBuf>,
+    pub(crate) directory: Option<PathBuf>,
     /// The number of times that any server has reported becoming the leader.
     pub(crate) elections: AtomicU64,
     pub(crate) hardware: Arc<Hardware>,
@@ -36,7 +36,7 @@ pub(crate) struct ServerRun {
 }
 
 impl ServerRun {
-    pub(crate) fn routes(&self, node: u32) -> &TapedRoutes {
+    pub(crate) fn routes(&self, node: u32) -> &LoggedRoutes {
         // Routes must be created on the run's thread, which owns the replay log.
         let create = || self.ports.routes(self.cluster.machines()).into_iter().map(Slot::of_routes).collect();
         &self.routes.get_or_init(create)[node as usize - 1]

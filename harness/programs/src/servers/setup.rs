@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use squall_engine::sim::CLOCK_START;
 use squall_engine::trial::RunContext;
-use squall_tracer::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
+use squall_tracer::{Command, DATA_DIRECTORY, HostFiles, Routes, Sandbox, isolate_network};
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
-use crate::running::standing::{Stage, lock};
-use crate::snapshots::tape::Slot;
-use crate::snapshots::taped::TapedMachine;
+use crate::running::progress::{Stage, lock};
+use crate::snapshots::logged::LoggedMachine;
+use crate::snapshots::replay_log::Slot;
 
 /// The timeout for the `setup` command.
 const SETUP_MAX: Duration = Duration::from_secs(600);
@@ -60,7 +60,7 @@ impl Setup {
     fn contents(&self, cluster: &ClusterFile) -> Result<&[Arc<Content>], String> {
         let run_all = || {
             let (ports, mut done) = (cluster.simulated_ports(), Vec::<(_, Arc<Content>)>::new());
-            for node in (1..=cluster.servers).filter(|_| cluster.life_cycle.setup.is_some()) {
+            for node in (1..=cluster.servers).filter(|_| cluster.lifecycle.setup.is_some()) {
                 let input = (
                     cluster.setup(node, Path::new(DATA_DIRECTORY), &ports),
                     cluster.first_files(node, &ports),
@@ -68,7 +68,7 @@ impl Setup {
                 let content = match done.iter().find(|(other, _)| *other == input) {
                     Some((_, content)) => Arc::clone(content),
                     None => ProgramRun::make(false, &RunContext::default(), |programs| {
-                        let content = run_sealed(programs, cluster, node, &ports);
+                        let content = run_sandboxed(programs, cluster, node, &ports);
                         lock(&self.files_read).append(&mut lock(&programs.files_read));
                         content
                     })
@@ -91,12 +91,7 @@ impl Setup {
     }
 
     /// Writes a node's initial files to its new machine.
-    pub(crate) fn install(
-        &self,
-        cluster: &ClusterFile,
-        node: u32,
-        machine: &SealedMachine,
-    ) -> Result<(), String> {
+    pub(crate) fn install(&self, cluster: &ClusterFile, node: u32, machine: &Sandbox) -> Result<(), String> {
         let disk = machine.path(Path::new(DATA_DIRECTORY));
         let written = match self.contents(cluster)?.get(node as usize - 1) {
             Some(content) => content.write(&disk),
@@ -133,16 +128,16 @@ fn write_files(cluster: &ClusterFile, node: u32, ports: &Ports, data: &Path) -> 
 }
 
 /// Creates an isolated sandbox, moving the current thread into a new network namespace.
-pub(crate) fn lone_machine(cluster: &ClusterFile, ports: &Ports) -> Result<TapedMachine, String> {
+pub(crate) fn lone_machine(cluster: &ClusterFile, ports: &Ports) -> Result<LoggedMachine, String> {
     let files = HostFiles::new(&cluster.all_commands(ports));
     let machine = isolate_network().and_then(|()| {
-        Slot::create((), || SealedMachine::in_current_network("setup", &files, cluster.limits.disk_bytes()))
+        Slot::create((), || Sandbox::in_current_network("setup", &files, cluster.limits.disk_bytes()))
     });
     machine.map_err(|error| format!("has no machine: {error}"))
 }
 
 /// Runs a node's `setup` command in its own sandbox, and returns the resulting files.
-fn run_sealed(
+fn run_sandboxed(
     programs: &Arc<ProgramRun>,
     cluster: &ClusterFile,
     node: u32,
@@ -168,13 +163,13 @@ fn run_sealed(
 /// Runs a command to completion: in simulated time if `machine` is given, and in real time otherwise.
 fn run(
     programs: &Arc<ProgramRun>,
-    machine: Option<&TapedMachine>,
+    machine: Option<&LoggedMachine>,
     cluster: &ClusterFile,
     node: u32,
     command: &Command,
 ) -> Result<(), String> {
-    programs.standing().stage = Stage::Setup;
-    programs.standing().names = cluster.names();
+    programs.progress().stage = Stage::Setup;
+    programs.progress().names = cluster.names();
     // IDs that the command derives from randomness or the clock must differ between servers.
     let (seed, later_ns) = (u64::from(node - 1), i64::from(node - 1) * BETWEEN_NODES_NS);
     let node = node.into();
@@ -195,7 +190,7 @@ fn run(
             (None, None) => "waits for something that never comes".into(),
             (None, Some(next)) if next > SETUP_MAX => format!("did not end within {SETUP_MAX:?}"),
             (None, Some(next)) => {
-                programs.begin_turn(node, next);
+                programs.begin_time_slice(node, next);
                 now.steady = next;
                 continue;
             }

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use squall_tracer::{Command, ContainerFiles, DATA_DIRECTORY};
 
 use crate::running::assertion_file::FILE_NAME;
-use crate::snapshots::tape::Slot;
-use crate::snapshots::taped::{TapedAssertions, TapedMachine};
+use crate::snapshots::logged::{LoggedAssertions, LoggedMachine};
+use crate::snapshots::replay_log::Slot;
 
 /// The directory inside a sandbox where programs write their assertions.
 const ASSERTIONS: &str = "/squall/assertions";
 
 #[derive(Debug)]
 pub(crate) struct Site {
-    pub(crate) machine: Option<TapedMachine>,
+    pub(crate) machine: Option<LoggedMachine>,
     /// The container's file system, if the machine is a container.
     pub(crate) container: Option<Arc<ContainerFiles>>,
     /// The data directory, as seen by the programs.
@@ -24,7 +24,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(crate) fn sealed(machine: TapedMachine) -> Self {
+    pub(crate) fn sandbox(machine: LoggedMachine) -> Self {
         Self {
             machine: Some(machine),
             container: None,
@@ -39,7 +39,7 @@ impl Site {
 
     /// Makes the Python module `squall_client` importable by `command`.
     pub(crate) fn with_python_module(&self, command: Command) -> Result<Command, String> {
-        let folder = self.assertions.with_file_name("python");
+        let directory = self.assertions.with_file_name("python");
         let write = |reached: &Path| {
             if reached.exists() {
                 return Ok(());
@@ -49,10 +49,10 @@ impl Site {
                 .map_err(|error| format!("has no module squall_client: {error}"))
         };
         match &self.machine {
-            Some(machine) => machine.attempt((), |machine| write(&machine.path(&folder)))?,
-            None => write(&folder)?,
+            Some(machine) => machine.attempt((), |machine| write(&machine.path(&directory)))?,
+            None => write(&directory)?,
         }
-        Ok(command.append_path("PYTHONPATH", &folder))
+        Ok(command.append_path("PYTHONPATH", &directory))
     }
 
     /// Creates the assertion file for the program `name`, and sets the environment variables through which Antithesis
@@ -61,10 +61,10 @@ impl Site {
         &self,
         name: &str,
         command: Command,
-    ) -> Result<(Command, TapedAssertions), String> {
-        let folder = self.assertions.join(name);
-        let assertions = Slot::of_assertions(self.machine.as_ref(), &folder)?;
-        let command = command.env("ANTITHESIS_SDK_LOCAL_OUTPUT", folder.join(FILE_NAME));
-        Ok((command.env("ANTITHESIS_OUTPUT_DIR", folder), assertions))
+    ) -> Result<(Command, LoggedAssertions), String> {
+        let directory = self.assertions.join(name);
+        let assertions = Slot::of_assertions(self.machine.as_ref(), &directory)?;
+        let command = command.env("ANTITHESIS_SDK_LOCAL_OUTPUT", directory.join(FILE_NAME));
+        Ok((command.env("ANTITHESIS_OUTPUT_DIR", directory), assertions))
     }
 }

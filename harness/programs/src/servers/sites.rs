@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use squall_tracer::{HostFiles, LaunchError, SealedMachine};
+use squall_tracer::{HostFiles, LaunchError, Sandbox};
 
 use crate::cluster::members::Member;
 use crate::network::Side;
@@ -18,30 +18,30 @@ impl ServerRun {
     pub(crate) fn site(&self, node: u32, side: Side) -> Result<Site, String> {
         let Self { cluster, programs, ports, .. } = self;
         let member = (side == Side::Server).then(|| cluster.member(node));
-        let name = member.map_or(CLIENTS, |member| &member.seat.name);
-        if let Some(folder) = &self.folder {
-            let data = folder.join(name);
+        let name = member.map_or(CLIENTS, |member| &member.placement.name);
+        if let Some(directory) = &self.directory {
+            let data = directory.join(name);
             fs::create_dir_all(&data).map_err(|error| format!("has no directory for its data: {error}"))?;
-            return Ok(Site::on_host(data, folder.join("assertions")));
+            return Ok(Site::on_host(data, directory.join("assertions")));
         }
         let container = member.and_then(|member| Some(Arc::clone(&member.role.container.as_ref()?.files)));
         let create = |_: &str, files: &HostFiles| {
             let (host_name, disk_bytes) =
                 (member.map_or(CLIENTS, Member::host_name), cluster.limits.disk_bytes());
             let machine = match &container {
-                Some(files) => SealedMachine::container(host_name, files, disk_bytes),
-                None => SealedMachine::in_current_network(host_name, files, disk_bytes),
+                Some(files) => Sandbox::container(host_name, files, disk_bytes),
+                None => Sandbox::in_current_network(host_name, files, disk_bytes),
             }?;
-            let card = || member.map_or(Ok(()), |member| machine.describe_card(member.address));
+            let nic = || member.map_or(Ok(()), |member| machine.describe_nic(member.address));
             if ports.has_own_addresses()
-                && let Err(error) = machine.name_hosts(&self.hosts(member)).and_then(|()| card())
+                && let Err(error) = machine.name_hosts(&self.hosts(member)).and_then(|()| nic())
             {
                 return Err(LaunchError::Untraceable(format!("{name} does not know its network: {error}")));
             }
             Ok(machine)
         };
         let machine = programs.machines.get(name, || cluster.all_commands(ports), create);
-        let mut site = Site::sealed(machine.map_err(|error| programs.note_launch(node.into(), &error))?);
+        let mut site = Site::sandbox(machine.map_err(|error| programs.note_launch(node.into(), &error))?);
         site.container = container;
         Ok(site)
     }
@@ -52,7 +52,7 @@ impl ServerRun {
         if own.is_none() || !self.cluster.has_roles {
             lines.push(format!("127.0.1.1 {CLIENTS}"));
         }
-        lines.extend(own.iter().flat_map(|own| own.role.presence.extra_hosts.clone()));
+        lines.extend(own.iter().flat_map(|own| own.role.network_identity.extra_hosts.clone()));
         for (node, other) in (1..).zip(&self.cluster.members) {
             if own.is_none_or(|own| own.knows(other)) {
                 let alias = self.cluster.alias(node).map(|name| format!(" {name}"));

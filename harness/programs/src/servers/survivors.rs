@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use crate::network::ClientsSide;
-use crate::servers::packed::AnyClients;
+use crate::servers::erased::AnyClients;
 
 pub(crate) type Survivors = (Box<dyn AnyClients>, ClientsSide);
 

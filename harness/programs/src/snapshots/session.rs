@@ -10,33 +10,33 @@ use squall_checker::Verdict;
 use squall_engine::sim::{Pause, elapsed};
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 
-use crate::snapshots::shelf::{Label, Moments, Shelf};
-use crate::snapshots::tape::{Recording, TAPE, Tape};
+use crate::snapshots::cache::{CacheKey, Checkpoints, SnapshotCache};
+use crate::snapshots::replay_log::{REPLAY_LOG, Recording, ReplayLog};
 
 /// Sets the interval between snapshots: one ptrace stop per this many bytes of the previous snapshot, and at least
 /// `STOPS_MIN` stops. This keeps snapshots at about 10% of the run time.
 const BYTES_PER_STOP: u64 = 8 << 10;
 const STOPS_MIN: u64 = 3_000;
 /// The maximum number of snapshots per run. Fewer are taken if they would fill more than half the snapshot cache.
-const MOMENTS_MAX: u32 = 8;
+const CHECKPOINTS_MAX: u32 = 8;
 /// The number of ptrace stops before retrying a failed snapshot. Later retries back off, since some failures persist.
 const RETRY_STOPS: u64 = 500;
 
 /// The snapshot state of one run, across all its attempts.
 #[derive(Debug)]
 pub(crate) struct Session {
-    shelf: Arc<Shelf>,
+    cache: Arc<SnapshotCache>,
     /// The earlier run's checkpoints. Holding them prevents their eviction from the cache.
-    known: Moments,
+    known: Checkpoints,
     /// The checkpoints that this attempt should reach, followed by those it has taken. The first `reached` have been
     /// passed.
-    moments: Moments,
+    checkpoints: Checkpoints,
     reached: usize,
     /// The cache key of the boot snapshot that this run is responsible for creating.
-    owed_boot: Option<Label>,
+    reserved_boot: Option<CacheKey>,
     /// The cache key for this run's checkpoints, if it takes any after boot, and whether to keep them only if the run
     /// fails.
-    kept_as: Option<(Label, bool)>,
+    kept_as: Option<(CacheKey, bool)>,
     /// The ptrace stop count at which the next checkpoint is due. `due_from` is the earliest time for it.
     due_at: u64,
     due_from: Duration,
@@ -47,7 +47,7 @@ pub(crate) struct Session {
     failures: u32,
     /// The number of simulation steps since the boot finished.
     calm_steps: u32,
-    has_derailed: bool,
+    has_diverged: bool,
     /// Why the boot snapshot could not be taken.
     obstacle: Option<String>,
 }
@@ -55,20 +55,20 @@ pub(crate) struct Session {
 impl Session {
     /// Creates the snapshot session for a run. Returns `None` if the run should not use snapshots.
     pub(crate) fn new<T>(
-        shelf: &Arc<Shelf>,
+        cache: &Arc<SnapshotCache>,
         plan: &RunSpec<T>,
         wanted: SnapshotUse,
         servers: u32,
     ) -> Option<Self> {
-        if wanted == SnapshotUse::None || shelf.bytes_max == 0 {
+        if wanted == SnapshotUse::None || cache.bytes_max == 0 {
             return None;
         }
         let mut session = Self {
-            shelf: Arc::clone(shelf),
+            cache: Arc::clone(cache),
             known: Vec::new(),
-            moments: Vec::new(),
+            checkpoints: Vec::new(),
             reached: 0,
-            owed_boot: None,
+            reserved_boot: None,
             kept_as: None,
             due_at: STOPS_MIN,
             due_from: Duration::ZERO,
@@ -76,128 +76,130 @@ impl Session {
             has_resumed: false,
             failures: 0,
             calm_steps: 0,
-            has_derailed: false,
+            has_diverged: false,
             obstacle: None,
         };
-        if shelf.closed_by().is_some() {
+        if cache.closed_by().is_some() {
             return Some(session);
         }
         let (boot, mut found) = (boot_label(plan, servers), None);
-        if wanted == SnapshotUse::Moments {
-            let label = Label::Key(plan.key);
-            found = shelf.get(label);
+        if wanted == SnapshotUse::Checkpoints {
+            let label = CacheKey::Key(plan.key);
+            found = cache.get(label);
             // A counterfactual run is a side branch, so no other run resumes from it.
             session.kept_as =
-                (found.is_none() || plan.config.undone.is_none()).then_some((label, found.is_some()));
+                (found.is_none() || plan.config.counterfactual.is_none()).then_some((label, found.is_some()));
         }
-        match found.or_else(|| shelf.get_or_promise(boot?)) {
-            Some(Ok(moments)) => session.known = moments,
+        match found.or_else(|| cache.get_or_reserve(boot?)) {
+            Some(Ok(checkpoints)) => session.known = checkpoints,
             Some(Err(reason)) => session.obstacle = Some(reason),
-            None => session.owed_boot = boot,
+            None => session.reserved_boot = boot,
         }
-        session.moments.clone_from(&session.known);
+        session.checkpoints.clone_from(&session.known);
         Some(session)
     }
 
     /// Begins an attempt on the current thread.
     pub(crate) fn begin(&mut self) {
         (self.reached, self.has_resumed) = (0, false);
-        TAPE.set(self.next_tape());
+        REPLAY_LOG.set(self.next_replay_log());
     }
 
-    fn next_tape(&self) -> Tape {
-        match self.moments.get(self.reached) {
-            Some(moment) => Tape::Plays(Arc::clone(&moment.recording), 0),
-            None if self.owed_boot.is_some() || self.kept_as.is_some() => Tape::Records(Recording::default()),
-            None => Tape::Off,
+    fn next_replay_log(&self) -> ReplayLog {
+        match self.checkpoints.get(self.reached) {
+            Some(checkpoint) => ReplayLog::Plays(Arc::clone(&checkpoint.recording), 0),
+            None if self.reserved_boot.is_some() || self.kept_as.is_some() => {
+                ReplayLog::Records(Recording::default())
+            }
+            None => ReplayLog::Off,
         }
     }
 
     /// Ends the attempt on the current thread. If it diverged, the next attempt resumes from the last checkpoint it
     /// reached.
     pub(crate) fn end(&mut self) {
-        self.has_derailed = matches!(TAPE.take(), Tape::Plays(..) | Tape::Derailed);
-        self.moments.truncate(self.reached);
+        self.has_diverged = matches!(REPLAY_LOG.take(), ReplayLog::Plays(..) | ReplayLog::Diverged);
+        self.checkpoints.truncate(self.reached);
     }
 
     /// Makes the next attempt retry all known checkpoints, because its programs will run with different settings.
     pub(crate) fn begin_anew(&mut self) {
-        self.moments.clone_from(&self.known);
+        self.checkpoints.clone_from(&self.known);
     }
 
-    pub(crate) fn has_derailed(&self) -> bool {
-        self.has_derailed
+    pub(crate) fn has_diverged(&self) -> bool {
+        self.has_diverged
     }
 
     /// Takes or resumes a snapshot if one is due. `stops` is the ptrace stop count so far. Returns false if the attempt
     /// diverged.
     pub(crate) fn pause(&mut self, pause: Pause, stops: u64) -> bool {
-        let tape = match TAPE.take() {
-            tape if tape.has_played_all() => self.reach_moment(stops),
-            Tape::Records(recording) => self.record(recording, pause, stops),
-            tape => tape,
+        let replay_log = match REPLAY_LOG.take() {
+            replay_log if replay_log.has_played_all() => self.reach_checkpoint(stops),
+            ReplayLog::Records(recording) => self.record(recording, pause, stops),
+            replay_log => replay_log,
         };
-        if matches!(tape, Tape::Off) || pause == Pause::Running {
+        if matches!(replay_log, ReplayLog::Off) || pause == Pause::Running {
             self.settle_boot();
         }
-        let goes_on = !matches!(tape, Tape::Derailed);
-        TAPE.set(tape);
+        let goes_on = !matches!(replay_log, ReplayLog::Diverged);
+        REPLAY_LOG.set(replay_log);
         goes_on
     }
 
-    fn reach_moment(&mut self, stops: u64) -> Tape {
-        if let [last] = &self.moments[self.reached..] {
+    fn reach_checkpoint(&mut self, stops: u64) -> ReplayLog {
+        if let [last] = &self.checkpoints[self.reached..] {
             if let Err(error) = last.resume() {
                 // If a later checkpoint fails to resume, an earlier one may still work.
                 if self.reached == 0 {
-                    self.shelf.close(format!("a snapshot could not be resumed ({error})"));
+                    self.cache.close(format!("a snapshot could not be resumed ({error})"));
                 }
                 self.kept_as = None;
-                return Tape::Derailed;
+                return ReplayLog::Diverged;
             }
             self.has_resumed = true;
         }
-        self.pass_moment(stops)
+        self.pass_checkpoint(stops)
     }
 
-    fn pass_moment(&mut self, stops: u64) -> Tape {
-        let moment = &self.moments[self.reached];
-        let fitting = u32::try_from(self.shelf.bytes_max / 2 / moment.bytes().max(1)).unwrap_or(u32::MAX);
-        self.due_at = stops + STOPS_MIN.max(moment.bytes() / BYTES_PER_STOP);
-        self.due_from = moment.at + self.duration / fitting.clamp(1, MOMENTS_MAX);
+    fn pass_checkpoint(&mut self, stops: u64) -> ReplayLog {
+        let checkpoint = &self.checkpoints[self.reached];
+        let fitting = u32::try_from(self.cache.bytes_max / 2 / checkpoint.bytes().max(1)).unwrap_or(u32::MAX);
+        self.due_at = stops + STOPS_MIN.max(checkpoint.bytes() / BYTES_PER_STOP);
+        self.due_from = checkpoint.at + self.duration / fitting.clamp(1, CHECKPOINTS_MAX);
         self.reached += 1;
-        self.next_tape()
+        self.next_replay_log()
     }
 
-    fn record(&mut self, mut recording: Recording, pause: Pause, stops: u64) -> Tape {
-        if self.owed_boot.is_none() && self.kept_as.is_none() || pause == Pause::Recovering {
-            return Tape::Off;
+    fn record(&mut self, mut recording: Recording, pause: Pause, stops: u64) -> ReplayLog {
+        if self.reserved_boot.is_none() && self.kept_as.is_none() || pause == Pause::Recovering {
+            return ReplayLog::Off;
         }
         self.calm_steps += u32::from(pause == Pause::Booted);
         let is_due = match pause {
-            Pause::Booted => self.owed_boot.is_some() && self.calm_steps > self.failures.pow(2) / 3,
+            Pause::Booted => self.reserved_boot.is_some() && self.calm_steps > self.failures.pow(2) / 3,
             Pause::Running => self.kept_as.is_some() && stops >= self.due_at && elapsed() >= self.due_from,
             Pause::Booting | Pause::Recovering => false,
         };
         let taken = match is_due {
-            _ if recording.bytes > self.shelf.bytes_max => Err(io::ErrorKind::QuotaExceeded.into()),
-            true => self.shelf.take(&mut recording),
-            false => return Tape::Records(recording),
+            _ if recording.bytes > self.cache.bytes_max => Err(io::ErrorKind::QuotaExceeded.into()),
+            true => self.cache.take(&mut recording),
+            false => return ReplayLog::Records(recording),
         };
         let error = match taken {
-            Ok(moment) => {
-                self.moments.push(moment);
+            Ok(checkpoint) => {
+                self.checkpoints.push(checkpoint);
                 (self.obstacle, self.failures) = (None, 0);
-                self.owed_boot
+                self.reserved_boot
                     .take()
                     .into_iter()
-                    .for_each(|boot| self.shelf.settle(boot, Ok(self.moments.clone())));
-                return self.pass_moment(stops);
+                    .for_each(|boot| self.cache.settle(boot, Ok(self.checkpoints.clone())));
+                return self.pass_checkpoint(stops);
             }
             Err(error) => error,
         };
         let is_full = error.kind() == io::ErrorKind::QuotaExceeded;
-        if self.owed_boot.is_some() {
+        if self.reserved_boot.is_some() {
             let too_large = "a snapshot needs more memory than `snapshots_mib` in [limits]";
             self.obstacle = Some(if is_full { too_large.into() } else { error.to_string() });
         }
@@ -205,18 +207,18 @@ impl Session {
         self.due_at = stops + RETRY_STOPS * u64::from(self.failures.pow(2));
         // Snapshots that other runs are using may have been freed by the time the next run tries.
         if is_full
-            && !self.shelf.is_empty()
-            && let Some(boot) = self.owed_boot.take()
+            && !self.cache.is_empty()
+            && let Some(boot) = self.reserved_boot.take()
         {
-            self.shelf.withdraw(boot);
+            self.cache.withdraw(boot);
         }
-        if is_full { Tape::Off } else { Tape::Records(recording) }
+        if is_full { ReplayLog::Off } else { ReplayLog::Records(recording) }
     }
 
     /// Notifies runs waiting for this run's boot snapshot that there will be none.
     fn settle_boot(&mut self) {
-        if let Some(boot) = self.owed_boot.take() {
-            self.shelf.settle(boot, self.obstacle.clone().map_or(Ok(Vec::new()), Err));
+        if let Some(boot) = self.reserved_boot.take() {
+            self.cache.settle(boot, self.obstacle.clone().map_or(Ok(Vec::new()), Err));
         }
     }
 
@@ -225,17 +227,17 @@ impl Session {
         if let Some((label, needs_failure)) = self.kept_as
             && (!needs_failure || outcome.verdict() == Verdict::Invalid)
         {
-            self.shelf.settle(label, Ok(std::mem::take(&mut self.moments)));
+            self.cache.settle(label, Ok(std::mem::take(&mut self.checkpoints)));
         }
         outcome.uses_snapshots = self.reached > 0 || self.failures > 0;
 
-        let reason = self.shelf.closed_by().or(self.obstacle.as_ref()).filter(|_| !self.has_resumed);
+        let reason = self.cache.closed_by().or(self.obstacle.as_ref()).filter(|_| !self.has_resumed);
         if let Some(activity) = &mut outcome.activity {
             (activity.has_resumed, activity.lacks_snapshot) = (self.has_resumed, reason.is_some());
         }
-        outcome
-            .findings
-            .add_remarks(reason.map(|reason| format!("each run boots the servers from scratch, because {reason}")));
+        outcome.findings.add_notes(
+            reason.map(|reason| format!("each run boots the servers from scratch, because {reason}")),
+        );
     }
 }
 
@@ -246,7 +248,7 @@ impl Drop for Session {
 }
 
 /// Returns the cache key for a plan's boot snapshot, if the boot can be shared with other plans.
-fn boot_label<T>(RunSpec { config, .. }: &RunSpec<T>, servers: u32) -> Option<Label> {
+fn boot_label<T>(RunSpec { config, .. }: &RunSpec<T>, servers: u32) -> Option<CacheKey> {
     let mut hasher = SipHasher13::new();
     (
         config.rules.boot_key()?,
@@ -255,5 +257,5 @@ fn boot_label<T>(RunSpec { config, .. }: &RunSpec<T>, servers: u32) -> Option<La
         config.boot_timeout_ms(),
     )
         .hash(&mut hasher);
-    Some(Label::Boot(hasher.finish()))
+    Some(CacheKey::Boot(hasher.finish()))
 }

@@ -11,20 +11,20 @@ use squall_checker::Verdict;
 use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
 use squall_workloads::Workload;
 
-use squall_engine::facts::Happening;
+use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::own_process::Assignment;
 use squall_engine::trial::{ONE_THREAD, SystemUnderTest};
 use squall_engine::trial::{RunContext, RunSpec};
 use squall_engine::trial::{RunOptions, Simulator};
 use squall_pipeline::determinism::{ConfirmedRun, confirm};
 use squall_pipeline::experiment::{ExperimentError, TestedSystem};
+use squall_pipeline::explanation::run_log;
 use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget};
 use squall_pipeline::replay::{self, Comparison};
 use squall_pipeline::shrink::ShrinkLimit;
 use squall_pipeline::store::Store;
-use squall_pipeline::story::run_log;
-use squall_pipeline::thin_seeds;
-use squall_pipeline::workers::{in_parallel, processors};
+use squall_pipeline::vacuous_seeds;
+use squall_pipeline::workers::{cpus, in_parallel};
 
 use super::progress::{Stage, with_progress};
 use super::{Trial, environment};
@@ -102,9 +102,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             return Some(self.report(system, seed, run, stage));
         }
         let total = seeds.end - seeds.start;
-        let seed = *vacuous
-            .first()
-            .filter(|_| thin_seeds::are_too_many(vacuous.len() as u64, total, thin_seeds::PERCENT_MAX))?;
+        let seed = *vacuous.first().filter(|_| {
+            vacuous_seeds::are_too_many(vacuous.len() as u64, total, vacuous_seeds::PERCENT_MAX)
+        })?;
         let first = self.report(system, seed, self.run_plan(&self.spec(seed), false), stage);
         Some(format!(
             "vacuous: {} of {total} seeds had too little activity to check; the first:\n{first}\nMore \
@@ -151,7 +151,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         let mut findings = SeedFindings { failure: None, vacuous: BTreeSet::new() };
         let mut counts = (0..).map(|count| format!("{count} of {} seeds are done", seeds.end - seeds.start));
         stage.set(counts.next().unwrap_or_default());
-        let done = in_parallel(processors(), &next, &work, &mut |seed, result| {
+        let done = in_parallel(cpus(), &next, &work, &mut |seed, result| {
             stage.set(counts.next().unwrap_or_default());
             let run = result?;
             if is_failure(&run) {
@@ -175,8 +175,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             experiment.prove(&run.plan, &mut run.outcome);
         }
         let results = self.results.clone().unwrap_or_else(environment::results);
-        let is_blocked =
-            run.outcome.node_events.iter().any(|event| matches!(event.what, Happening::LockWait { .. }));
+        let is_blocked = run
+            .outcome
+            .node_events
+            .iter()
+            .any(|event| matches!(event.what, ServerEventKind::LockWait { .. }));
         let advice = match run.outcome.first_violation().filter(|_| !system.traits().is_in_squall) {
             Some(first) if first.check == "start" => {
                 "\nIf the system only starts slowly, raise .start_ms(…)."
@@ -251,16 +254,16 @@ fn advice_on_statics<S>(before: &StaticVariables) -> String {
 /// Stores a run in `results`, shrinks it for at most `time` of CPU time, and returns the failure message.
 fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     let difference = run.difference.as_ref().map(ToString::to_string);
-    run.outcome.findings.add_remarks(difference.clone());
+    run.outcome.findings.add_notes(difference.clone());
     let budget = ShrinkBudget {
-        jobs: processors(),
-        limit: Some(ShrinkLimit::Processor(time)),
+        jobs: cpus(),
+        limit: Some(ShrinkLimit::Cpu(time)),
         is_interrupted: &|| false,
         on_progress: &|_, _, _| {},
     };
     let text = match Store::open(results).and_then(|store| run.keep(&store, budget)) {
         Ok(kept) => {
-            let links = run.system.invocation().links(kept.shown_folder());
+            let links = run.system.invocation().links(kept.shown_directory());
             let not_stored =
                 kept.shrunk.as_ref().err().map(|error| format!("\n  cannot store the shrunk run: {error}"));
             format!("{}{links}{}", run.summary(kept.shrunk()), not_stored.unwrap_or_default())

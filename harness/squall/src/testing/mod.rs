@@ -23,7 +23,7 @@ use squall_engine::facts::GapCause;
 use squall_engine::nemesis::{Selection, SelectionError};
 use squall_engine::trial::own_process::Assignment;
 use squall_engine::trial::{
-    OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
+    EnabledBug, OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
 };
 use squall_engine::trial::{Outcome, Plan};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules, limits};
@@ -289,13 +289,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             let is_planted = self.mutants.iter().any(|mutant| mutant == name);
             assert!(is_planted, "{}", ExperimentError::BugNotPlanted { bug: name.into() });
         }
-        self.settings.config.bugs.push(SwitchedBug::everywhere(name));
+        self.settings.config.bugs.push(EnabledBug::everywhere(name));
         self
     }
 
     /// Selects the simulator.
     ///
-    /// The built-in cluster and [sans-IO nodes](crate::driven()) run in the event loop or under turmoil, which produces
+    /// The built-in cluster and [sans-IO nodes](crate::sans_io()) run in the event loop or under turmoil, which produces
     /// the same runs more slowly. Other systems run on Squall's simulated hosts, [`Simulator::Tokio`]. A system that
     /// uses turmoil's sockets runs under [`Simulator::Turmoil`], which supports only partitions, delays and crashes.
     ///
@@ -319,8 +319,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 
     /// Sets the directory for the reports of failing runs; `results` by default.
     #[must_use]
-    pub fn results(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.results = Some(folder.into());
+    pub fn results(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.results = Some(directory.into());
         self
     }
 

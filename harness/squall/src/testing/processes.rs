@@ -37,7 +37,7 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
         let trial = TRIALS.replace(TRIALS.get() + 1);
         if let Some(assignment) = Assignment::of_this_process().filter(|assignment| assignment.trial == trial)
         {
-            self.system.carry_out(&assignment);
+            self.system.run_assigned(&assignment);
         }
         let outline = self.system.outline().expect(".as_processes() needs a closure that returns a System");
         if outline.has_checks {

@@ -149,7 +149,7 @@ impl Ledger {
 
     /// Adds the appends of a key. Returns `None` if the key is used in other ways, or its elements cannot be distinguished.
     fn add_key(&mut self, key: &str, operations: &[Indexed<'_, KvOp, KvRet>]) -> Option<()> {
-        let lists = texts_as_lists(operations)?;
+        let lists = strings_as_lists(operations)?;
         let lists: Vec<_> = lists.iter().map(|(id, operation)| (*id, &**operation)).collect();
         let history = AppendHistory::new(&lists).filter(|history| history.not_a_list.is_none())?;
         let mut unknown = HashSet::default();
@@ -304,7 +304,9 @@ impl<'a, 'h> ReadOrder<'a, 'h> {
 
 /// Converts the strings returned by reads into lists of appended tokens. An unrecognized suffix becomes a single
 /// element. Returns `None` if the tokens are ambiguous.
-fn texts_as_lists<'h>(operations: &[Indexed<'h, KvOp, KvRet>]) -> Option<Vec<(OpId, Cow<'h, KvOperation>)>> {
+fn strings_as_lists<'h>(
+    operations: &[Indexed<'h, KvOp, KvRet>],
+) -> Option<Vec<(OpId, Cow<'h, KvOperation>)>> {
     let mut tokens: HashMap<&str, &Value> = HashMap::default();
     let mut appends = 0;
     for (_, operation) in operations {

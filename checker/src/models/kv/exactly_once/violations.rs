@@ -8,7 +8,7 @@ use super::append_history::{AppendHistory, AppendRecord, ListRead};
 use crate::history::{Completion, OpId};
 use crate::kv::KvSpec;
 use crate::models::kv::KvOperation;
-use crate::models::kv::anomalies::{WriteInWords, does_not_show, reads_from, same_index};
+use crate::models::kv::anomalies::{WriteDescription, does_not_show, reads_from, same_index};
 use crate::models::kv::explain::{returned, seen};
 use crate::models::refutation::Explanation;
 use crate::phrases::{brief, by, edge, real_time};
@@ -33,7 +33,7 @@ impl<'h> KeyViolations<'_, 'h> {
         by(self.spec, operation)
     }
 
-    fn write_in_words(&self, append: &AppendRecord<'h>) -> WriteInWords {
+    fn describe_write(&self, append: &AppendRecord<'h>) -> WriteDescription {
         (self.by(append.operation), append.element.to_string())
     }
 
@@ -61,7 +61,8 @@ impl<'h> KeyViolations<'_, 'h> {
     /// Finds a read containing an element that no append can have written.
     fn phantom(&self) -> Option<Violation> {
         if let Some((id, operation)) = self.history.not_a_list {
-            let sentence = format!("{} is not a list, though the key was only appended to", self.by(operation));
+            let sentence =
+                format!("{} is not a list, though the key was only appended to", self.by(operation));
             return Some(self.violation(Explanation::new("phantom", sentence), vec![id], Vec::new()));
         }
         self.history.reads.iter().find_map(|read| {
@@ -104,7 +105,7 @@ impl<'h> KeyViolations<'_, 'h> {
         })?;
         let reader = self.by(read.operation);
         let anomaly =
-            Explanation::reordered(&reader, &self.write_in_words(early), &self.write_in_words(late));
+            Explanation::reordered(&reader, &self.describe_write(early), &self.describe_write(late));
         let shows = format!("{reader} shows {} before {}", late.element, early.element);
         let edges = vec![
             real_time(self.spec, (early.id, early.operation), (late.id, late.operation)),
@@ -195,7 +196,7 @@ impl<'h> KeyViolations<'_, 'h> {
             let mut appends = self.history.appends_in(read);
             appends.find(|later| lost.operation.precedes(later.operation)).map(|later| (read, later))
         })?;
-        let [lost_words, later_words] = [lost, later].map(|append| self.write_in_words(append));
+        let [lost_words, later_words] = [lost, later].map(|append| self.describe_write(append));
         let reader = self.by(read.operation);
         let anomaly = Explanation::overtaken("lost", &reader, &lost_words, &later_words);
         let edges = vec![

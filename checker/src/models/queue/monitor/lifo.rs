@@ -34,7 +34,7 @@ pub(super) fn linearize(
     let (mut certain, mut uncertain): (Vec<&Element>, Vec<&Element>) =
         elements.iter().partition(|element| element.is_ever_certain());
     certain.sort_shared_by_key(|element| (element.insert_latest, element.operations.insert));
-    let placed = Pieces::new(&certain).linearize(&empty_removals)?;
+    let placed = Segments::new(&certain).linearize(&empty_removals)?;
     // An element whose push and pop overlap is popped right after its push.
     uncertain.sort_shared_by_key(|element| (element.remove_earliest, element.operations.insert));
     let mut uncertain = uncertain.into_iter().peekable();
@@ -53,14 +53,14 @@ pub(super) fn linearize(
 /// A work item in the stack linearization algorithm.
 enum Task {
     /// Linearize the history segment between two points. `is_outermost` is true for segments from the initial split.
-    Piece { from: usize, until: usize, is_outermost: bool },
+    Segment { from: usize, until: usize, is_outermost: bool },
     /// Linearize a pop at the given time.
     Pop { remove: u32, stamp: u64 },
 }
 
 /// State for recursively splitting a stack history into segments. A point is an index into `points`, the times at which
 /// some element starts or stops being definitely on the stack.
-struct Pieces<'e> {
+struct Segments<'e> {
     /// The elements that are definitely on the stack at some time, sorted by latest possible push time.
     elements: &'e [&'e Element],
     points: Vec<u64>,
@@ -74,13 +74,13 @@ struct Pieces<'e> {
     by_insert_earliest: Peekable<IntoIter<u32>>,
 }
 
-impl<'e> Pieces<'e> {
+impl<'e> Segments<'e> {
     fn new(elements: &'e [&'e Element]) -> Self {
         let mut points =
             sorted(elements.iter().flat_map(|element| [element.insert_latest, element.remove_earliest]));
         points.dedup();
         let insert_earliest = |index: u32| elements[index as usize].insert_earliest;
-        let mut pieces = Self {
+        let mut segments = Self {
             elements,
             certain: CoverTree::new(points.len()),
             points,
@@ -89,10 +89,10 @@ impl<'e> Pieces<'e> {
             by_insert_earliest: sorted_indices(elements.len(), &insert_earliest),
         };
         for element in elements {
-            let (from, until) = pieces.certain_points(element);
-            pieces.certain.add(from, until, 1);
+            let (from, until) = segments.certain_points(element);
+            segments.certain.add(from, until, 1);
         }
-        pieces
+        segments
     }
 
     fn point(&self, stamp: u64) -> usize {
@@ -121,11 +121,11 @@ impl<'e> Pieces<'e> {
         // A work stack.
         let mut tasks = Vec::new();
         let cuts = self.certain.take_uncovered(0, self.points.len());
-        push_pieces(&mut tasks, &cuts, true);
+        push_segments(&mut tasks, &cuts, true);
         while let Some(task) = tasks.pop() {
             match task {
                 Task::Pop { remove, stamp } => placed.push((stamp, remove)),
-                Task::Piece { from, until, is_outermost } => {
+                Task::Segment { from, until, is_outermost } => {
                     while let Some(removal) =
                         empty_removals.next_if(|(stamp, _)| is_outermost && *stamp <= self.points[from])
                     {
@@ -140,7 +140,7 @@ impl<'e> Pieces<'e> {
                     let mut cuts = vec![from];
                     cuts.extend(self.certain.take_uncovered(certain_from, certain_until));
                     cuts.push(until);
-                    push_pieces(&mut tasks, &cuts, false);
+                    push_segments(&mut tasks, &cuts, false);
                 }
             }
         }
@@ -184,7 +184,7 @@ impl<'e> Pieces<'e> {
 }
 
 /// Pushes a task for each segment between adjacent split points, in reverse so that the earliest runs first.
-fn push_pieces(tasks: &mut Vec<Task>, cuts: &[usize], is_outermost: bool) {
-    let pieces = cuts.windows(2).map(|cut| Task::Piece { from: cut[0], until: cut[1], is_outermost });
-    tasks.extend(pieces.rev());
+fn push_segments(tasks: &mut Vec<Task>, cuts: &[usize], is_outermost: bool) {
+    let segments = cuts.windows(2).map(|cut| Task::Segment { from: cut[0], until: cut[1], is_outermost });
+    tasks.extend(segments.rev());
 }

@@ -4,7 +4,7 @@
 //! reads miss none. For the rest, vector clocks are propagated through the order, one batch of sessions at a time, to
 //! find out whether a missed write causally precedes the reader.
 
-use super::demands::PlacedHistory;
+use super::constraints::PlacedHistory;
 use crate::hash::HashMap;
 use crate::verdict::StopSignal;
 

@@ -9,8 +9,8 @@ use strum::{EnumIter, IntoStaticStr};
 use super::{Fault, FaultDefinition};
 use crate::nemesis::budget::ServiceImpact;
 use crate::nemesis::catalogue::FaultKind;
-use crate::nemesis::draw::{FaultDraw, length_ms};
-use crate::nemesis::model::{Mode, Promises, Tolerance, Topology};
+use crate::nemesis::draw::{FaultSampler, length_ms};
+use crate::nemesis::model::{Guarantees, Mode, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
 use crate::nemesis::surface::ClockChange;
 use crate::nemesis::target::Target;
@@ -135,8 +135,8 @@ impl FaultDefinition for ClockFault {
         }
     }
 
-    fn tolerance(&self, promises: Promises) -> Tolerance {
-        let Some(ppm_max) = promises.clock_error_ppm_max else { return Tolerance::Always };
+    fn tolerance(&self, guarantees: Guarantees) -> Tolerance {
+        let Some(ppm_max) = guarantees.clock_error_ppm_max else { return Tolerance::Always };
         match self {
             Self::ClockDrift { ppm, .. } if ppm.unsigned_abs() <= ppm_max => Tolerance::Always,
             Self::ClockJump { .. } | Self::ClockDrift { .. } | Self::ClockStrobe { .. } => {
@@ -176,7 +176,7 @@ impl FaultDefinition for ClockFault {
 }
 
 /// Chooses a random server and skew direction (1 or -1).
-fn draw_target_and_sign(draw: &mut FaultDraw<'_>) -> (Target, i64) {
+fn draw_target_and_sign(draw: &mut FaultSampler<'_>) -> (Target, i64) {
     (draw.target(), draw_sign(draw.random))
 }
 

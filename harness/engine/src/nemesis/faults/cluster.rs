@@ -8,7 +8,7 @@ use strum::{EnumIter, IntoStaticStr};
 use super::FaultDefinition;
 use crate::nemesis::budget::{ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
-use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
+use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
 use crate::nemesis::model::{Mode, SHARD_GROUPS, SHARDS, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall};
 use crate::nemesis::validate::{FaultCheck, PlanError};
@@ -140,18 +140,18 @@ const JOIN: MakeChange = |group, _| ClusterChange::Join(group);
 const LEAVE: MakeChange = |group, _| ClusterChange::Leave(group);
 const MOVE: MakeChange = |group, shard| ClusterChange::Move { shard, to: group };
 
-fn draw_change(draw: &mut FaultDraw<'_>, change: MakeChange) -> ClusterChange {
+fn draw_change(draw: &mut FaultSampler<'_>, change: MakeChange) -> ClusterChange {
     let group = small(draw.random.range(1..=u64::from(SHARD_GROUPS)));
     let shard = small(draw.random.below(u64::from(SHARDS)));
     change(group, shard)
 }
 
-fn draw_reconfigure(draw: &mut FaultDraw<'_>, change: MakeChange) -> DrawnFault {
+fn draw_reconfigure(draw: &mut FaultSampler<'_>, change: MakeChange) -> SampledFault {
     let change = draw_change(draw, change);
     draw.lasting(ClusterFault::Reconfigure { change }, SHORTEST_MS..=SHORTEST_MS)
 }
 
-fn draw_storm(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_storm(draw: &mut FaultSampler<'_>) -> SampledFault {
     let kinds: [MakeChange; 4] = [JOIN, LEAVE, MOVE, MOVE];
     let count = draw.random.range(2..=STORM_CHANGES_MAX);
     let mut changes = Vec::new();

@@ -11,8 +11,8 @@ use super::process::{DiskLoss, ProcessFault};
 use super::{Downtime, Fault, FaultDefinition};
 use crate::nemesis::budget::{ServiceImpact, cost_of_one_ms, cost_of_slowness_ms};
 use crate::nemesis::catalogue::FaultKind;
-use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
-use crate::nemesis::model::{Mode, NOT_PROMISED, Promises, Tolerance, Topology};
+use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
+use crate::nemesis::model::{Guarantees, Mode, NOT_GUARANTEED, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall};
 use crate::nemesis::surface::DiskEffect;
 use crate::nemesis::target::Target;
@@ -134,11 +134,11 @@ impl FaultDefinition for DiskFault {
             Self::Truncate { .. } => {
                 kind("truncate", "the last durable records on the disk are lost", draw_truncate)
             }
-            Self::DiskFull { .. } => {
-                kind("disk-full", "writes fail with ENOSPC; built-in and sans-IO nodes stop instead", |draw| {
-                    draw_disk(draw, SHORTEST_MS..=600, |target, _| Self::DiskFull { target })
-                })
-            }
+            Self::DiskFull { .. } => kind(
+                "disk-full",
+                "writes fail with ENOSPC; built-in and sans-IO nodes stop instead",
+                |draw| draw_disk(draw, SHORTEST_MS..=600, |target, _| Self::DiskFull { target }),
+            ),
             Self::Wipe { .. } => kind("wipe", "all data on the disk is lost", draw_wipe),
         }]
     }
@@ -177,14 +177,14 @@ impl FaultDefinition for DiskFault {
         }
     }
 
-    fn tolerance(&self, promises: Promises) -> Tolerance {
-        match (self, promises.mode) {
-            (Self::LyingSync { .. }, _) if promises.survives.lying_sync => Tolerance::Minority,
+    fn tolerance(&self, guarantees: Guarantees) -> Tolerance {
+        match (self, guarantees.mode) {
+            (Self::LyingSync { .. }, _) if guarantees.survives.lying_sync => Tolerance::Minority,
             // The proofs of the built-in protocols assume that synced records are kept.
             (Self::LyingSync { .. } | Self::Truncate { .. }, _)
             | (Self::Wipe { .. } | Self::BitFlip { .. }, Mode::Single)
             // Only the view service has a disk that can be corrupted.
-            | (Self::BitFlip { .. }, Mode::PrimaryBackup) => Tolerance::Never(NOT_PROMISED),
+            | (Self::BitFlip { .. }, Mode::PrimaryBackup) => Tolerance::Never(NOT_GUARANTEED),
             // A replica that boots with an empty disk or a corrupt record never votes again.
             (Self::Wipe { .. } | Self::BitFlip { .. }, Mode::Paxos | Mode::Sharded) => Tolerance::Minority,
             (Self::Wipe { .. }, Mode::PrimaryBackup)
@@ -249,7 +249,7 @@ impl FaultDefinition for DiskFault {
             | Self::LyingSync { .. }
             | Self::FailedSync { .. }
             | Self::DiskFull { .. } => Downtime::Partial,
-            Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => Downtime::FullAndDamaged,
+            Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => Downtime::FullAndCorrupted,
         };
         Some((self.target(), downtime))
     }
@@ -278,28 +278,28 @@ impl FaultDefinition for DiskFault {
 
 /// Generates a disk fault whose only parameters are a server and, optionally, an extra fsync latency.
 fn draw_disk(
-    draw: &mut FaultDraw<'_>,
+    draw: &mut FaultSampler<'_>,
     range_ms: RangeInclusive<u64>,
     fault: fn(Target, u64) -> DiskFault,
-) -> DrawnFault {
+) -> SampledFault {
     let (target, sync_ms) = draw_target_and_sync(draw);
     draw.lasting(fault(target, sync_ms), range_ms)
 }
 
 /// Samples a target server and an extra fsync latency in milliseconds, even if the fault does not use them.
-fn draw_target_and_sync(draw: &mut FaultDraw<'_>) -> (Target, u64) {
+fn draw_target_and_sync(draw: &mut FaultSampler<'_>) -> (Target, u64) {
     // In primary-backup mode, only the view service has a disk.
     let target = if draw.topology.mode == Mode::PrimaryBackup { Target::Server(0) } else { draw.target() };
     (target, draw.length_ms(5..=60) << draw.style.doublings)
 }
 
-fn draw_truncate(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_truncate(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (target, _) = draw_target_and_sync(draw);
     let records = small(draw.random.range(1..=10));
     draw.lasting(DiskFault::Truncate { target, records }, SHORTEST_MS..=600)
 }
 
-fn draw_wipe(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_wipe(draw: &mut FaultSampler<'_>) -> SampledFault {
     if draw.topology.mode != Mode::PrimaryBackup {
         return draw_disk(draw, SHORTEST_MS..=600, |target, _| DiskFault::Wipe { target });
     }

@@ -10,7 +10,7 @@ use strum::{EnumIter, IntoStaticStr};
 use super::{Fault, FaultDefinition};
 use crate::nemesis::budget::{Outage, ServiceImpact, cost_of_slowness_ms};
 use crate::nemesis::catalogue::FaultKind;
-use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
+use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
 use crate::nemesis::model::Topology;
 use crate::nemesis::steps::{self, Endpoints, FaultStep, SurfaceCall, at_once};
 use crate::nemesis::surface::{Endpoint, LinkEffect};
@@ -95,9 +95,9 @@ pub enum LinkFault {
 }
 
 /// The message loss rate at which almost no operation completes, in parts per million.
-const HOPELESS_PPM: u32 = 400_000;
+const OUTAGE_LOSS_PPM: u32 = 400_000;
 /// The average extra message delay at which elections fail, in milliseconds.
-const HOPELESS_MS: u64 = 150;
+const OUTAGE_DELAY_MS: u64 = 150;
 
 impl FaultDefinition for LinkFault {
     fn kinds(&self) -> Vec<FaultKind> {
@@ -196,8 +196,8 @@ impl FaultDefinition for LinkFault {
             let is_of_leader = matches!(links, Links::From(Target::Leader) | Links::To(Target::Leader));
             if links.is_of_one_server() && !is_of_leader { u64::from(topology.servers.min(3)) } else { 1 }
         };
-        let impact = |is_hopeless: bool, links: &Links, cost_ms: u64| {
-            if !is_hopeless {
+        let impact = |is_outage: bool, links: &Links, cost_ms: u64| {
+            if !is_outage {
                 ServiceImpact::slows(cost_ms)
             } else if links.is_of_one_server() {
                 ServiceImpact { outage: Outage::Servers(1), cost_ms }
@@ -209,12 +209,12 @@ impl FaultDefinition for LinkFault {
             Self::Loss { links, ppm, .. } | Self::Corruption { links, ppm, .. } => {
                 // An operation takes several messages, and each lost message is retransmitted.
                 let slowed_ppm = (u64::from(*ppm) * 3 / share(links)).min(u64::from(PPM_ALWAYS));
-                impact(*ppm >= HOPELESS_PPM, links, for_ms * slowed_ppm / u64::from(PPM_ALWAYS))
+                impact(*ppm >= OUTAGE_LOSS_PPM, links, for_ms * slowed_ppm / u64::from(PPM_ALWAYS))
             }
             Self::Filter { links, .. } => impact(true, links, for_ms / share(links)),
             Self::Delay { links, min_ms, max_ms, .. } => {
                 let cost_ms = cost_of_slowness_ms((min_ms + max_ms) * 2 / share(links), for_ms);
-                impact((min_ms + max_ms) / 2 >= HOPELESS_MS, links, cost_ms)
+                impact((min_ms + max_ms) / 2 >= OUTAGE_DELAY_MS, links, cost_ms)
             }
             Self::Reordering { .. } => ServiceImpact::slows(for_ms / 10),
             Self::Duplication { .. } => ServiceImpact::NONE,
@@ -325,7 +325,7 @@ fn swizzle(
 const LINK_FAULT_MS: RangeInclusive<u64> = 200..=4_000;
 
 /// Samples a set of links and, rarely, message kinds. Every link fault samples these first, even if unused.
-fn draw_links(draw: &mut FaultDraw<'_>) -> (Links, Vec<String>) {
+fn draw_links(draw: &mut FaultSampler<'_>) -> (Links, Vec<String>) {
     let target = draw.target();
     let is_outward = draw.random.chance(500_000);
     // Favour lost and delayed replies, because they make clients retry operations that already took effect.
@@ -342,7 +342,7 @@ fn draw_links(draw: &mut FaultDraw<'_>) -> (Links, Vec<String>) {
 
 /// With probability `ppm`, picks one or two message kinds sent on `links`. Otherwise returns an empty list, which means
 /// all kinds.
-fn draw_message_kinds(draw: &mut FaultDraw<'_>, ppm: u32, links: Links) -> Vec<String> {
+fn draw_message_kinds(draw: &mut FaultSampler<'_>, ppm: u32, links: Links) -> Vec<String> {
     let is_sent = |kind: &&str| match links {
         Links::Requests => *kind == "request",
         Links::Replies => *kind == "reply",
@@ -364,23 +364,23 @@ fn draw_message_kinds(draw: &mut FaultDraw<'_>, ppm: u32, links: Links) -> Vec<S
 
 /// Generates a fault that affects 1 to 8 % of messages, multiplied by `factor` and, for some seeds, by 2 or 4.
 fn draw_share(
-    draw: &mut FaultDraw<'_>,
+    draw: &mut FaultSampler<'_>,
     factor: u64,
     fault: fn(Links, u32, Vec<String>) -> LinkFault,
-) -> DrawnFault {
+) -> SampledFault {
     let (links, kinds) = draw_links(draw);
     let ppm = small((draw.random.range(10_000..=80_000) * factor) << draw.style.doublings);
     draw.lasting(fault(links, ppm, kinds), LINK_FAULT_MS)
 }
 
-fn draw_delay(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_delay(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (links, kinds) = draw_links(draw);
     let max_ms = draw.length_ms(4..=60) << draw.style.doublings;
     let min_ms = draw.random.below(max_ms);
     draw.lasting(LinkFault::Delay { links, min_ms, max_ms, kinds }, LINK_FAULT_MS)
 }
 
-fn draw_slow_direction(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_slow_direction(draw: &mut FaultSampler<'_>) -> SampledFault {
     draw_links(draw);
     let (target, is_outward) = (draw.target(), draw.random.chance(600_000));
     let links = if is_outward { Links::From(target) } else { Links::To(target) };
@@ -388,13 +388,13 @@ fn draw_slow_direction(draw: &mut FaultDraw<'_>) -> DrawnFault {
     draw.lasting(LinkFault::Delay { links, min_ms: max_ms / 2, max_ms, kinds: Vec::new() }, LINK_FAULT_MS)
 }
 
-fn draw_filter(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_filter(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (links, _) = draw_links(draw);
     let kinds = draw_message_kinds(draw, PPM_ALWAYS, links);
     draw.lasting(LinkFault::Filter { links, kinds }, SHORTEST_MS..=600)
 }
 
-fn draw_swizzle(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_swizzle(draw: &mut FaultSampler<'_>) -> SampledFault {
     draw_links(draw);
     let servers = draw.topology.servers;
     let count = draw.random.range(1..=u64::from(servers));

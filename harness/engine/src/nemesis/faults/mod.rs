@@ -20,7 +20,7 @@ use strum::{IntoEnumIterator, IntoStaticStr};
 
 use super::budget::ServiceImpact;
 use super::catalogue::FaultKind;
-use super::model::{Limits, Mode, Promises, Tolerance, Topology};
+use super::model::{Guarantees, Limits, Mode, Tolerance, Topology};
 
 use super::steps::{Endpoints, FaultStep};
 use super::target::Target;
@@ -111,7 +111,7 @@ pub(super) trait FaultDefinition {
     fn steps(&self, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep>;
 
     /// Returns whether, and to what extent, a cluster is guaranteed to tolerate the fault.
-    fn tolerance(&self, _promises: Promises) -> Tolerance {
+    fn tolerance(&self, _promises: Guarantees) -> Tolerance {
         Tolerance::Always
     }
 
@@ -152,7 +152,7 @@ pub(super) enum Downtime {
     /// The server is down for the fault's whole duration.
     Full,
     /// Like [`Full`](Self::Full), but the server's disk also loses synced records.
-    FullAndDamaged,
+    FullAndCorrupted,
 }
 
 macro_rules! families {
@@ -273,7 +273,7 @@ impl Fault {
 
     /// Returns true if a group survives this fault only because its other replicas have the data.
     pub fn needs_replication(&self) -> bool {
-        self.definition().tolerance(Limits::inside(Mode::Sharded).promises()) == Tolerance::Minority
+        self.definition().tolerance(Limits::inside(Mode::Sharded).guarantees()) == Tolerance::Minority
     }
 
     /// Returns milder faults for the shrinker to try instead of this one, mildest first.

@@ -6,7 +6,7 @@ use strum::{EnumIter, IntoStaticStr};
 use super::{Fault, FaultDefinition};
 use crate::nemesis::budget::{ELECTION_MS, Outage, ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
-use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
+use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
 use crate::nemesis::model::{Mode, Topology};
 use crate::nemesis::steps::{
     Endpoints, FaultStep, SurfaceCall, alternate, at_once, cut_both_ways, cut_one_way,
@@ -101,8 +101,18 @@ impl FaultDefinition for PartitionFault {
             ],
             Self::Split { .. } => vec![
                 kind("halves", 2, "servers are partitioned into two halves, by position", draw_halves),
-                kind("random-halves", 2, "servers are partitioned into two random groups", draw_random_halves),
-                kind("majority-minority", 3, "a minority, often including the leader, is partitioned from the rest", draw_minority),
+                kind(
+                    "random-halves",
+                    2,
+                    "servers are partitioned into two random groups",
+                    draw_random_halves,
+                ),
+                kind(
+                    "majority-minority",
+                    3,
+                    "a minority, often including the leader, is partitioned from the rest",
+                    draw_minority,
+                ),
             ],
             Self::Ring { .. } => {
                 vec![kind("ring", 4, "each server reaches a different majority", |draw| {
@@ -110,30 +120,34 @@ impl FaultDefinition for PartitionFault {
                 })]
             }
             Self::Bridge { .. } => {
-                vec![kind("bridge", 3, "two halves cannot reach each other, but both reach one server", |draw| {
-                    draw_cut(draw, |over, clients| Self::Bridge { over, clients })
-                })]
+                vec![kind(
+                    "bridge",
+                    3,
+                    "two halves cannot reach each other, but both reach one server",
+                    |draw| draw_cut(draw, |over, clients| Self::Bridge { over, clients }),
+                )]
             }
             Self::Deaf { .. } => {
-                vec![kind("deaf", 2, "one server can send to the others, but receives nothing from them", |draw| {
-                    draw_cut(draw, |target, clients| Self::Deaf { target, clients })
-                })]
+                vec![kind(
+                    "deaf",
+                    2,
+                    "one server can send to the others, but receives nothing from them",
+                    |draw| draw_cut(draw, |target, clients| Self::Deaf { target, clients }),
+                )]
             }
             Self::Mute { .. } => {
-                vec![kind("mute", 2, "one server receives from the others, but cannot send to them", |draw| {
-                    draw_cut(draw, |target, clients| Self::Mute { target, clients })
-                })]
+                vec![kind(
+                    "mute",
+                    2,
+                    "one server receives from the others, but cannot send to them",
+                    |draw| draw_cut(draw, |target, clients| Self::Mute { target, clients }),
+                )]
             }
             Self::Flapping { .. } => {
                 vec![kind("flapping", 2, "one server is repeatedly isolated and reconnected", draw_flapping)]
             }
             Self::ClientCut { .. } => {
-                vec![kind(
-                    "client-cut",
-                    1,
-                    "clients cannot reach one server, or any server",
-                    draw_client_cut,
-                )]
+                vec![kind("client-cut", 1, "clients cannot reach one server, or any server", draw_client_cut)]
             }
         }
     }
@@ -335,12 +349,12 @@ fn ring(clients: ClientSide, endpoints: &Endpoints) -> Vec<SurfaceCall> {
 const CUT_MS: std::ops::RangeInclusive<u64> = SHORTEST_MS..=2_500;
 
 /// Samples the clients' side and a target server. Every partition samples these first, even if unused.
-fn draw_side_and_target(draw: &mut FaultDraw<'_>) -> (ClientSide, Target) {
+fn draw_side_and_target(draw: &mut FaultSampler<'_>) -> (ClientSide, Target) {
     (draw.client_side(), draw.target())
 }
 
 /// Generates a partition whose only parameters are the clients' side and at most one server.
-fn draw_cut(draw: &mut FaultDraw<'_>, fault: fn(Target, ClientSide) -> PartitionFault) -> DrawnFault {
+fn draw_cut(draw: &mut FaultSampler<'_>, fault: fn(Target, ClientSide) -> PartitionFault) -> SampledFault {
     let (clients, target) = draw_side_and_target(draw);
     draw.lasting(fault(target, clients), CUT_MS)
 }
@@ -352,7 +366,7 @@ fn split(left: Vec<Target>, clients: ClientSide, topology: &Topology) -> Partiti
 }
 
 /// Picks `count` distinct random servers, sorted by index. `count` must be less than the cluster size.
-fn draw_servers(draw: &mut FaultDraw<'_>, count: u32) -> Vec<Target> {
+fn draw_servers(draw: &mut FaultSampler<'_>, count: u32) -> Vec<Target> {
     assert!(count < draw.topology.servers, "some server is left");
     let mut servers: Vec<u32> = (0..draw.topology.servers).collect();
     draw.random.shuffle(&mut servers);
@@ -361,20 +375,20 @@ fn draw_servers(draw: &mut FaultDraw<'_>, count: u32) -> Vec<Target> {
     servers.into_iter().map(Target::Server).collect()
 }
 
-fn draw_halves(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_halves(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (clients, _) = draw_side_and_target(draw);
     let left = (0..draw.topology.servers / 2).map(Target::Server).collect();
     draw.lasting(split(left, clients, draw.topology), CUT_MS)
 }
 
-fn draw_random_halves(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_random_halves(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (clients, _) = draw_side_and_target(draw);
     let count = small(draw.random.range(1..=u64::from(draw.topology.servers / 2)));
     let left = draw_servers(draw, count);
     draw.lasting(split(left, clients, draw.topology), CUT_MS)
 }
 
-fn draw_minority(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_minority(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (clients, _) = draw_side_and_target(draw);
     let minority = draw.topology.minority();
     if !draw.random.chance(draw.style.leader_ppm) {
@@ -385,13 +399,13 @@ fn draw_minority(draw: &mut FaultDraw<'_>) -> DrawnFault {
     draw.lasting(PartitionFault::Split { left, right: Vec::new(), clients }, CUT_MS)
 }
 
-fn draw_flapping(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_flapping(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (clients, target) = draw_side_and_target(draw);
     let (cut_ms, connected_ms) = (draw.length_ms(30..=400), draw.length_ms(30..=400));
     draw.lasting(PartitionFault::Flapping { target, cut_ms, connected_ms, clients }, CUT_MS)
 }
 
-fn draw_client_cut(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_client_cut(draw: &mut FaultSampler<'_>) -> SampledFault {
     draw_side_and_target(draw);
     if draw.random.chance(200_000) {
         // Partitioning all clients stops the service, so keep it short.

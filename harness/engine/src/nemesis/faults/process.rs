@@ -6,8 +6,8 @@ use strum::{EnumIter, IntoStaticStr};
 use super::{Downtime, Fault, FaultDefinition};
 use crate::nemesis::budget::{ELECTION_MS, ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
-use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
-use crate::nemesis::model::{Mode, NOT_PROMISED, Promises, Tolerance, Topology};
+use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
+use crate::nemesis::model::{Guarantees, Mode, NOT_GUARANTEED, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{COST_US_MAX, FaultCheck, PlanError, SPAN_MS_MAX};
@@ -104,18 +104,13 @@ impl FaultDefinition for ProcessFault {
                 let (down_ms, up_ms) = (draw.length_ms(20..=150), draw.length_ms(50..=400));
                 draw.lasting(Self::CrashLoop { target, down_ms, up_ms, loss }, 300..=1_200)
             }),
-            Self::CrashAll { .. } => {
-                kind("crash-all", 1, "all servers crash at once and restart", |draw| {
-                    let (_, loss) = draw_target_and_loss(draw);
-                    draw.lasting(Self::CrashAll { loss }, SHORTEST_MS..=400)
-                })
+            Self::CrashAll { .. } => kind("crash-all", 1, "all servers crash at once and restart", |draw| {
+                let (_, loss) = draw_target_and_loss(draw);
+                draw.lasting(Self::CrashAll { loss }, SHORTEST_MS..=400)
+            }),
+            Self::RollingRestart { .. } => {
+                kind("rolling-restart", 2, "servers crash and restart one at a time", draw_rolling_restart)
             }
-            Self::RollingRestart { .. } => kind(
-                "rolling-restart",
-                2,
-                "servers crash and restart one at a time",
-                draw_rolling_restart,
-            ),
             Self::Pause { .. } => {
                 kind("pause", 1, "one server is paused, as with SIGSTOP; its messages are queued", |draw| {
                     let (target, _) = draw_target_and_loss(draw);
@@ -175,10 +170,10 @@ impl FaultDefinition for ProcessFault {
         }
     }
 
-    fn tolerance(&self, promises: Promises) -> Tolerance {
+    fn tolerance(&self, guarantees: Guarantees) -> Tolerance {
         // The primary and the backup keep their state in memory: it is lost when both are down.
-        let loses_state = promises.mode == Mode::PrimaryBackup && matches!(self, Self::CrashAll { .. });
-        if loses_state { Tolerance::Never(NOT_PROMISED) } else { Tolerance::Always }
+        let loses_state = guarantees.mode == Mode::PrimaryBackup && matches!(self, Self::CrashAll { .. });
+        if loses_state { Tolerance::Never(NOT_GUARANTEED) } else { Tolerance::Always }
     }
 
     fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
@@ -274,12 +269,12 @@ fn rolling_restart(down_ms: u64, loss: DiskLoss, for_ms: u64, servers: usize) ->
 }
 
 /// Samples a target server and a disk loss mode. Every process fault samples these first, even if unused.
-fn draw_target_and_loss(draw: &mut FaultDraw<'_>) -> (Target, DiskLoss) {
+fn draw_target_and_loss(draw: &mut FaultSampler<'_>) -> (Target, DiskLoss) {
     let losses = [DiskLoss::Nothing, DiskLoss::Unsynced, DiskLoss::Unsynced, DiskLoss::Torn];
     (draw.target(), *draw.random.pick(&losses))
 }
 
-fn draw_rolling_restart(draw: &mut FaultDraw<'_>) -> DrawnFault {
+fn draw_rolling_restart(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (_, loss) = draw_target_and_loss(draw);
     let down_ms = draw.length_ms(30..=200);
     let servers = u64::from(draw.topology.servers);

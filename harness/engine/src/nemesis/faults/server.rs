@@ -69,11 +69,11 @@ impl Action {
 
     /// Returns the name of the action in plans.
     pub fn name(self) -> &'static str {
-        self.aimed_at(Target::Leader).name()
+        self.targeting(Target::Leader).name()
     }
 
     /// Returns a fault that performs this action on `target`.
-    pub fn aimed_at(self, target: Target) -> ServerFault {
+    pub fn targeting(self, target: Target) -> ServerFault {
         match self {
             Self::Stop => ServerFault::Stop { target },
             Self::Transfer => ServerFault::Transfer { target },
@@ -129,7 +129,7 @@ impl ServerFault {
 
     /// Returns the corresponding operator action, or `None` for a maintenance task.
     pub fn action(&self) -> Option<Action> {
-        Action::ALL.into_iter().find(|action| action.aimed_at(self.target()) == *self)
+        Action::ALL.into_iter().find(|action| action.targeting(self.target()) == *self)
     }
 }
 

@@ -37,7 +37,7 @@ fn ten_seconds() -> Topology {
 
 /// Returns true if the fault is outside the mode's fault model.
 fn is_outside(fault: &Fault, topology: &Topology) -> bool {
-    matches!(fault.definition().tolerance(topology.promises()), Tolerance::Never(_))
+    matches!(fault.definition().tolerance(topology.guarantees()), Tolerance::Never(_))
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn users_nodes_lose_their_leader_in_the_end_for_longer_than_an_election() {
 }
 
 #[test]
-fn users_nodes_lose_synced_records_only_as_they_promise_to_survive() {
+fn users_nodes_lose_synced_records_only_if_they_tolerate_it() {
     let damage = |survives| {
         let topology = Topology { survives, ..of_a_user() };
         assert!(!Selection::All.leaves_model(&topology));
@@ -118,11 +118,11 @@ fn users_nodes_lose_synced_records_only_as_they_promise_to_survive() {
         let rare = ["wipe", "bit-flip", "truncate", "lying-sync", "filter"];
         rare.into_iter().filter(|name| names.contains(name)).collect::<Vec<_>>()
     };
-    assert_eq!(damage(SurvivedDamage::default()), [""; 0]);
+    assert_eq!(damage(ToleratedCorruption::default()), [""; 0]);
     for name in ["wipe", "bit-flip", "lying-sync"] {
         assert_eq!(damage(name.parse().expect("known")), [name]);
     }
-    let error = "wipe, crash".parse::<SurvivedDamage>().expect_err("every system must survive a crash");
+    let error = "wipe, crash".parse::<ToleratedCorruption>().expect_err("every system must survive a crash");
     assert_eq!(error, "\"crash\" is not a fault that corrupts a disk: use lying-sync, bit-flip or wipe");
 }
 
@@ -218,7 +218,7 @@ fn every_kind_and_every_shape_of_seed_occurs() {
         only_disk += u64::from(faults.iter().all(|planned| planned.fault.family() == Family::Disk));
         stable += u64::from(faults.iter().any(|planned| planned.for_ms == topology.horizon_ms));
         leader += u64::from(faults.iter().any(|planned| planned.fault.targets().contains(&Target::Leader)));
-        quiet += u64::from(longest_peace_ms(&faults) >= 3_000);
+        quiet += u64::from(longest_fault_free_ms(&faults) >= 3_000);
     }
     for kind in
         KINDS.iter().filter(|kind| !is_outside(&kind.fault, &topology)).filter(|kind| kind.fits(&topology))
@@ -234,7 +234,7 @@ fn every_kind_and_every_shape_of_seed_occurs() {
     assert!(only_disk > SEEDS / 50, "{only_disk} of {SEEDS} seeds have nothing but disk faults");
 }
 
-fn longest_peace_ms(faults: &[PlannedFault]) -> u64 {
+fn longest_fault_free_ms(faults: &[PlannedFault]) -> u64 {
     let mut longest_ms = 0;
     let mut free_from_ms = 0;
     for planned in faults {
@@ -324,7 +324,7 @@ fn a_generated_plan_runs_to_its_end() {
             mock.leader = Some((now_ms / 700 % 5) as usize);
         }
         nemesis.heal_all(&mut mock);
-        assert!(mock.is_whole() && !nemesis.outside_model(), "seed {seed}");
+        assert!(mock.is_healed() && !nemesis.outside_model(), "seed {seed}");
     }
 }
 
@@ -384,7 +384,7 @@ fn groups_come_and_go_and_shards_move() {
 }
 
 #[test]
-fn some_seeds_strike_at_steps_of_the_protocol_and_always_something_has_a_time() {
+fn some_seeds_have_triggers_and_every_plan_has_a_timed_fault() {
     let topology = ten_seconds();
     let (mut seeds, mut events, mut moments) = (0, BTreeMap::new(), BTreeMap::new());
     for seed in 0..SEEDS {

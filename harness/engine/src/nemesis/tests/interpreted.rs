@@ -27,7 +27,7 @@ fn run(nemesis: &mut Nemesis, mock: &mut Mock, range_ms: std::ops::Range<u64>) -
 }
 
 /// Returns a mock cluster in which `fault` has just started.
-fn struck(servers: usize, clients: usize, fault: impl Into<Fault>) -> Mock {
+fn with_injected(servers: usize, clients: usize, fault: impl Into<Fault>) -> Mock {
     let mut mock = Mock::new(servers, clients);
     run(&mut nemesis(vec![planned(1, 0, 10, fault)]), &mut mock, 0..1);
     mock
@@ -42,7 +42,7 @@ fn crash(server: u32) -> ProcessFault {
 }
 
 #[test]
-fn every_fault_begins_acts_and_is_undone() {
+fn every_fault_begins_acts_and_is_counterfactual() {
     for fault in one_of_each() {
         let mut mock = Mock::new(5, 3);
         let mut nemesis = nemesis(vec![fault.clone()]);
@@ -58,13 +58,13 @@ fn every_fault_begins_acts_and_is_undone() {
         assert_eq!(nemesis.active().count(), 1);
         let events = run(&mut nemesis, &mut mock, fault.end_ms()..fault.end_ms() + 5);
         assert_eq!(events, vec![(fault.end_ms(), NemesisEvent::End { id: fault.id })], "{fault}");
-        assert!(mock.is_whole(), "{fault} left {mock:?}");
+        assert!(mock.is_healed(), "{fault} left {mock:?}");
         assert_eq!(nemesis.next_ms(), None);
     }
 }
 
 #[test]
-fn every_fault_is_undone_by_healing_at_any_moment() {
+fn every_fault_is_counterfactual_by_healing_at_any_moment() {
     for fault in one_of_each() {
         for cut_short_ms in [0, 1, 30, 449, 450, 451, 700, 899] {
             let mut mock = Mock::new(5, 3);
@@ -72,7 +72,7 @@ fn every_fault_is_undone_by_healing_at_any_moment() {
             let until_ms = fault.at_ms + cut_short_ms;
             run(&mut nemesis, &mut mock, fault.at_ms..until_ms + 1);
             assert_eq!(nemesis.heal_all(&mut mock), vec![NemesisEvent::End { id: fault.id }]);
-            assert!(mock.is_whole(), "{fault} left {mock:?} after {cut_short_ms} ms");
+            assert!(mock.is_healed(), "{fault} left {mock:?} after {cut_short_ms} ms");
             assert_eq!(run(&mut nemesis, &mut mock, until_ms + 1..until_ms + 1_000), vec![]);
         }
     }
@@ -96,22 +96,22 @@ fn the_whole_plan_runs_by_its_wake_up_times_as_by_milliseconds() {
 
 #[test]
 fn clients_follow_their_server_or_reach_all() {
-    let mock = struck(5, 3, isolate(0));
+    let mock = with_injected(5, 3, isolate(0));
     assert!(mock.is_cut_both_ways(N1, N2) && mock.is_cut_both_ways(C0, N2) && mock.is_cut_both_ways(C1, N1));
     assert!(!mock.is_cut(C0, N1) && !mock.is_cut(C1, N2) && !mock.is_cut(N2, N3));
     let fault = PartitionFault::Isolate { target: Target::Server(0), clients: ClientSide::ReachAll };
-    let mock = struck(5, 3, fault);
+    let mock = with_injected(5, 3, fault);
     assert!(mock.is_cut_both_ways(N1, N2) && !mock.is_cut(C0, N2) && !mock.is_cut(C1, N1));
 }
 
 #[test]
 fn one_way_cuts_cut_one_way() {
     let deaf = PartitionFault::Deaf { target: Target::Server(0), clients: ClientSide::Follow };
-    let mock = struck(3, 3, deaf);
+    let mock = with_injected(3, 3, deaf);
     assert!(mock.is_cut(N2, N1) && !mock.is_cut(N1, N2));
     assert!(mock.is_cut(C1, N1) && !mock.is_cut(N1, C1) && mock.is_cut(N2, C0));
     let mute = PartitionFault::Mute { target: Target::Server(0), clients: ClientSide::ReachAll };
-    let mock = struck(3, 3, mute);
+    let mock = with_injected(3, 3, mute);
     assert!(mock.is_cut(N1, N2) && !mock.is_cut(N2, N1) && !mock.is_cut(N1, C1));
 }
 
@@ -119,7 +119,7 @@ fn one_way_cuts_cut_one_way() {
 fn in_a_ring_each_sees_a_majority_and_no_two_the_same() {
     for servers in 4..=9 {
         let ring = PartitionFault::Ring { clients: ClientSide::ReachAll };
-        let mock = struck(servers, 1, ring);
+        let mock = with_injected(servers, 1, ring);
         let sees = |server: usize| -> Vec<usize> {
             let ends = |other: usize| (Endpoint::Server(server), Endpoint::Server(other));
             (0..servers).filter(|other| !mock.is_cut(ends(*other).0, ends(*other).1)).collect()
@@ -134,13 +134,13 @@ fn in_a_ring_each_sees_a_majority_and_no_two_the_same() {
 #[test]
 fn a_bridge_joins_two_halves() {
     let bridge = PartitionFault::Bridge { over: Target::Server(2), clients: ClientSide::ReachAll };
-    let mock = struck(5, 1, bridge);
+    let mock = with_injected(5, 1, bridge);
     assert!(mock.is_cut_both_ways(N1, Endpoint::Server(3)) && !mock.is_cut(N1, N2));
     assert!((0..5).all(|other| !mock.is_cut(N3, Endpoint::Server(other))));
 }
 
 #[test]
-fn flapping_keeps_its_beat() {
+fn flapping_keeps_its_period() {
     let flapping = PartitionFault::Flapping {
         target: Target::Server(0),
         cut_ms: 100,
@@ -188,7 +188,7 @@ fn rolling_restarts_and_crash_loops_take_their_turns() {
     let mut mock = Mock::new(3, 1);
     run(&mut nemesis(vec![planned(1, 0, 1_000, looping)]), &mut mock, 0..1_001);
     assert_eq!(mock.calls.iter().filter(|call| *call == "crash n2 Torn").count(), 10);
-    assert!(mock.is_whole());
+    assert!(mock.is_healed());
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn overlapping_cuts_undo_exactly_their_own() {
         "the second one still stands"
     );
     run(&mut nemesis, &mut mock, 101..151);
-    assert!(mock.is_whole());
+    assert!(mock.is_healed());
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_server_held_down_by_two_faults_starts_when_the_last_lets_go() {
     run(&mut nemesis, &mut mock, 0..101);
     assert_eq!(mock.up, [false, false, false]);
     run(&mut nemesis, &mut mock, 101..151);
-    assert!(mock.is_whole());
+    assert!(mock.is_healed());
     assert_eq!(mock.calls.iter().filter(|call| *call == "start n1").count(), 1);
 }
 
@@ -226,7 +226,7 @@ fn pauses_of_one_server_add_up() {
     run(&mut nemesis, &mut mock, 0..101);
     assert_eq!(mock.lasting_effects(), [&LastingEffect::Pause(0)]);
     run(&mut nemesis, &mut mock, 101..151);
-    assert!(mock.is_whole());
+    assert!(mock.is_healed());
 }
 
 #[test]
@@ -239,11 +239,11 @@ fn a_server_that_stopped_by_its_disk_starts_at_the_end() {
     run(&mut nemesis, &mut mock, 10..100);
     assert!(!mock.up[0], "it does not start while its disk is full");
     run(&mut nemesis, &mut mock, 100..101);
-    assert!(mock.is_whole());
+    assert!(mock.is_healed());
 }
 
 #[test]
-fn damage_happens_while_the_server_is_down() {
+fn corruption_happens_while_the_server_is_down() {
     let mut mock = Mock::new(3, 1);
     let fault = DiskFault::BitFlip { target: Target::Server(2) };
     run(&mut nemesis(vec![planned(1, 0, 100, fault)]), &mut mock, 0..101);
@@ -294,12 +294,12 @@ fn what_never_fits_becomes_a_delay_of_the_same_length() {
     mock.leader = None;
     let mut nemesis = nemesis(vec![planned(1, 0, 100, fault.clone())]);
     run(&mut nemesis, &mut mock, 0..100);
-    assert!(mock.is_whole());
+    assert!(mock.is_healed());
     let events = run(&mut nemesis, &mut mock, 100..201);
     let NemesisEvent::Begin { description, .. } = &events[0].1 else { panic!("{events:?}") };
     assert_eq!(description, "delay 2ms..10ms on all links");
     assert_eq!(events[1], (200, NemesisEvent::End { id: 1 }));
-    assert!(mock.is_whole());
+    assert!(mock.is_healed());
 
     mock.unsupported = Some("delay");
     let mut nemesis = super::Nemesis::new(vec![planned(1, 0, 100, fault)], Limits::inside(Mode::Paxos));
@@ -359,7 +359,7 @@ fn what_is_only_named_is_withheld_inside_the_model() {
         let mut inside = Nemesis::new(plan.clone(), Limits::inside(mode));
         let events = run(&mut inside, &mut mock, 0..10);
         assert!(matches!(&events[..], [(0, NemesisEvent::Withheld { .. })]), "{events:?}");
-        assert!(mock.is_whole() && mock.calls.is_empty() && !inside.outside_model());
+        assert!(mock.is_healed() && mock.calls.is_empty() && !inside.outside_model());
         let mut outside = Nemesis::new(plan, Limits::none(mode));
         run(&mut outside, &mut mock, 0..10);
         assert!(outside.outside_model());

@@ -65,7 +65,7 @@ impl Mock {
     }
 
     /// Returns true if no effect is active and every server is up.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_healed(&self) -> bool {
         self.lasting_effects().is_empty() && self.up.iter().all(|up| *up)
     }
 }

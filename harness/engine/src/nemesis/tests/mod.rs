@@ -78,7 +78,7 @@ pub(super) fn five() -> Topology {
 
 /// A cluster that does not rely on clocks.
 pub(super) fn topology(mode: Mode, servers: u32, clients: u32, horizon_ms: u64) -> Topology {
-    let (survives, system) = (SurvivedDamage::default(), SystemKind::BuiltIn);
+    let (survives, system) = (ToleratedCorruption::default(), SystemKind::BuiltIn);
     Topology {
         mode,
         servers,

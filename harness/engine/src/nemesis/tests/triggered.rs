@@ -4,7 +4,7 @@ use super::mock::Mock;
 use super::*;
 
 fn waiting(at_ms: u64, for_ms: u64, fault: ProcessFault) -> PlannedFault {
-    let trigger = Trigger { nth: 2, moment: Moment::BeforeSend, ..Trigger::first("accepted-sent") };
+    let trigger = Trigger { nth: 2, moment: TriggerPhase::BeforeSend, ..Trigger::first("accepted-sent") };
     PlannedFault { id: 4, at_ms, for_ms, on: Some(trigger), fault: fault.into() }
 }
 
@@ -28,7 +28,7 @@ fn a_fault_is_armed_at_its_time_fires_at_its_event_and_lets_go() {
     assert!(!mock.is_up(2) && mock.let_go == [4] && !nemesis.is_watching());
     assert_eq!(nemesis.tick(799, &mut mock), vec![]);
     assert_eq!(nemesis.tick(800, &mut mock), vec![NemesisEvent::End { id: 4 }]);
-    assert!(mock.is_whole());
+    assert!(mock.is_healed());
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn a_server_that_waits_at_a_trigger_goes_on_when_chaos_ends() {
     nemesis.tick(0, &mut mock);
     mock.fired.push(FiredTrigger { fault: 4, server: 1 });
     nemesis.heal_all(&mut mock);
-    assert!(mock.is_whole() && mock.let_go == [4]);
+    assert!(mock.is_healed() && mock.let_go == [4]);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_target_that_is_down_is_tried_again_within_the_window() {
     let later: Vec<_> = (11..=111).flat_map(|now_ms| nemesis.tick(now_ms, &mut mock)).collect();
     assert!(later.iter().any(|event| matches!(event, NemesisEvent::Begin { id: 4, .. })), "{later:?}");
     assert!(
-        later.contains(&NemesisEvent::End { id: 4 }) && mock.is_whole(),
+        later.contains(&NemesisEvent::End { id: 4 }) && mock.is_healed(),
         "the window counts from the event"
     );
 }
@@ -79,7 +79,7 @@ fn where_nodes_emit_no_events_a_trigger_is_withheld() {
 }
 
 #[test]
-fn a_role_that_no_server_plays_is_withheld_in_words() {
+fn a_role_that_no_server_plays_is_withheld_with_a_reason() {
     let mut mock = Mock::new(3, 1);
     let role = Target::Role { role: squall_model::role::Role::Candidate, group: None };
     let plan = vec![PlannedFault { id: 1, at_ms: 0, for_ms: 30, on: None, fault: crash(role).into() }];

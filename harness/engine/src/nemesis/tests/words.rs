@@ -22,7 +22,11 @@ fn target() -> impl Strategy<Value = Target> {
 }
 
 fn trigger() -> impl Strategy<Value = Option<Trigger>> {
-    let moments = prop_oneof![Just(Moment::After), Just(Moment::BeforeSync), Just(Moment::BeforeSend)];
+    let moments = prop_oneof![
+        Just(TriggerPhase::After),
+        Just(TriggerPhase::BeforeSync),
+        Just(TriggerPhase::BeforeSend)
+    ];
     let of = proptest::option::of(target().prop_filter("it says nothing", |of| *of != Target::Actor));
     let some =
         (0..EVENT_KINDS.len(), moments, of, 1..=trigger::NTH_MAX).prop_map(|(event, moment, of, nth)| {
@@ -98,7 +102,7 @@ fn plans_are_read_as_people_write_them() {
 }
 
 #[test]
-fn hostile_texts_are_refused_with_their_place() {
+fn malformed_plans_are_rejected_with_their_location() {
     let refused = [
         "",
         "# nothing\n\n",

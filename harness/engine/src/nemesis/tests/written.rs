@@ -119,7 +119,7 @@ fn hostile_fields_are_refused() {
 }
 
 #[test]
-fn faults_that_need_company_are_refused_alone() {
+fn multi_server_faults_are_rejected_on_too_few_servers() {
     let alone = topology(Mode::Single, 1, 3, 60_000);
     let refused: Vec<&str> = one_of_each()
         .iter()

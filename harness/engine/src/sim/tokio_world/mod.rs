@@ -16,7 +16,7 @@ use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 use tokio::sync::Notify;
 
-use crate::facts::{Happening, ServerEvent};
+use crate::facts::{ServerEvent, ServerEventKind};
 use crate::nemesis::{DiskEffect, FaultId, Surface};
 
 use super::clock::Clock;
@@ -73,7 +73,7 @@ struct ServerState {
     /// When to restart the server after it exited on a disk error.
     restart_at: Option<Micros>,
     /// True if a fault may have destroyed synced data on the disk.
-    is_damaged: bool,
+    is_corrupt: bool,
     /// True if the server was the leader at the last sample.
     was_leader: bool,
 }
@@ -257,14 +257,14 @@ impl TokioWorld {
         let detail = if self.hosts.has_failed_disk(index) {
             self.servers[index].restart_at = Some(Micros(self.now.0 + RESTART_AFTER.0));
             "a disk error stopped the server"
-        } else if self.servers[index].is_damaged {
+        } else if self.servers[index].is_corrupt {
             "the server exited after its disk was corrupted"
         } else {
             return result;
         };
         PanicRecorder::excuse_from(panics);
         self.stop(index, None);
-        self.add_node_event(index, Happening::StoppedByDisk { reason: detail.into() });
+        self.add_node_event(index, ServerEventKind::StoppedByDisk { reason: detail.into() });
         Ok(())
     }
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 
 use siphasher::sip128::Hasher128;
-use squall_host::hosts::DiskDamage;
+use squall_host::hosts::DiskCorruption;
 use squall_host::{DiskFaults, Loss};
 use squall_libc_shim::LockWait;
 use squall_model::node::Micros;
 
-use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent};
+use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{
     ClockChange, DiskEffect, DiskLoss, Endpoint, Family, Fault, FaultId, LinkEffect, Surface, Target,
 };
@@ -47,7 +47,7 @@ impl TokioWorld {
         self.hosts.set_disk_faults(server, faults);
     }
 
-    pub(super) fn add_node_event(&mut self, server: usize, what: Happening) {
+    pub(super) fn add_node_event(&mut self, server: usize, what: ServerEventKind) {
         let mut links = self.links.borrow_mut();
         links.digest.write_u64(self.now.0 << 8 | server as u64);
         links.digest.write(what.kind().as_bytes());
@@ -71,12 +71,12 @@ impl TokioWorld {
             time_us,
             server,
             trace_position: trace.partition_point(|entry| entry.time <= time_us),
-            what: Happening::LockWait { threads, place },
+            what: ServerEventKind::LockWait { threads, place },
         };
         places.into_iter().map(event).collect()
     }
 
-    fn list_node_event(&mut self, server: usize, time: Micros, what: Happening) {
+    fn list_node_event(&mut self, server: usize, time: Micros, what: ServerEventKind) {
         if self.node_events.len() < SERVER_EVENTS_MAX {
             let trace_position = self.links.borrow().trace.as_ref().map_or(0, Vec::len);
             self.node_events.push(ServerEvent { time_us: time.0, server, trace_position, what });
@@ -143,13 +143,13 @@ impl Surface for TokioWorld {
         if has_hit_data || !self.servers[server].disk_faults.iter().any(|(by, _)| *by == fault) {
             self.count(fault);
         }
-        self.add_node_event(server, Happening::Crash { loss, has_files: true });
+        self.add_node_event(server, ServerEventKind::Crash { loss, has_files: true });
         // Only traced runs track lost changes, so they are not part of the digest. Faults start at the end of the step.
         for lost in self.hosts.take_lost_changes(server) {
             self.list_node_event(
                 server,
                 Micros(self.now.0 + 1_000),
-                Happening::LostChange { description: lost },
+                ServerEventKind::LostChange { description: lost },
             );
         }
     }
@@ -164,7 +164,7 @@ impl Surface for TokioWorld {
             );
             self.hosts.start(server, clock.elapsed(self.now).0 / 1_000);
             self.coverage.event("booted");
-            self.add_node_event(server, Happening::Boot { incarnation: None });
+            self.add_node_event(server, ServerEventKind::Boot { incarnation: None });
         }
     }
 
@@ -173,7 +173,7 @@ impl Surface for TokioWorld {
         if !paused_by.contains(&fault) {
             paused_by.push(fault);
         }
-        self.add_node_event(server, Happening::Pause);
+        self.add_node_event(server, ServerEventKind::Pause);
     }
 
     fn slow(&mut self, fault: FaultId, server: usize, cost_us: u64) {
@@ -193,10 +193,10 @@ impl Surface for TokioWorld {
     }
 
     fn disk(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
-        self.servers[server].is_damaged |= effect.takes_synced_data();
+        self.servers[server].is_corrupt |= effect.takes_synced_data();
         let damage = match effect {
-            DiskEffect::BitFlip => DiskDamage::BitFlip,
-            DiskEffect::Wipe => DiskDamage::Wipe,
+            DiskEffect::BitFlip => DiskCorruption::BitFlip,
+            DiskEffect::Wipe => DiskCorruption::Wipe,
             DiskEffect::Truncate { .. } => return, // A file has no records.
             DiskEffect::SlowSync { .. }
             | DiskEffect::FailedSync
@@ -207,7 +207,7 @@ impl Surface for TokioWorld {
             }
         };
         let mut draw = self.decide.at("disk", &[server as u64, u64::from(fault)]);
-        if self.hosts.damage_disk(server, damage, |choices| draw.below(choices)) {
+        if self.hosts.corrupt_disk(server, damage, |choices| draw.below(choices)) {
             self.count(fault);
         }
     }
@@ -226,7 +226,7 @@ impl Surface for TokioWorld {
             if server.paused_by.contains(&fault) {
                 server.paused_by.retain(|by| *by != fault);
                 if server.paused_by.is_empty() {
-                    self.add_node_event(index, Happening::Resume);
+                    self.add_node_event(index, ServerEventKind::Resume);
                 }
             }
         }

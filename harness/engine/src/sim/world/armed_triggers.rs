@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use regex_lite::Regex;
 
 use crate::nemesis::{
-    AFTER_NEW_CALL, AFTER_RARE_CALL, BEFORE_RARE_CALL, Cue, CueEvent, FaultId, FiredTrigger, Moment, Target,
+    AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT, FaultId, FiredTrigger, Target,
+    TriggerEvent, TriggerPhase, TriggerSpec,
 };
 
 use super::server::ReportedEvent;
@@ -19,7 +20,7 @@ use super::server::ReportedEvent;
 #[derive(Clone, Debug)]
 struct ArmedTrigger {
     fault: FaultId,
-    trigger: Cue,
+    trigger: TriggerSpec,
     /// The pattern that a log line or crash point must match.
     pattern: Option<Regex>,
     /// The servers whose events count in this millisecond.
@@ -48,12 +49,12 @@ pub(crate) struct ArmedTriggers {
     armed: Vec<ArmedTrigger>,
     fired: Vec<FiredTrigger>,
     /// The kinds of crash point that each server has passed, across all its boots.
-    ended_calls: BTreeSet<(usize, String)>,
+    passed_crash_points: BTreeSet<(usize, String)>,
 }
 
 impl ArmedTriggers {
     /// Arms a fault's trigger. `server` is the server that the trigger's target currently resolves to.
-    pub(crate) fn arm(&mut self, fault: FaultId, trigger: &Cue, server: Option<usize>) {
+    pub(crate) fn arm(&mut self, fault: FaultId, trigger: &TriggerSpec, server: Option<usize>) {
         self.disarm(fault);
         let watched = WatchedServers::new(trigger, server);
         let pattern = trigger.event.pattern().expect("plans are checked before they are run");
@@ -96,7 +97,7 @@ impl ArmedTriggers {
     pub(crate) fn on_event(
         &mut self,
         server: usize,
-        moment: Moment,
+        moment: TriggerPhase,
         event: &impl ReportedEvent,
     ) -> Option<FaultId> {
         self.count(server, |armed| {
@@ -107,17 +108,17 @@ impl ArmedTriggers {
     /// Passes a line of server output to the log triggers.
     pub(crate) fn on_line(&mut self, server: usize, line: &str) {
         self.count(server, |armed| {
-            matches!(armed.trigger.event, CueEvent::Line { .. }) && armed.matches(line)
+            matches!(armed.trigger.event, TriggerEvent::Line { .. }) && armed.matches(line)
         });
     }
 
     /// Notifies the triggers that a crash point's system call is starting or has returned.
-    pub(crate) fn on_call(&mut self, server: usize, call: &squall_model::machine::RareCall) {
-        let name = if call.has_returned { AFTER_RARE_CALL } else { BEFORE_RARE_CALL };
-        let is_new = call.has_returned && self.ended_calls.insert((server, call.kind()));
+    pub(crate) fn on_call(&mut self, server: usize, call: &squall_model::machine::CrashPoint) {
+        let name = if call.has_returned { AFTER_CRASH_POINT } else { BEFORE_CRASH_POINT };
+        let is_new = call.has_returned && self.passed_crash_points.insert((server, call.kind()));
         self.count(server, |armed| match &armed.trigger.event {
-            CueEvent::Call { after, .. } => *after == call.has_returned && armed.matches(&call.short()),
-            other => other.name() == Some(name) || is_new && other.name() == Some(AFTER_NEW_CALL),
+            TriggerEvent::Call { after, .. } => *after == call.has_returned && armed.matches(&call.short()),
+            other => other.name() == Some(name) || is_new && other.name() == Some(AFTER_NEW_CRASH_POINT),
         });
     }
 
@@ -143,7 +144,7 @@ impl ArmedTriggers {
 
 impl WatchedServers {
     /// Returns the servers that a trigger watches, given that its target resolves to `server`.
-    fn new(trigger: &Cue, server: Option<usize>) -> Self {
+    fn new(trigger: &TriggerSpec, server: Option<usize>) -> Self {
         match (trigger.of, server) {
             (None, _) => Self::All,
             (Some(_), Some(server)) => Self::One(server),
@@ -164,17 +165,21 @@ mod tests {
     fn the_nth_event_of_the_watched_server_fires_the_trigger() {
         let mut triggers = ArmedTriggers::default();
         let of = Some(Target::Leader);
-        triggers.arm(7, &Cue { of, nth: 2, ..Cue::first("chosen") }, Some(1));
-        triggers.arm(8, &Cue { moment: Moment::BeforeSync, ..Cue::first("chosen") }, None);
-        assert_eq!(triggers.on_event(1, Moment::After, &"chosen"), None);
+        triggers.arm(7, &TriggerSpec { of, nth: 2, ..TriggerSpec::first("chosen") }, Some(1));
+        triggers.arm(
+            8,
+            &TriggerSpec { moment: TriggerPhase::BeforeSync, ..TriggerSpec::first("chosen") },
+            None,
+        );
+        assert_eq!(triggers.on_event(1, TriggerPhase::After, &"chosen"), None);
         assert_eq!((triggers.events(7), triggers.events(8)), (1, 0));
-        assert_eq!(triggers.on_event(0, Moment::After, &"chosen"), None, "n1 is not the leader");
-        assert_eq!(triggers.on_event(1, Moment::After, &"applied"), None);
+        assert_eq!(triggers.on_event(0, TriggerPhase::After, &"chosen"), None, "n1 is not the leader");
+        assert_eq!(triggers.on_event(1, TriggerPhase::After, &"applied"), None);
         triggers.set_servers(&[None]);
-        assert_eq!(triggers.on_event(1, Moment::After, &"chosen"), None, "there is no leader");
+        assert_eq!(triggers.on_event(1, TriggerPhase::After, &"chosen"), None, "there is no leader");
         triggers.set_servers(&[Some(0)]);
-        assert_eq!(triggers.on_event(0, Moment::After, &"chosen"), Some(7));
-        assert_eq!(triggers.on_event(2, Moment::BeforeSync, &"chosen"), Some(8));
+        assert_eq!(triggers.on_event(0, TriggerPhase::After, &"chosen"), Some(7));
+        assert_eq!(triggers.on_event(2, TriggerPhase::BeforeSync, &"chosen"), Some(8));
         let fired = [FiredTrigger { fault: 7, server: 0 }, FiredTrigger { fault: 8, server: 2 }];
         assert_eq!((triggers.take_fired().as_slice(), triggers.is_empty()), (&fired[..], true));
         assert!(triggers.take_fired().is_empty());

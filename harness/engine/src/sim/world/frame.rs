@@ -20,7 +20,7 @@ pub(crate) enum Packet<M> {
     /// A frame as it was sent, with the checksum of its encoding.
     Intact { frame: Frame<M>, checksum: u32 },
     /// A frame that had one bit flipped in flight, with the checksum from its header.
-    Damaged { checksum: u32 },
+    Corrupt { checksum: u32 },
 }
 
 /// A message between two nodes, with its sender and its receiver.
@@ -64,7 +64,7 @@ pub(crate) fn checksum(bytes: &[u8]) -> u32 {
 }
 
 /// Returns the header checksum of an encoded frame after flipping one bit. `bit` is taken modulo the frame size.
-pub(crate) fn damaged_checksum(bytes: &[u8], bit: u64) -> u32 {
+pub(crate) fn corrupted_checksum(bytes: &[u8], bit: u64) -> u32 {
     let bit = bit % (bytes.len() as u64 * 8);
     checksum(bytes) ^ if bit < u64::from(u32::BITS) { 1 << bit } else { 0 }
 }
@@ -98,7 +98,7 @@ mod tests {
     fn a_flipped_bit_changes_the_checksum_in_the_header_only_if_it_is_part_of_it() {
         let bytes = [0, 0, 0, 0, 9];
         assert_eq!(
-            [9, 31, 32, 39, 49].map(|bit| damaged_checksum(&bytes, bit)),
+            [9, 31, 32, 39, 49].map(|bit| corrupted_checksum(&bytes, bit)),
             [1 << 9, 1 << 31, 0, 0, 1 << 9]
         );
     }

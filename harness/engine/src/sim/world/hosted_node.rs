@@ -14,7 +14,7 @@ use squall_model::node::{
 use squall_model::running::RunningNode;
 use squall_workloads::Decide;
 
-use crate::nemesis::{DiskEffect, DiskLoss, Endpoint, FaultId, Moment};
+use crate::nemesis::{DiskEffect, DiskLoss, Endpoint, FaultId, TriggerPhase};
 
 use super::armed_triggers::ArmedTriggers;
 use super::disk::{Disk, DiskFailed, DiskFaults};
@@ -73,7 +73,7 @@ pub(crate) struct HostedNode<N: HostableNode> {
     /// The faults that pause the node.
     pub(crate) paused_by: Vec<FaultId>,
     /// True while the fault model protects the node, so that active faults do not affect it.
-    pub(crate) is_sheltered: bool,
+    pub(crate) is_protected: bool,
     /// The fault whose trigger fired in a step of the node. The node handles no input until the nemesis has acted.
     pub(crate) halted_by: Option<FaultId>,
     /// The extra time that each input takes, by fault.
@@ -125,7 +125,7 @@ impl<N: HostableNode> HostedNode<N> {
             inbox: VecDeque::new(),
             keeps_order: false,
             paused_by: Vec::new(),
-            is_sheltered: false,
+            is_protected: false,
             halted_by: None,
             input_delays: Vec::new(),
             sync_delays_ms: Vec::new(),
@@ -234,7 +234,7 @@ impl<N: HostableNode> HostedNode<N> {
     }
 
     fn step(&mut self, input: Input<N>, context: &mut StepContext<'_, N::Message>) -> Vec<Output<N>> {
-        let cost: u64 = self.input_delays.iter().filter(|_| !self.is_sheltered).map(|(_, cost)| cost.0).sum();
+        let cost: u64 = self.input_delays.iter().filter(|_| !self.is_protected).map(|(_, cost)| cost.0).sum();
         if cost > 0 {
             self.busy_until = Micros(context.now.0 + cost);
             context.schedule.push(self.busy_until, WorldAction::Wake(self.endpoint.into()));
@@ -257,7 +257,7 @@ impl<N: HostableNode> HostedNode<N> {
     /// Applies the active faults to the disk, unless the fault model currently protects the node.
     pub(crate) fn apply_disk_faults(&mut self) {
         let is_active =
-            |kind: DiskEffect| !self.is_sheltered && self.disk_faults.iter().any(|(_, fault)| *fault == kind);
+            |kind: DiskEffect| !self.is_protected && self.disk_faults.iter().any(|(_, fault)| *fault == kind);
         self.disk.set_faults(DiskFaults {
             syncs_lie: is_active(DiskEffect::LyingSync),
             writes_fail: is_active(DiskEffect::Full),
@@ -301,7 +301,7 @@ impl<N: HostableNode> HostedNode<N> {
     }
 
     fn is_paused(&self) -> bool {
-        !self.is_sheltered && !self.paused_by.is_empty()
+        !self.is_protected && !self.paused_by.is_empty()
     }
 
     /// Returns true if all requested fsyncs have completed.
@@ -342,7 +342,8 @@ impl<N: HostableNode> HostedNode<N> {
         {
             let held = self.held.front_mut().expect("just seen");
             if !std::mem::replace(&mut held.is_announced, true) {
-                self.halted_by = fire_trigger(self.endpoint, Moment::BeforeSend, &held.outputs, context);
+                self.halted_by =
+                    fire_trigger(self.endpoint, TriggerPhase::BeforeSend, &held.outputs, context);
                 if self.halted_by.is_some() {
                     break;
                 }
@@ -448,7 +449,7 @@ impl<N: HostableNode> HostedNode<N> {
             return;
         }
         if !self.is_durable() {
-            let fired = fire_trigger(self.endpoint, Moment::BeforeSync, &outputs, context);
+            let fired = fire_trigger(self.endpoint, TriggerPhase::BeforeSync, &outputs, context);
             self.halted_by = self.halted_by.or(fired);
         }
         self.held.push_back(HeldOutputs { writes, outputs, is_announced: false });
@@ -460,7 +461,7 @@ impl<N: HostableNode> HostedNode<N> {
         }
         let mut draw = context.decide.at("sync", &[u64::from(self.id.0), self.incarnation, context.now.0]);
         let (min, max) = context.sync_ms;
-        let delays_ms = self.sync_delays_ms.iter().filter(|_| !self.is_sheltered);
+        let delays_ms = self.sync_delays_ms.iter().filter(|_| !self.is_protected);
         let delay_ms: u64 = delays_ms.clone().map(|(_, delay_ms)| delay_ms).sum();
         context.fault_effects.extend(delays_ms.map(|(fault, _)| *fault));
         let due = Micros(context.now.0 + Micros::from_millis(draw.range(min..=max) + delay_ms).0);
@@ -509,7 +510,7 @@ impl<N: HostableNode> HostedNode<N> {
 /// Passes the events of a step to the triggers. Returns the fault whose trigger fires and halts the server.
 fn fire_trigger<N: HostableNode>(
     endpoint: Endpoint,
-    moment: Moment,
+    moment: TriggerPhase,
     outputs: &[Output<N>],
     context: &mut StepContext<'_, N::Message>,
 ) -> Option<FaultId> {

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use squall_model::node::{NodeId, Output};
 
-use crate::facts::{DiskError, Happening, TraceEvent, TraceStep};
+use crate::facts::{DiskError, ServerEventKind, TraceEvent, TraceStep};
 use crate::nemesis::{
-    DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN,
-    ServerFault, Surface,
+    DiskEffect, DiskLoss, Fault, FaultId, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN,
+    ServerFault, Surface, TriggerPhase,
 };
 use crate::sim::recorded_world::{Pause, Timing};
 
@@ -39,7 +39,7 @@ pub trait ServerMachines: Debug + Send + Sync {
 
     /// Applies a crash to a node's disk after its programs have exited. `starts` is the node's boot count. Returns an
     /// event for each lost change.
-    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening>;
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind>;
 
     /// Corrupts the disk of a node that is down. Returns a description, or `None` if there was nothing to corrupt.
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
@@ -57,7 +57,7 @@ pub trait ServerMachines: Debug + Send + Sync {
     fn likely_leader(&self) -> Option<usize>;
 
     /// Drains and returns a machine's events since the last call.
-    fn take_news(&self, server: usize) -> MachineNews;
+    fn take_machine_events(&self, server: usize) -> MachineEvents;
     /// Switches to a new randomness key and latency ranges. This also ends the boot phase that runs share.
     fn set_timing(&self, _timing: Timing) {}
     /// Takes or restores a snapshot if one is due. Returns false if the run must abort and start over.
@@ -68,17 +68,17 @@ pub trait ServerMachines: Debug + Send + Sync {
 
 /// The events on a machine during one step of its node.
 #[derive(Clone, Debug, Default)]
-pub struct MachineNews {
+pub struct MachineEvents {
     /// True if an ongoing disk fault affected a system call.
-    pub is_disk_disturbed: bool,
+    pub is_disk_fault_hit: bool,
     /// The first error that a disk fault caused.
-    pub disk_error: Option<Happening>,
+    pub disk_error: Option<ServerEventKind>,
     /// True if the server restarted on files whose fsync failed, so that a power loss will corrupt them.
     pub has_unwritten_pages: bool,
     /// True if a program crashed because of its own bug, which a disk error does not excuse.
     pub has_defect: bool,
     /// All other events, such as newly started thread waits.
-    pub events: Vec<Happening>,
+    pub events: Vec<ServerEventKind>,
     /// True if a fault has caused one of the stalls.
     pub has_stalled: bool,
     /// The new output lines. Collected only if a trigger may be waiting for one.
@@ -107,7 +107,7 @@ struct FaultsOfMachine {
     /// The fault that has caused a disk error since the server booted, if any.
     failed_by: Option<FaultId>,
     /// True if the disk may have lost synced data.
-    is_damaged: bool,
+    is_corrupt: bool,
     /// True if the last crash killed only the processes and left the kernel running.
     has_kernel: bool,
 }
@@ -127,7 +127,7 @@ impl MachineFaults {
     }
 
     /// Applies a crash to a server's machine after its programs have exited. Returns the data loss events.
-    pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening> {
+    pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind> {
         self.servers[server].failed_by = None;
         self.servers[server].has_kernel = loss == DiskLoss::Nothing;
         self.machines.crash(server, starts, loss)
@@ -176,15 +176,15 @@ impl<N: Server> World<N> {
     }
 
     /// Applies an effect to the disk of a machine.
-    pub(super) fn disturb_machine(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
+    pub(super) fn apply_machine_disk_effect(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
         let Some(all) = &mut self.machines else { return };
-        all.servers[server].is_damaged |= effect.takes_synced_data();
+        all.servers[server].is_corrupt |= effect.takes_synced_data();
         if !matches!(effect, DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe) {
             all.servers[server].disk.push((fault, effect));
             all.apply(server);
         } else if let Some(words) = all.machines.damage(server, fault, effect) {
             self.fault_effects.push(fault);
-            self.add_node_event(server, Happening::DiskDamage { description: words });
+            self.add_node_event(server, ServerEventKind::DiskDamage { description: words });
         }
     }
 
@@ -204,10 +204,14 @@ impl<N: Server> World<N> {
 
     /// Records a machine's events after a step. If a fault excuses the server's exit, removes the exit from `outputs`
     /// and returns the fault that keeps the server down.
-    pub(super) fn hear_machine(&mut self, server: usize, outputs: &mut Vec<Output<N>>) -> Option<FaultId> {
+    pub(super) fn process_machine_events(
+        &mut self,
+        server: usize,
+        outputs: &mut Vec<Output<N>>,
+    ) -> Option<FaultId> {
         let all = self.machines.as_mut()?;
-        let (report, own) = (all.machines.take_news(server), &mut all.servers[server]);
-        let acting = own.disk.iter().filter(|_| report.is_disk_disturbed).map(|(fault, _)| *fault);
+        let (report, own) = (all.machines.take_machine_events(server), &mut all.servers[server]);
+        let acting = own.disk.iter().filter(|_| report.is_disk_fault_hit).map(|(fault, _)| *fault);
         let stalling = own.stalls.iter().filter(|_| report.has_stalled).map(|(fault, _)| *fault);
         self.fault_effects.extend(acting.chain(stalling));
         let (error, further_error) =
@@ -216,15 +220,15 @@ impl<N: Server> World<N> {
             let fails = |effect: &DiskEffect| matches!(effect, DiskEffect::FailedSync | DiskEffect::Full);
             own.failed_by = own.disk.iter().find(|(_, effect)| fails(effect)).map(|(fault, _)| *fault);
         }
-        own.is_damaged |= report.has_unwritten_pages;
+        own.is_corrupt |= report.has_unwritten_pages;
         let failed_by = own.failed_by;
-        let may_exit = own.is_damaged || failed_by.is_some() && !report.has_defect;
+        let may_exit = own.is_corrupt || failed_by.is_some() && !report.has_defect;
         // Record every failed fsync, or the explanation would claim that the server never called fsync.
-        if let Some(what @ Happening::DiskError(DiskError::FailedSync { .. })) = further_error {
+        if let Some(what @ ServerEventKind::DiskError(DiskError::FailedSync { .. })) = further_error {
             self.add_node_event(server, what);
         }
         for what in error.into_iter().chain(report.events) {
-            if let Happening::RareCall(call) = &what {
+            if let ServerEventKind::CrashPoint(call) = &what {
                 self.triggers.on_call(server, call);
             }
             self.add_node_event(server, what);
@@ -241,13 +245,13 @@ impl<N: Server> World<N> {
         for (_, kind, words) in events.into_iter().filter(|(has_happened, ..)| *has_happened) {
             let entry = || TraceEvent { detail: words.into(), words: words.into(), ..TraceEvent::default() };
             self.add_to_trace(TraceStep::Event, self.servers[server].id, kind, entry);
-            self.triggers.on_event(server, Moment::After, &kind);
+            self.triggers.on_event(server, TriggerPhase::After, &kind);
         }
         let exit = outputs.iter().position(|output| may_exit && is(output, EXIT))?;
         if let Output::Event(event) = outputs.remove(exit) {
             self.add_node_event(
                 server,
-                Happening::StoppedByDisk { reason: event.describe_notable().unwrap_or_default() },
+                ServerEventKind::StoppedByDisk { reason: event.describe_notable().unwrap_or_default() },
             );
         }
         failed_by

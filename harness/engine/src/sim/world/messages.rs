@@ -29,8 +29,8 @@ impl<N: Server> World<N> {
     pub(crate) fn receive(&mut self, datagram: Datagram<N::Message>) {
         match Rc::unwrap_or_clone(datagram) {
             Packet::Intact { frame, checksum } => self.receive_frame(frame, checksum),
-            Packet::Damaged { checksum } => {
-                self.add_to_digest(DigestEvent::DamagedDatagram, u64::from(checksum));
+            Packet::Corrupt { checksum } => {
+                self.add_to_digest(DigestEvent::CorruptDatagram, u64::from(checksum));
             }
         }
     }
@@ -39,7 +39,7 @@ impl<N: Server> World<N> {
     fn receive_frame(&mut self, frame: Frame<N::Message>, checksum: u32) {
         let (Some(from), Some(to)) = (self.endpoint(frame.from), self.endpoint(frame.to)) else { return };
         self.add_to_digest(DigestEvent::Datagram, u64::from(frame.to.0) << 32 | u64::from(checksum));
-        let cut = if self.is_sheltered(from, to) { None } else { self.network.cut_by(from, to) };
+        let cut = if self.is_protected(from, to) { None } else { self.network.cut_by(from, to) };
         if let Some(cut) = cut {
             self.fault_effects.push(cut);
             self.count_dropped(&frame.message);
@@ -84,7 +84,7 @@ impl<N: Server> World<N> {
         };
         let kind = self.messages.kind(frame.message.kind());
         self.encode(&frame);
-        let faulty = !self.is_sheltered(source, target);
+        let faulty = !self.is_protected(source, target);
         let now_ms = self.now.0 / 1_000;
         let delivery = match self.planned_delivery(&frame) {
             Some(delivery) => delivery,
@@ -109,7 +109,7 @@ impl<N: Server> World<N> {
         let host = u32::try_from(self.host_of(target)).expect("few hosts");
         for arrival in delivery.arrivals() {
             let datagram = match arrival.corrupt {
-                Some(bit) => Rc::new(Packet::Damaged { checksum: frame::damaged_checksum(bytes, bit) }),
+                Some(bit) => Rc::new(Packet::Corrupt { checksum: frame::corrupted_checksum(bytes, bit) }),
                 None => Rc::clone(&intact),
             };
             // The simulator takes one millisecond to carry a datagram.
@@ -129,10 +129,10 @@ impl<N: Server> World<N> {
     }
 
     /// Returns true if the fault model protects the link between these nodes from faults now.
-    fn is_sheltered(&self, from: Endpoint, to: Endpoint) -> bool {
-        let is_sheltered =
+    fn is_protected(&self, from: Endpoint, to: Endpoint) -> bool {
+        let is_protected =
             |endpoint| matches!(endpoint, Endpoint::Server(index) if self.sheltered.contains(&index));
-        is_sheltered(from) && is_sheltered(to)
+        is_protected(from) && is_protected(to)
     }
 
     pub(super) fn endpoint(&self, id: NodeId) -> Option<Endpoint> {

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::nemesis::{DiskLoss, Endpoint, FaultId, Surface};
 
-use crate::facts::{Finding, Happening, ServerEvent, TraceEvent, TraceStep};
+use crate::facts::{Finding, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use crate::sim::clock::Clock;
 use crate::sim::coverage::CoverageRecorder;
 use crate::sim::message_counts::MessageCounter;
@@ -48,7 +48,7 @@ mod timers;
 
 use administrator::Administrator;
 use machines::MachineFaults;
-pub use machines::{MachineNews, ServerMachines};
+pub use machines::{MachineEvents, ServerMachines};
 use recording::DigestEvent;
 pub(crate) use simulated_world::{ClientsOfWorld, SimulatedWorld};
 
@@ -206,7 +206,7 @@ impl<N: Server> World<N> {
     /// Updates the set of servers that the fault model protects. In mode `primary-backup`, the last server with the
     /// data is protected until another has a copy. Protection ends once the model allows it and all protected servers'
     /// writes are durable.
-    fn update_sheltered(&mut self) {
+    fn update_protected(&mut self) {
         let mut sheltered = N::sheltered(self.servers.iter().map(|server| server.node.as_ref()));
         // Most modes protect no server. This check is faster than comparing two empty lists below.
         if sheltered.is_empty() && self.sheltered.is_empty() {
@@ -220,8 +220,8 @@ impl<N: Server> World<N> {
         }
         for index in 0..self.servers.len() {
             let server = &mut self.servers[index];
-            let is_new = sheltered.contains(&index) && !server.is_sheltered;
-            server.is_sheltered = sheltered.contains(&index);
+            let is_new = sheltered.contains(&index) && !server.is_protected;
+            server.is_protected = sheltered.contains(&index);
             server.apply_disk_faults();
             if is_new && !server.paused_by.is_empty() {
                 self.schedule_wake(index);
@@ -284,7 +284,7 @@ impl<N: Server> World<N> {
         if self.servers[index].disk_failures > failures {
             self.add_node_event(
                 index,
-                Happening::StoppedByDisk { reason: "stopped after a failed write or fsync".into() },
+                ServerEventKind::StoppedByDisk { reason: "stopped after a failed write or fsync".into() },
             );
         }
         self.handle_server_outputs(index, outputs);
@@ -305,7 +305,8 @@ impl<N: Server> World<N> {
 
     fn handle_server_outputs(&mut self, index: usize, mut outputs: Vec<Output<N>>) {
         let (id, incarnation) = (self.servers[index].id, self.servers[index].incarnation);
-        let stopping = if self.machines.is_some() { self.hear_machine(index, &mut outputs) } else { None };
+        let stopping =
+            if self.machines.is_some() { self.process_machine_events(index, &mut outputs) } else { None };
         for output in outputs.drain(..) {
             match output {
                 Output::Send { to, message } => self.send(Frame { from: id, to, incarnation, message }),

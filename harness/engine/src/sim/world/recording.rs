@@ -8,8 +8,10 @@ use squall_model::server_view::ServerView;
 
 use super::hosted_node::HostedNode;
 use super::server::{EventMonitors, ReportedEvent, Server};
-use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent, TraceStep};
-use crate::nemesis::Moment;
+use crate::facts::{
+    SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TRACE_EVENTS_MAX, TraceEvent, TraceStep,
+};
+use crate::nemesis::TriggerPhase;
 use crate::sim::coverage::{ServerSnapshot, octave};
 
 use super::World;
@@ -24,7 +26,7 @@ const DIGEST_BUFFER_EVENTS: usize = 64;
 pub(super) enum DigestEvent {
     Timer = 1,
     Sync = 2,
-    DamagedDatagram = 4,
+    CorruptDatagram = 4,
     Datagram = 5,
     Start = 6,
     Crash = 7,
@@ -74,15 +76,15 @@ impl<N: Server> World<N> {
             self.breach = Some(event.findings(Violation::new("monitor", breach.invariant, message)));
         }
         if !self.triggers.is_empty() {
-            self.triggers.on_event(index, Moment::After, event);
+            self.triggers.on_event(index, TriggerPhase::After, event);
         }
         self.coverage.event(event.kind());
-        if let Some(what) = event.happening() {
+        if let Some(what) = event.event_kind() {
             self.add_node_event(index, what);
         }
     }
 
-    pub(super) fn add_node_event(&mut self, server: usize, what: Happening) {
+    pub(super) fn add_node_event(&mut self, server: usize, what: ServerEventKind) {
         if self.node_events.len() < SERVER_EVENTS_MAX {
             self.node_events.push(ServerEvent {
                 time_us: self.now.0,

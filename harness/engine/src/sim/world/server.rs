@@ -5,7 +5,7 @@
 
 use std::fmt::Debug;
 
-use crate::facts::{Content, Finding, Happening, TraceEvent};
+use crate::facts::{Content, Finding, ServerEventKind, TraceEvent};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use squall_checker::Violation;
@@ -55,8 +55,8 @@ pub(crate) trait ReportedEvent: Clone + Debug {
     fn describe_notable(&self) -> Option<String>;
 
     /// Converts a notable event for the history. Returns `None` for events that appear only in the trace.
-    fn happening(&self) -> Option<Happening> {
-        Some(Happening::Reported { kind: self.kind().into(), detail: self.describe_notable()? })
+    fn event_kind(&self) -> Option<ServerEventKind> {
+        Some(ServerEventKind::Reported { kind: self.kind().into(), detail: self.describe_notable()? })
     }
 
     /// Returns the findings to report when this event violates an invariant.

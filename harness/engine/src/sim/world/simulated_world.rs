@@ -98,7 +98,7 @@ impl<N: Server> SimulatedWorld for World<N> {
         for fault in self.fault_effects.drain(..) {
             *self.effect_counts.entry(fault).or_default() += 1;
         }
-        self.update_sheltered();
+        self.update_protected();
         if !self.triggers.is_empty() {
             let targets = self.triggers.targets().into_iter();
             let servers: Vec<_> = targets.map(|target| self.locate(target)).collect();
@@ -199,9 +199,7 @@ impl<N: Server> RecordedWorld for World<N> {
             ));
         }
         if self.trace.len() >= TRACE_EVENTS_MAX {
-            hit.push(format!(
-                "the recording was truncated at its limit of {TRACE_EVENTS_MAX} entries"
-            ));
+            hit.push(format!("the recording was truncated at its limit of {TRACE_EVENTS_MAX} entries"));
         }
         if self.node_events.len() >= SERVER_EVENTS_MAX {
             hit.push(format!("more than {SERVER_EVENTS_MAX} node events; later ones are not kept"));

@@ -4,10 +4,10 @@ use squall_model::node::Micros;
 use squall_model::role::Role;
 
 use super::server::{EventMonitors, Server};
-use crate::facts::Happening;
+use crate::facts::ServerEventKind;
 use crate::nemesis::{
-    ClockChange, ClusterChange, Cue, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, FiredTrigger,
-    LinkEffect, ServerFault, Surface,
+    ClockChange, ClusterChange, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, FiredTrigger, LinkEffect,
+    ServerFault, Surface, TriggerSpec,
 };
 
 use super::recording::DigestEvent;
@@ -61,7 +61,7 @@ impl<N: Server> Surface for World<N> {
         }
     }
 
-    fn await_cue(&mut self, fault: FaultId, trigger: &Cue) {
+    fn await_trigger(&mut self, fault: FaultId, trigger: &TriggerSpec) {
         let server = trigger.of.and_then(|target| self.locate(target));
         self.triggers.arm(fault, trigger, server);
     }
@@ -114,7 +114,7 @@ impl<N: Server> Surface for World<N> {
         // A machine crash kills programs, so it counts as effective even if no message is lost.
         self.fault_effects.extend(losses.is_some().then_some(fault));
         self.add_to_digest(DigestEvent::Crash, index as u64);
-        self.add_node_event(index, Happening::Crash { loss, has_files: false });
+        self.add_node_event(index, ServerEventKind::Crash { loss, has_files: false });
         for lost in losses.into_iter().flatten() {
             self.add_node_event(index, lost);
         }
@@ -128,7 +128,7 @@ impl<N: Server> Surface for World<N> {
         let outputs = self.servers[index].boot(&mut step_context!(self));
         let incarnation = self.servers[index].incarnation;
         self.add_to_digest(DigestEvent::Start, (index as u64) << 32 | incarnation);
-        self.add_node_event(index, Happening::Boot { incarnation: Some(incarnation) });
+        self.add_node_event(index, ServerEventKind::Boot { incarnation: Some(incarnation) });
         self.handle_server_outputs(index, outputs);
         self.create_cluster();
     }
@@ -139,7 +139,7 @@ impl<N: Server> Surface for World<N> {
             paused_by.push(fault);
         }
         self.add_to_digest(DigestEvent::Pause, server as u64);
-        self.add_node_event(server, Happening::Pause);
+        self.add_node_event(server, ServerEventKind::Pause);
     }
 
     fn slow(&mut self, fault: FaultId, server: usize, cost_us: u64) {
@@ -168,7 +168,7 @@ impl<N: Server> Surface for World<N> {
         let server = &mut self.servers[index];
         let mut draw = self.config.decide.at("disk", &[u64::from(server.id.0), u64::from(fault)]);
         match change {
-            _ if self.machines.is_some() => self.disturb_machine(fault, index, change),
+            _ if self.machines.is_some() => self.apply_machine_disk_effect(fault, index, change),
             DiskEffect::SlowSync { delay_ms } => {
                 server.sync_delays_ms.retain(|(by, _)| *by != fault);
                 server.sync_delays_ms.push((fault, delay_ms));
@@ -215,7 +215,7 @@ impl<N: Server> Surface for World<N> {
                 server.paused_by.retain(|by| *by != fault);
                 if server.paused_by.is_empty() {
                     self.schedule_wake(index);
-                    self.add_node_event(index, Happening::Resume);
+                    self.add_node_event(index, ServerEventKind::Resume);
                 }
             }
         }

@@ -4,12 +4,12 @@
 use super::Run;
 use crate::facts::Finding;
 use crate::sim::{Pause, Timing};
+use crate::trial::counterfactual::Counterfactual;
 use crate::trial::phase::RunPhase;
-use crate::trial::undoing::Undoing;
 
 /// The number of steps that a shared boot continues after its last response, so that a snapshot can be taken in a quiet
 /// step.
-const CALM_STEPS: u32 = 30;
+const QUIESCE_STEPS: u32 = 30;
 
 impl Run {
     /// Finishes the shared boot, if the plan uses one, and switches to the plan's own randomness key and latencies.
@@ -18,10 +18,10 @@ impl Run {
             return Ok(());
         }
         // This loop terminates because warm-up requests time out.
-        while self.clients.shared.progress.borrow().greeting > 0 {
+        while self.clients.shared.progress.borrow().warming_up > 0 {
             self.step()?;
         }
-        for _ in 0..CALM_STEPS {
+        for _ in 0..QUIESCE_STEPS {
             self.pause(Pause::Booted)?;
             self.step()?;
         }
@@ -30,12 +30,12 @@ impl Run {
     }
 
     /// If the plan branches off at this step, switches to the new randomness key and cancels all pending faults.
-    pub(super) fn begin_other_future(&mut self) {
-        if let Some(Undoing::Future { from_ms, key }) = self.plan.config.undone
+    pub(super) fn branch_if_due(&mut self) {
+        if let Some(Counterfactual::Future { from_ms, key }) = self.plan.config.counterfactual
             && from_ms == self.now().0 / 1_000
         {
             self.set_timing(Timing { key, ..self.plan.timing() });
-            self.with_surface(|nemesis, surface| nemesis.call_off(surface));
+            self.with_surface(|nemesis, surface| nemesis.cancel_pending(surface));
         }
     }
 

@@ -134,7 +134,7 @@ impl Run {
             end_us: None,
             effective: 0,
             withheld: None,
-            cue: planned.on.as_ref().map(|cue| cue.event.clone()),
+            trigger: planned.on.as_ref().map(|trigger| trigger.event.clone()),
         }
     }
 }

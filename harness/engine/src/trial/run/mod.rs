@@ -4,9 +4,9 @@
 //! other runs.
 
 mod branches;
-mod doubts;
 mod faults;
 mod hosts;
+mod inconclusive;
 mod names;
 
 use std::cell::RefCell;
@@ -95,7 +95,7 @@ fn run_any(
             client,
             clients: count as u64,
             home: if rules.spares_last_server { nodes.len() - 1 } else { client % nodes.len() },
-            greets: plan.config.rules.boot_key().is_some() && !rules.has_no_ping && client < nodes.len(),
+            warms_up: plan.config.rules.boot_key().is_some() && !rules.has_no_ping && client < nodes.len(),
             servers: nodes.clone(),
             timeout: Duration::from_millis(timeout_ms) + TIMEOUT_MARGIN,
             boot_timeout: Duration::from_millis(timeout_ms.max(plan.config.boot_timeout_ms()))
@@ -209,9 +209,9 @@ impl Run {
             clients,
             step_waker,
             phases: vec![(RunPhase::Start, 0)],
-            nemesis: plan.config.undone.iter().fold(
+            nemesis: plan.config.counterfactual.iter().fold(
                 Interpreter::new(plan.faults.clone(), plan.limits).sparing(spared),
-                |nemesis, undone| undone.applied_to(nemesis),
+                |nemesis, counterfactual| counterfactual.applied_to(nemesis),
             ),
             nemesis_idle_until_ms: 0,
             faults: Vec::new(),
@@ -326,7 +326,7 @@ impl Run {
             if ms == scheduled.end && self.options.until_end_of_schedule {
                 return Err(Vec::new());
             }
-            self.begin_other_future();
+            self.branch_if_due();
             self.tick_nemesis(began)?;
             self.step()?;
             if scheduled.contains(&ms) {
@@ -418,7 +418,7 @@ impl Run {
             self.step_waker.wake();
         }
         self.simulation.step().map_err(|panics| self.findings_of(panics, now))?;
-        squall_libc_shim::beat();
+        squall_libc_shim::heartbeat();
         self.offer_snapshot()?;
         if squall_libc_shim::escape().is_some() {
             return Err(Vec::new());
@@ -488,11 +488,15 @@ impl Run {
     }
 
     fn judge(self) -> RunResult {
-        let doubt = self.doubt();
+        let inconclusive_reason = self.inconclusive_reason();
         let others = self.findings.into_iter().filter(|finding| !finding.is_gap());
         let mut outcome = RunResult {
             findings: Findings(
-                doubt.into_iter().chain(others).chain(self.breach.into_iter().flatten()).collect(),
+                inconclusive_reason
+                    .into_iter()
+                    .chain(others)
+                    .chain(self.breach.into_iter().flatten())
+                    .collect(),
             ),
             faults: self.faults,
             outside_model: self.nemesis.outside_model(),
@@ -502,7 +506,7 @@ impl Run {
             turmoil_datagrams: self.system.turmoil_datagrams(),
             ..RunResult::empty(self.names)
         };
-        outcome.findings.add_remarks(self.trial.has_one_thread.then(|| ONE_THREAD.to_owned()));
+        outcome.findings.add_notes(self.trial.has_one_thread.then(|| ONE_THREAD.to_owned()));
         drop(self.simulation);
         let operations = &self.clients.operations;
         let minima = self.plan.minima.map(|minima| match self.clients.rules.is_one_operation_enough {
@@ -527,7 +531,7 @@ impl Run {
             outcome.node_states = world.node_states();
             outcome.trace = world.take_trace();
             outcome.coverage = world.take_coverage();
-            outcome.findings.add_remarks(world.bounds_hit());
+            outcome.findings.add_notes(world.bounds_hit());
         }
         outcome.digest = format!("{:032x}", digest.finish128().as_u128());
         names::in_records(&self.plan.config.names, &mut outcome);

@@ -15,7 +15,7 @@ use super::preemption::length_ms;
 /// The length of a preemption period. One allocation in the process is preempted per period.
 const PERIOD: Duration = Duration::from_millis(25);
 /// The clock is read once per this many allocations.
-const ALLOCATIONS_PER_READING: u64 = 16;
+const ALLOCATIONS_PER_CLOCK_READ: u64 = 16;
 
 /// Picks one allocation to preempt per period, so that the slowdown is independent of the allocation rate.
 struct Schedule {
@@ -30,7 +30,7 @@ impl Schedule {
     /// Counts an allocation. If it was chosen for preemption, returns how long to suspend the thread.
     fn count(&mut self) -> Option<Duration> {
         self.count += 1;
-        if self.count.is_multiple_of(ALLOCATIONS_PER_READING) && Instant::now() >= self.period_end {
+        if self.count.is_multiple_of(ALLOCATIONS_PER_CLOCK_READ) && Instant::now() >= self.period_end {
             // The next period is expected to have as many allocations as this one.
             self.chosen = (self.draw)() % self.count;
             (self.count, self.period_end) = (0, Instant::now() + PERIOD);

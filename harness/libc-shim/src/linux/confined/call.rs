@@ -1,6 +1,6 @@
 //! Types for an intercepted system call: its arguments, the memory that they point to, and its result.
 //!
-//! An [`Argument`] is a raw integer. A handler that has matched a [`Call`] by number knows from the man page which
+//! An [`Argument`] is a raw integer. A handler that has matched a [`Syscall`] by number knows from the man page which
 //! memory is valid, and converts the argument to a slice or a [`Pointer`]. Only that conversion is unsafe, and its
 //! result cannot outlive the argument.
 
@@ -15,7 +15,7 @@ use super::super::system_call::raw;
 pub(super) struct Errno(pub(super) c_int);
 
 /// The result of a system call.
-pub(super) type Answer = Result<c_long, Errno>;
+pub(super) type SyscallResult = Result<c_long, Errno>;
 
 impl From<io::Error> for Errno {
     fn from(error: io::Error) -> Self {
@@ -47,12 +47,12 @@ impl From<io::Error> for Errno {
 /// # Safety
 ///
 /// Every bit pattern must be a valid value of the type.
-pub(super) unsafe trait Plain: Copy {}
+pub(super) unsafe trait Pod: Copy {}
 
 macro_rules! plain {
     ($($name:ty),*) => {
         // SAFETY: the types below have no references, enums or other fields with invalid values.
-        $(unsafe impl Plain for $name {})*
+        $(unsafe impl Pod for $name {})*
     };
 }
 
@@ -98,7 +98,7 @@ impl Argument {
     /// # Safety
     ///
     /// The address must be null, or valid for every read and write of a `T` made through the result.
-    pub(super) unsafe fn pointer<T: Plain>(&self) -> Pointer<'_, T> {
+    pub(super) unsafe fn pointer<T: Pod>(&self) -> Pointer<'_, T> {
         Pointer { address: self.0 as *mut T, argument: PhantomData }
     }
 
@@ -107,10 +107,7 @@ impl Argument {
     /// # Safety
     ///
     /// As for [`pointer`](Self::pointer), for each of `count` elements.
-    pub(super) unsafe fn array<T: Plain>(
-        &self,
-        count: usize,
-    ) -> impl Iterator<Item = Pointer<'_, T>> + Clone {
+    pub(super) unsafe fn array<T: Pod>(&self, count: usize) -> impl Iterator<Item = Pointer<'_, T>> + Clone {
         let first = self.0 as *mut T;
         // All elements of a null array are null.
         let step = usize::from(!first.is_null());
@@ -154,7 +151,7 @@ pub(super) struct Pointer<'a, T> {
     argument: PhantomData<&'a Argument>,
 }
 
-impl<T: Plain> Pointer<'_, T> {
+impl<T: Pod> Pointer<'_, T> {
     /// Reads the structure, or returns `None` if the pointer is null.
     pub(super) fn read(self) -> Option<T> {
         // SAFETY: the pointer's creator guaranteed a readable `T`, and every bit pattern is a valid `T`.
@@ -172,14 +169,14 @@ impl<T: Plain> Pointer<'_, T> {
 
 /// A system call whose pointer arguments are valid, as its man page requires, for the lifetime of this value.
 #[derive(Debug)]
-pub(super) struct Call {
+pub(super) struct Syscall {
     number: c_long,
     arguments: [Argument; 6],
     /// True if libc issued the system call internally.
     pub(super) is_of_library: bool,
 }
 
-impl Call {
+impl Syscall {
     /// # Safety
     ///
     /// The arguments must be valid for this system call while the result lives.
@@ -207,7 +204,7 @@ impl Call {
     }
 
     /// Passes the system call through to the real kernel.
-    pub(super) fn pass(&self) -> Answer {
+    pub(super) fn pass(&self) -> SyscallResult {
         // SAFETY: the arguments are valid for the call.
         match unsafe { raw(self.number, self.arguments.map(Argument::long)) } {
             error @ -4_095..0 => Err(Errno(-error as c_int)),
@@ -217,7 +214,7 @@ impl Call {
 }
 
 /// Returns a zero-initialized C structure.
-pub(super) fn zeroed<T: Plain>() -> T {
+pub(super) fn zeroed<T: Pod>() -> T {
     // SAFETY: every bit pattern is a valid `T`.
     unsafe { std::mem::zeroed() }
 }

@@ -86,7 +86,7 @@ impl Registers {
 
 /// An execution context that an OS thread has handed over for the simulation thread to run.
 #[derive(Debug)]
-pub(super) struct Loan {
+pub(super) struct ThreadContext {
     pub(super) registers: Registers,
     /// The OS thread's kernel thread ID.
     pub(super) thread_id: AtomicI32,
@@ -97,9 +97,9 @@ pub(super) struct Loan {
 }
 
 // SAFETY: only the real thread uses the second stack, and everything else is atomic.
-unsafe impl Sync for Loan {}
+unsafe impl Sync for ThreadContext {}
 
-impl Loan {
+impl ThreadContext {
     pub(super) fn new() -> Self {
         Self {
             registers: Registers::default(),
@@ -167,15 +167,15 @@ impl Loan {
 
 /// Parks the OS thread on its second stack without touching thread-local storage. Returns the stack pointer to resume
 /// from.
-extern "C" fn sleep(loan: &Loan) -> usize {
-    loan.announce(LENT);
-    loan.wait_while(LENT);
-    if loan.state.load(Acquire) == ABANDONED {
+extern "C" fn sleep(thread_context: &ThreadContext) -> usize {
+    thread_context.announce(LENT);
+    thread_context.wait_while(LENT);
+    if thread_context.state.load(Acquire) == ABANDONED {
         // SAFETY: the system call terminates only this thread, and nothing is freed.
         unsafe { raw(libc::SYS_exit, [0; 6]) };
     }
-    Loan::swap_mask(&loan.mask, None);
-    loan.registers.stack_pointer.load(Relaxed)
+    ThreadContext::swap_mask(&thread_context.mask, None);
+    thread_context.registers.stack_pointer.load(Relaxed)
 }
 
 /// Wraps instructions in code that saves and restores the callee-saved registers. The old stack pointer is stored
@@ -232,8 +232,8 @@ unsafe extern "C" fn switch(saved: *mut usize, stack: usize, thread: usize, is_d
 unsafe extern "C" fn leave(
     saved: *mut usize,
     stack: usize,
-    sleep: extern "C" fn(&Loan) -> usize,
-    loan: &Loan,
+    sleep: extern "C" fn(&ThreadContext) -> usize,
+    thread_context: &ThreadContext,
 ) {
     #[cfg(target_arch = "x86_64")]
     with_saved_registers!("mov rsp, rsi", "mov rdi, rcx", "call rdx", "mov rsp, rax");

@@ -6,15 +6,15 @@ use std::rc::Rc;
 use crate::simulated;
 
 use super::addresses::{Address, write_sized, write_within};
-use super::answers::limit_ns;
-use super::call::{Answer, Argument, Call, Errno, Pointer, zeroed};
+use super::call::{Argument, Errno, Pointer, Syscall, SyscallResult, zeroed};
 use super::descriptors::{Description, Kind};
+use super::dispatch::limit_ns;
 use super::files::{self, OpenFile};
 use super::sockets::Socket;
 use super::world::World;
 
 /// Handles a system call whose first argument refers to this open file description.
-pub(super) fn answer(world: &World, description: Rc<Description>, call: &Call) -> Answer {
+pub(super) fn answer(world: &World, description: Rc<Description>, call: &Syscall) -> SyscallResult {
     let [a, mut b, c, d, e, _] = call.arguments();
     match (call.number(), &description.kind) {
         (libc::SYS_read | libc::SYS_pread64, _) => {
@@ -79,12 +79,12 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Call) -
 const SYS_SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
 const SYS_FADVISE: c_long = if cfg!(target_arch = "x86_64") { 221 } else { 223 };
 
-fn unsupported(world: &World, call: &Call) -> Errno {
+fn unsupported(world: &World, call: &Syscall) -> Errno {
     world.unsupported(&format!("makes the system call {} with a file or socket", call.number()))
 }
 
 /// Returns the explicit offset of a positional read or write, or `None` if the call uses the current file offset.
-fn offset_of(call: &Call) -> Result<Option<u64>, Errno> {
+fn offset_of(call: &Syscall) -> Result<Option<u64>, Errno> {
     match call.number() {
         libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_pwrite64 | libc::SYS_pwritev => {
             call.arguments()[3].offset().map(Some)
@@ -119,7 +119,7 @@ unsafe fn buffers(array: Argument, count: usize) -> Vec<(Argument, usize)> {
 /// # Safety
 ///
 /// The array must have `count` elements, whose buffers are readable.
-unsafe fn gather(array: Argument, count: usize, write: impl FnOnce(&[u8]) -> Answer) -> Answer {
+unsafe fn gather(array: Argument, count: usize, write: impl FnOnce(&[u8]) -> SyscallResult) -> SyscallResult {
     // SAFETY: the caller guarantees that the array is valid.
     let buffers = unsafe { buffers(array, count) };
     // SAFETY: the caller guarantees that the buffers are readable.
@@ -139,7 +139,7 @@ unsafe fn scatter(
     array: Argument,
     count: usize,
     read: impl FnOnce(&mut [u8]) -> Result<usize, Errno>,
-) -> Answer {
+) -> SyscallResult {
     // SAFETY: the caller guarantees that the array is valid.
     let buffers = unsafe { buffers(array, count) };
     if let [(mut start, length)] = buffers[..] {
@@ -175,7 +175,7 @@ fn read(description: &Description, at: Option<u64>, buffer: &mut [u8]) -> Result
     }
 }
 
-fn write(description: &Description, at: Option<u64>, bytes: &[u8]) -> Answer {
+fn write(description: &Description, at: Option<u64>, bytes: &[u8]) -> SyscallResult {
     match (&description.kind, bytes.first_chunk()) {
         (Kind::File(file), _) => file.write(description, at, bytes),
         (Kind::Socket(socket), _) if at.is_none() => socket.send(description, bytes, 0, None),
@@ -187,7 +187,7 @@ fn write(description: &Description, at: Option<u64>, bytes: &[u8]) -> Answer {
     }
 }
 
-fn of_file(world: &World, description: &Description, file: &OpenFile, call: &Call) -> Answer {
+fn of_file(world: &World, description: &Description, file: &OpenFile, call: &Syscall) -> SyscallResult {
     let [_, mut b, c, d, ..] = call.arguments();
     let node = &description.node;
     match call.number() {
@@ -217,7 +217,7 @@ fn of_file(world: &World, description: &Description, file: &OpenFile, call: &Cal
     }
 }
 
-fn of_socket(world: &World, description: &Description, socket: &Socket, call: &Call) -> Answer {
+fn of_socket(world: &World, description: &Description, socket: &Socket, call: &Syscall) -> SyscallResult {
     let [_, mut b, c, d, e, f] = call.arguments();
     let node = &description.node;
     match call.number() {
@@ -293,7 +293,12 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &C
 /// # Safety
 ///
 /// `place` must point to a `msghdr` that is valid for `sendmsg`.
-unsafe fn send_message(description: &Description, socket: &Socket, place: Argument, flags: c_int) -> Answer {
+unsafe fn send_message(
+    description: &Description,
+    socket: &Socket,
+    place: Argument,
+    flags: c_int,
+) -> SyscallResult {
     // SAFETY: the caller guarantees a valid message.
     let message = unsafe { place.pointer::<libc::msghdr>() }.read().ok_or(Errno(libc::EFAULT))?;
     let name = Argument::new(message.msg_name as usize);
@@ -316,7 +321,7 @@ unsafe fn receive_message(
     socket: &Socket,
     place: Argument,
     flags: c_int,
-) -> Answer {
+) -> SyscallResult {
     // SAFETY: the caller guarantees a valid message.
     let place = unsafe { place.pointer::<libc::msghdr>() };
     let mut message = place.read().ok_or(Errno(libc::EFAULT))?;
@@ -341,7 +346,11 @@ unsafe fn receive_message(
 /// # Safety
 ///
 /// The array must have `count` elements, and be writable.
-unsafe fn each_message(array: Argument, count: c_int, act: impl Fn(Argument, usize) -> Answer) -> Answer {
+unsafe fn each_message(
+    array: Argument,
+    count: c_int,
+    act: impl Fn(Argument, usize) -> SyscallResult,
+) -> SyscallResult {
     for index in 0..count as usize {
         let message = array.size() + index * size_of::<libc::mmsghdr>();
         let length_place = Argument::new(message + std::mem::offset_of!(libc::mmsghdr, msg_len));

@@ -8,7 +8,7 @@ use std::ffi::{c_int, c_long};
 use std::rc::Rc;
 use std::task::Waker;
 
-use super::call::{Answer, Call, Errno};
+use super::call::{Errno, Syscall, SyscallResult};
 use super::files::OpenFile;
 use super::polling::{Counter, Poller};
 use super::sockets::Socket;
@@ -79,13 +79,13 @@ pub(super) fn owner(descriptor: c_int) -> Option<(&'static Slot, usize)> {
 
 impl World {
     /// Creates an open file description and allocates a descriptor for it.
-    pub(super) fn open(&self, node: &Rc<Node>, kind: Kind, flags: c_int) -> Answer {
+    pub(super) fn open(&self, node: &Rc<Node>, kind: Kind, flags: c_int) -> SyscallResult {
         let (node, flags) = (Rc::clone(node), Cell::new(flags));
         self.duplicate(Rc::new(Description { node, kind, flags, watchers: RefCell::default() }))
     }
 
     /// Allocates a new descriptor for an existing open file description.
-    pub(super) fn duplicate(&self, description: Rc<Description>) -> Answer {
+    pub(super) fn duplicate(&self, description: Rc<Description>) -> SyscallResult {
         let table = &mut *self.descriptors.borrow_mut();
         let index = table.unused.pop().unwrap_or(table.open.len());
         if index == DESCRIPTORS_MAX {
@@ -112,7 +112,7 @@ impl World {
     }
 
     /// Simulates `fcntl`. A node is a single process, so lock requests always succeed.
-    pub(super) fn control(&self, description: Rc<Description>, call: &Call) -> Answer {
+    pub(super) fn control(&self, description: Rc<Description>, call: &Syscall) -> SyscallResult {
         const CHANGEABLE: c_int = libc::O_APPEND | libc::O_NONBLOCK | libc::O_DIRECT;
         assert_eq!(call.number(), libc::SYS_fcntl);
         let [_, command, value, ..] = call.arguments();

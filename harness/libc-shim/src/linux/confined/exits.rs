@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, AtomicUsize};
 use crate::confinement::{NodeExit, Termination};
 
 use super::filter::variables;
-use super::place::Place;
+use super::place::CallSite;
 use super::supervision::give_up;
 use super::world::{SLOTS, Slot, inside, with_world};
 
@@ -36,7 +36,7 @@ pub(super) fn terminate(termination: Termination) {
         }
         let Some(thread) = world.current_thread() else { give_up(world, Some(termination)) };
         // Threads that outlive a crash often exit this way, because all their fsyncs fail.
-        thread.exit(|| inside(|| NodeExit { termination, place: Rc::new(Place::here()) }))
+        thread.exit(|| inside(|| NodeExit { termination, place: Rc::new(CallSite::here()) }))
     });
 }
 
@@ -55,7 +55,7 @@ pub(super) fn status_outside_of_runs(status: i32) -> i32 {
 
 /// Terminates a node whose thread is blocked in `std::process::exit` because another thread called it first.
 pub(super) fn notice_pause() {
-    if with_world(|world| world.is_some()) && Place::alone().is_within(&["std::process::exit"]) {
+    if with_world(|world| world.is_some()) && CallSite::alone().is_within(&["std::process::exit"]) {
         terminate(Termination::Exit);
     }
 }

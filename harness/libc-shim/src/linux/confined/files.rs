@@ -12,7 +12,7 @@ use squall_host::kernel;
 
 use crate::simulated::EPOCH_S;
 
-use super::call::{Answer, Errno, zeroed};
+use super::call::{Errno, SyscallResult, zeroed};
 use super::descriptors::Description;
 use super::threads::{NS_PER_MS, Node, with_thread};
 
@@ -35,12 +35,12 @@ pub(super) fn on_disk<R>(node: &Node, act: impl FnOnce(&mut Disk) -> io::Result<
 }
 
 /// Fsyncs a file or directory, blocking the current thread for the simulated latency.
-pub(super) fn sync(node: &Node, inode: Inode, is_data_only: bool) -> Answer {
+pub(super) fn sync(node: &Node, inode: Inode, is_data_only: bool) -> SyscallResult {
     sync_part(node, inode, &(0..u64::MAX), is_data_only)
 }
 
 /// Like `sync`, but covers only the pages that overlap `bytes`.
-pub(super) fn sync_part(node: &Node, inode: Inode, bytes: &Range<u64>, is_data_only: bool) -> Answer {
+pub(super) fn sync_part(node: &Node, inode: Inode, bytes: &Range<u64>, is_data_only: bool) -> SyscallResult {
     on_disk(node, |disk| node.mappings.write_back(disk, inode))?;
     let (ticket, duration_ms) =
         kernel::with(|kernel| kernel.begin_sync_of_part(node.host, inode, bytes, is_data_only))??;
@@ -48,9 +48,9 @@ pub(super) fn sync_part(node: &Node, inode: Inode, bytes: &Range<u64>, is_data_o
     on_disk(node, |disk| disk.finish_sync(ticket)).map(|()| 0)
 }
 
-pub(super) fn set_len(node: &Node, inode: Inode, length: u64) -> Answer {
+pub(super) fn set_len(node: &Node, inode: Inode, length: u64) -> SyscallResult {
     on_disk(node, |disk| disk.set_len(inode, length))?;
-    node.mappings.repeat(inode, |twin| twin.set_len(length))?;
+    node.mappings.repeat(inode, |shadow| shadow.set_len(length))?;
     Ok(0)
 }
 
@@ -126,7 +126,7 @@ impl OpenFile {
     }
 
     /// Writes at offset `at`, or at the current file offset if it is `None`.
-    pub(super) fn write(&self, description: &Description, at: Option<u64>, bytes: &[u8]) -> Answer {
+    pub(super) fn write(&self, description: &Description, at: Option<u64>, bytes: &[u8]) -> SyscallResult {
         description.refuse(libc::O_RDONLY, libc::EBADF)?;
         if bytes.is_empty() {
             return Ok(0);
@@ -136,7 +136,7 @@ impl OpenFile {
         description
             .node
             .mappings
-            .repeat(self.inode, |twin| twin.write_all_at(bytes, end - bytes.len() as u64))?;
+            .repeat(self.inode, |shadow| shadow.write_all_at(bytes, end - bytes.len() as u64))?;
         if at.is_none() {
             self.position.set(end);
         }
@@ -150,7 +150,7 @@ impl OpenFile {
         on_disk(node, |disk| Ok(disk.metadata(self.inode).length))
     }
 
-    pub(super) fn seek(&self, node: &Node, offset: i64, whence: c_int) -> Answer {
+    pub(super) fn seek(&self, node: &Node, offset: i64, whence: c_int) -> SyscallResult {
         let base = match whence {
             libc::SEEK_SET => 0,
             libc::SEEK_CUR => self.position.get(),
@@ -164,7 +164,7 @@ impl OpenFile {
     }
 
     /// Simulates `getdents64`.
-    pub(super) fn read_entries(&self, node: &Node, buffer: &mut [u8]) -> Answer {
+    pub(super) fn read_entries(&self, node: &Node, buffer: &mut [u8]) -> SyscallResult {
         let mut entries = self.entries.borrow_mut();
         if entries.is_none() {
             let listed = on_disk(node, |disk| disk.list(self.inode))?;

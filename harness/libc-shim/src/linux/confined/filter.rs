@@ -13,15 +13,15 @@ use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_LD, BPF_RET, BPF_W, sock_filt
 
 use super::super::system_call::{raw, raw_range};
 
-use super::answers::{self, CAUGHT, WITHOUT_DESCRIPTOR};
-use super::call::{Call, zeroed};
+use super::call::{Syscall, zeroed};
 use super::descriptors::FIRST_DESCRIPTOR;
+use super::dispatch::{self, TRAPPED_CALLS, WITHOUT_DESCRIPTOR};
 use super::supervision::freeze;
 
 /// The `si_code` of a signal raised by a seccomp filter.
 const SYS_SECCOMP: c_int = 1;
 /// The seccomp `AUDIT_ARCH_*` value for the target architecture.
-const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
+const AUDIT_ARCH: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
 
 /// The memory layout of the executable and its shared libraries.
 #[derive(Debug, Default)]
@@ -112,8 +112,8 @@ fn program() -> Vec<sock_filter> {
         load(20), is(0, 0, 3), load(16), jump(BPF_JGE, first, 0, 1), jump(BPF_JGE, 1 << 31, 0, 1),
         allow,
     ];
-    let mut program = vec![load(4), jump(BPF_JEQ, ARCHITECTURE, 1, 0), allow, load(0)];
-    let (caught, free) = (CAUGHT.concat(), WITHOUT_DESCRIPTOR.concat());
+    let mut program = vec![load(4), jump(BPF_JEQ, AUDIT_ARCH, 1, 0), allow, load(0)];
+    let (caught, free) = (TRAPPED_CALLS.concat(), WITHOUT_DESCRIPTOR.concat());
     // Trapped calls jump past all these instructions. Allowed calls jump to the last one.
     let end_of_numbers = program.len() + caught.len() + free.len() + by_argument.len();
     for (numbers, target) in [(caught, end_of_numbers), (free, end_of_numbers - 1)] {
@@ -180,7 +180,7 @@ unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: 
         return freeze(is_of_library);
     }
     // SAFETY: the software has passed these arguments to this call.
-    let mut call = unsafe { Call::new(number, arguments) };
+    let mut call = unsafe { Syscall::new(number, arguments) };
     call.is_of_library = is_of_library;
     let answer = if number == libc::SYS_rt_sigprocmask {
         // A blocked SIGSYS would kill the process. The kernel restores this mask after the handler.
@@ -194,7 +194,7 @@ unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: 
         *mask |= blocked & !(1 << (libc::SIGSYS - 1));
         Ok(0)
     } else {
-        answers::answer(&call).unwrap_or_else(|| call.pass())
+        dispatch::answer(&call).unwrap_or_else(|| call.pass())
     };
     // SAFETY: both pointers are valid, as above.
     unsafe {

@@ -14,8 +14,8 @@ use crate::confinement::{OWN_PROCESSES, Termination};
 
 use super::super::system_call::fail;
 
-use super::answers;
-use super::call::{Argument, Call, Plain, zeroed};
+use super::call::{Argument, Pod, Syscall, zeroed};
+use super::dispatch;
 use super::exits::{notice_pause, status_outside_of_runs, terminate};
 use super::threads::{self, Start, with_thread};
 use super::world::{World, inside, is_inside, with_world};
@@ -160,7 +160,7 @@ replace! {
     pthread_create => create_thread,
     pthread_join => join_thread,
     getaddrinfo => resolve,
-    sched_getaffinity => count_processors,
+    sched_getaffinity => count_cpus,
     sigaction => ignore_signals::<libc::sigaction>,
     pthread_sigmask | sigprocmask => ignore_signals::<libc::sigset_t>,
     fork | system | execv | execve | execvp => start_program_or_fail,
@@ -190,8 +190,8 @@ unsafe fn system_call(
     // The first argument is 32 bits wide, and the upper half of its register is unspecified.
     arguments[0] = (arguments[0] as c_int).into();
     // SAFETY: the caller passes valid arguments.
-    let call = unsafe { Call::new(number, arguments) };
-    match answers::answer(&call).or_else(|| super::is_confined().then(|| call.pass())) {
+    let call = unsafe { Syscall::new(number, arguments) };
+    match dispatch::answer(&call).or_else(|| super::is_confined().then(|| call.pass())) {
         Some(answer) => answer.unwrap_or_else(|errno| fail(errno.0).into()),
         // SAFETY: the caller passes valid arguments.
         None => unsafe { original.call(given) },
@@ -275,7 +275,7 @@ unsafe fn resolve(original: &Original, arguments @ [name, service, hints, list, 
 }
 
 /// Handles `sched_getaffinity`. Nodes always see two CPUs, so their thread pools have the same size on every machine.
-unsafe fn count_processors(original: &Original, arguments @ [_, length, set, ..]: Arguments) -> c_long {
+unsafe fn count_cpus(original: &Original, arguments @ [_, length, set, ..]: Arguments) -> c_long {
     if !is_in_node() {
         // SAFETY: these are the arguments of the function.
         return unsafe { original.call(arguments) };
@@ -290,7 +290,7 @@ unsafe fn count_processors(original: &Original, arguments @ [_, length, set, ..]
 
 /// Handles the functions that configure signal handling. In a node, they succeed without effect, and no signal is ever
 /// delivered. The third argument is an output pointer for the old value, of type `T`.
-unsafe fn ignore_signals<T: Plain>(original: &Original, arguments: Arguments) -> c_long {
+unsafe fn ignore_signals<T: Pod>(original: &Original, arguments: Arguments) -> c_long {
     if !is_in_node() {
         // SAFETY: these are the arguments of the function.
         return unsafe { original.call(arguments) };

@@ -16,9 +16,9 @@ use super::super::to_ns;
 use crate::confinement::{LockWait, OWN_PROCESSES};
 use crate::simulated::{self, Clock};
 
-use super::call::{Answer, Argument, Call, Errno};
+use super::call::{Argument, Errno, Syscall, SyscallResult};
 use super::filter::is_static;
-use super::place::Place;
+use super::place::CallSite;
 use super::threads::Thread;
 use super::world::{SLOTS, World, inside, is_inside, with_world};
 
@@ -103,7 +103,7 @@ impl FutexWait {
         // SAFETY: the waiting thread is still inside the futex call.
         let now = unsafe { load(self.word) };
         if (self.value, now) == (PARKED, 1) {
-            world.note_disturbance();
+            world.note_fault();
         }
         now != self.value
     }
@@ -114,7 +114,7 @@ pub(super) fn note_abandoned(world: &World, wait: FutexWait) {
 }
 
 /// Simulates the `futex` system call. The allocator also uses futexes, so handling its locks must not allocate.
-pub(super) fn answer(world: &World, call: &Call) -> Option<Answer> {
+pub(super) fn answer(world: &World, call: &Syscall) -> Option<SyscallResult> {
     assert_eq!(call.number(), libc::SYS_futex);
     match call.arguments()[1].int() & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => wake(world, call).map(Ok),
@@ -125,7 +125,7 @@ pub(super) fn answer(world: &World, call: &Call) -> Option<Answer> {
     }
 }
 
-fn wake(world: &World, call: &Call) -> Option<c_long> {
+fn wake(world: &World, call: &Syscall) -> Option<c_long> {
     let [word, _, most, ..] = call.arguments();
     let mut woken = 0;
     for thread in world.threads.try_borrow().ok()?.iter() {
@@ -163,7 +163,7 @@ fn wake(world: &World, call: &Call) -> Option<c_long> {
     None
 }
 
-fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
+fn wait(world: &World, thread: &Thread, call: &Syscall) -> Option<SyscallResult> {
     let [word, operation, value, time, ..] = call.arguments();
     let (value, is_relative) =
         (value.int().cast_unsigned(), operation.int() & libc::FUTEX_CMD_MASK == libc::FUTEX_WAIT);
@@ -180,7 +180,7 @@ fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
             .try_borrow()
             .ok()?
             .iter()
-            .find(|other| is_holder(other.loan.thread_id.load(Relaxed)))?;
+            .find(|other| is_holder(other.thread_context.thread_id.load(Relaxed)))?;
     } else if value != PARKED
         && !world.own_futexes.borrow().contains(&word.size())
         && inside(|| is_released_from_outside(world, call, value))
@@ -195,7 +195,7 @@ fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
     let until_ns = simulated::node_ns().saturating_add(length_ns);
     thread.futex.set(Some(FutexWait { word, value }));
     if world.rules.records_places && time.is_none() && value != PARKED {
-        thread.blocked.replace(Some((Duration::from_nanos(simulated::elapsed_ns()), Place::alone())));
+        thread.blocked.replace(Some((Duration::from_nanos(simulated::elapsed_ns()), CallSite::alone())));
     }
     thread.wait(until_ns);
     inside(|| drop(thread.blocked.take()));
@@ -208,12 +208,12 @@ fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
 
 /// Blocks in the real kernel until every other run has finished its current time slice. Returns true if the futex
 /// changed in the meantime.
-fn is_released_from_outside(world: &World, call: &Call, value: u32) -> bool {
+fn is_released_from_outside(world: &World, call: &Syscall, value: u32) -> bool {
     let word = call.arguments()[0];
     // Two runs must not wait for each other.
-    world.slot().count_turn();
-    let turns = SLOTS.iter().map(|slot| (slot, slot.turns.load(Relaxed)));
-    let busy: Vec<_> = turns.filter(|(_, turns)| turns % 2 == 1).collect();
+    world.slot().count_switch();
+    let switches = SLOTS.iter().map(|slot| (slot, slot.switches.load(Relaxed)));
+    let busy: Vec<_> = switches.filter(|(_, switches)| switches % 2 == 1).collect();
     let waits_min = if is_static(word.size()) { STATIC_WAITS_MIN } else { 0 };
     let operation = Argument::new(libc::FUTEX_WAIT | call.arguments()[1].int() & libc::FUTEX_PRIVATE_FLAG);
     let time = REAL_WAIT;
@@ -222,10 +222,10 @@ fn is_released_from_outside(world: &World, call: &Call, value: u32) -> bool {
     let wait = unsafe { call.like(libc::SYS_futex, &arguments) };
     let is_released = (0..REAL_WAITS_MAX)
         .take_while(|waits| {
-            *waits < waits_min || busy.iter().any(|(slot, turns)| slot.turns.load(Relaxed) == *turns)
+            *waits < waits_min || busy.iter().any(|(slot, switches)| slot.switches.load(Relaxed) == *switches)
         })
         .any(|_| wait.pass() != Err(Errno(libc::ETIMEDOUT)));
-    world.slot().count_turn();
+    world.slot().count_switch();
     // SAFETY: the call waits for the futex.
     is_released || unsafe { load(word) } != value
 }

@@ -18,7 +18,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use squall_host::disk::{Disk, Inode};
 use squall_host::kernel;
 
-use super::call::{Answer, Argument, Call, Errno};
+use super::call::{Argument, Errno, Syscall, SyscallResult};
 use super::files;
 use super::threads::Node;
 
@@ -26,7 +26,7 @@ use super::threads::Node;
 const PAGE_BYTES: usize = 4_096;
 
 /// A memfd copy of a simulated file, which backs the file's memory mappings.
-struct Twin {
+struct ShadowFile {
     memory: File,
     /// The memfd's inode number, which identifies it in the kernel's list of mappings.
     number: u64,
@@ -36,19 +36,19 @@ struct Twin {
 
 /// A node's memory-mapped files.
 #[derive(Default)]
-pub(super) struct Mappings(RefCell<BTreeMap<Inode, Twin>>);
+pub(super) struct Mappings(RefCell<BTreeMap<Inode, ShadowFile>>);
 
 /// A shared mapping of a file's shadow copy.
 struct Mapping {
     addresses: Range<u64>,
-    /// The file offset of the mapping's first byte. `number` is the shadow copy's [inode number](Twin::number).
+    /// The file offset of the mapping's first byte. `number` is the shadow copy's [inode number](ShadowFile::number).
     offset: u64,
     number: u64,
 }
 
 impl Mapping {
     /// Parses a line of the procfs `maps` file, such as `7f10-7f20 rw-s 00001000 00:01 73 /memfd:squall (deleted)`.
-    fn of_twin(line: &str) -> Option<Self> {
+    fn parse_maps_line(line: &str) -> Option<Self> {
         let fields = line.strip_suffix("/memfd:squall (deleted)")?.split_whitespace();
         let [addresses, access, offset, _device, number] = fields.collect::<Vec<_>>().try_into().ok()?;
         let hexadecimal = |digits| u64::from_str_radix(digits, 16).ok();
@@ -62,17 +62,17 @@ impl Mapping {
 }
 
 /// Simulates `msync`, which syncs only the pages in the given range.
-pub(super) fn sync(node: &Node, call: &Call) -> Answer {
+pub(super) fn sync(node: &Node, call: &Syscall) -> SyscallResult {
     // Let the kernel reject unaligned or unmapped ranges.
     call.pass()?;
     let [start, length] = [0, 1].map(|index| call.arguments()[index].size() as u64);
-    for (inode, bytes) in node.mappings.shown_at(&(start..start + length))? {
+    for (inode, bytes) in node.mappings.mapped_at(&(start..start + length))? {
         files::sync_part(node, inode, &bytes, true)?;
     }
     Ok(0)
 }
 
-impl Twin {
+impl ShadowFile {
     fn new(disk: &mut Disk, inode: Inode) -> io::Result<Self> {
         // SAFETY: the name is NUL-terminated, and nothing else owns the new descriptor.
         let memory = match unsafe { libc::memfd_create(c"squall".as_ptr(), libc::MFD_CLOEXEC) } {
@@ -112,13 +112,19 @@ impl Twin {
 
 impl Mappings {
     /// Simulates `mmap` for a file.
-    pub(super) fn map(&self, disk: &mut Disk, inode: Inode, is_writable: bool, call: &Call) -> Answer {
-        let mut twins = self.0.borrow_mut();
-        let twin = match twins.entry(inode) {
+    pub(super) fn map(
+        &self,
+        disk: &mut Disk,
+        inode: Inode,
+        is_writable: bool,
+        call: &Syscall,
+    ) -> SyscallResult {
+        let mut shadows = self.0.borrow_mut();
+        let shadow = match shadows.entry(inode) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
                 disk.open(inode);
-                entry.insert(Twin::new(disk, inode)?)
+                entry.insert(ShadowFile::new(disk, inode)?)
             }
         };
         assert_eq!(call.number(), libc::SYS_mmap);
@@ -126,20 +132,20 @@ impl Mappings {
         if !is_writable && access.has(libc::PROT_WRITE) && flags.has(libc::MAP_SHARED) {
             return Err(Errno(libc::EACCES));
         }
-        let descriptor = Argument::new(twin.memory.as_raw_fd());
+        let descriptor = Argument::new(shadow.memory.as_raw_fd());
         // SAFETY: this is the caller's own `mmap` call, with a different descriptor.
         let start =
             unsafe { call.like(libc::SYS_mmap, &[address, length, access, flags, descriptor, offset]) }
                 .pass()?;
-        twin.is_shared |= is_writable && flags.has(libc::MAP_SHARED);
+        shadow.is_shared |= is_writable && flags.has(libc::MAP_SHARED);
         Ok(start)
     }
 
     /// Returns the file ranges that shared mappings expose within an address range.
-    fn shown_at(&self, addresses: &Range<u64>) -> io::Result<Vec<(Inode, Range<u64>)>> {
-        let twins = self.0.borrow();
+    fn mapped_at(&self, addresses: &Range<u64>) -> io::Result<Vec<(Inode, Range<u64>)>> {
+        let shadows = self.0.borrow();
         let part = |mapping: Mapping| {
-            let (inode, _) = twins.iter().find(|(_, twin)| twin.number == mapping.number)?;
+            let (inode, _) = shadows.iter().find(|(_, shadow)| shadow.number == mapping.number)?;
             let place = |address: u64| {
                 mapping.offset + address.clamp(mapping.addresses.start, mapping.addresses.end)
                     - mapping.addresses.start
@@ -148,7 +154,11 @@ impl Mappings {
                 .filter(|(_, bytes)| !bytes.is_empty())
         };
         let list = std::fs::read("/proc/self/maps")?;
-        Ok(String::from_utf8_lossy(&list).lines().filter_map(Mapping::of_twin).filter_map(part).collect())
+        Ok(String::from_utf8_lossy(&list)
+            .lines()
+            .filter_map(Mapping::parse_maps_line)
+            .filter_map(part)
+            .collect())
     }
 
     /// Mirrors a file change to the file's shadow copy, if it has one.
@@ -157,17 +167,17 @@ impl Mappings {
         inode: Inode,
         change: impl FnOnce(&File) -> io::Result<()>,
     ) -> io::Result<()> {
-        self.0.borrow().get(&inode).map_or(Ok(()), |twin| change(&twin.memory))
+        self.0.borrow().get(&inode).map_or(Ok(()), |shadow| change(&shadow.memory))
     }
 
     /// Writes data stored through a file's mappings back to the simulated disk.
     pub(super) fn write_back(&self, disk: &mut Disk, inode: Inode) -> io::Result<()> {
-        self.0.borrow().get(&inode).map_or(Ok(()), |twin| twin.write_back(disk, inode))
+        self.0.borrow().get(&inode).map_or(Ok(()), |shadow| shadow.write_back(disk, inode))
     }
 
     pub(super) fn write_back_all(&self, host: usize) {
-        for (inode, twin) in self.0.borrow().iter() {
-            let _ = kernel::with(|kernel| twin.write_back(kernel.disk_of(host), *inode));
+        for (inode, shadow) in self.0.borrow().iter() {
+            let _ = kernel::with(|kernel| shadow.write_back(kernel.disk_of(host), *inode));
         }
     }
 }

@@ -9,11 +9,11 @@
 
 mod addresses;
 mod allocations;
-mod answers;
 mod call;
 mod context;
 mod descriptor_calls;
 mod descriptors;
+mod dispatch;
 mod exits;
 mod files;
 mod filter;
@@ -41,7 +41,7 @@ use crate::confinement::Escape;
 
 use super::system_call::fail;
 
-use call::Call;
+use call::Syscall;
 use threads::with_thread;
 use world::{World, is_inside, with_world};
 
@@ -58,10 +58,10 @@ pub fn is_confined() -> bool {
 }
 
 /// Sends a heartbeat to the watchdog, to show that the current run is making progress.
-pub fn beat() {
+pub fn heartbeat() {
     if let Some(slot) = with_world(|world| world.map(World::slot)) {
-        let beats = &slot.beats;
-        beats.store(beats.load(Relaxed) + 1, Relaxed);
+        let heartbeats = &slot.heartbeats;
+        heartbeats.store(heartbeats.load(Relaxed) + 1, Relaxed);
     }
 }
 
@@ -78,8 +78,8 @@ pub fn watch(is_watching: bool) {
 pub fn escape() -> Option<Escape> {
     with_world(|world| {
         let world = world?;
-        if world.slot().is_disturbed.load(Relaxed) {
-            world.note_disturbance();
+        if world.slot().has_external_wakeup.load(Relaxed) {
+            world.note_fault();
         }
         world.escape.borrow().clone()
     })
@@ -87,7 +87,7 @@ pub fn escape() -> Option<Escape> {
 
 /// Returns the current source location in the user's code. It displays as an empty string if unknown.
 pub fn place() -> Rc<dyn Display> {
-    Rc::new(place::Place::here())
+    Rc::new(place::CallSite::here())
 }
 
 /// Sleeps in simulated time. Returns false if the current thread does not belong to a node.
@@ -102,6 +102,6 @@ pub(super) fn sleep(length_ns: u64) -> bool {
 /// The arguments must be valid for this system call.
 pub(super) unsafe fn answer(number: c_long, arguments: [c_long; 6]) -> Option<c_long> {
     // SAFETY: the caller passes valid arguments.
-    let answer = answers::answer(&unsafe { Call::new(number, arguments) })?;
+    let answer = dispatch::answer(&unsafe { Syscall::new(number, arguments) })?;
     Some(answer.unwrap_or_else(|errno| fail(errno.0).into()))
 }

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use squall_host::disk::Inode;
 
-use super::call::{Answer, Argument, Call, Errno};
+use super::call::{Argument, Errno, Syscall, SyscallResult};
 use super::descriptors::Kind;
 use super::files::{self, OpenFile, on_disk};
 use super::threads::Node;
@@ -31,12 +31,12 @@ pub(super) fn real_name(descriptor: c_int) -> String {
 }
 
 /// Returns a system call's first directory descriptor and path, or `None` if it takes no path.
-fn named(call: &Call) -> Option<(Argument, Argument)> {
+fn named(call: &Syscall) -> Option<(Argument, Argument)> {
     let [a, b, c, ..] = call.arguments();
     match call.number() {
         libc::SYS_truncate | libc::SYS_statfs => Some((Argument::WORKING_DIRECTORY, a)),
         libc::SYS_symlinkat => Some((b, c)),
-        number => super::answers::PATH_CALLS.contains(&number).then_some((a, b)),
+        number => super::dispatch::PATH_CALLS.contains(&number).then_some((a, b)),
     }
 }
 
@@ -53,7 +53,7 @@ fn joined<'a>(world: &World, directory: Argument, path: &'a str) -> Result<Cow<'
 }
 
 /// Handles a path-based system call. `node` is `None` for software that has no simulated disk.
-pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Option<Answer> {
+pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: &Syscall) -> Option<SyscallResult> {
     let (directory, path) = named(call)?;
     // SAFETY: this argument of the call is a path.
     let path = match unsafe { path.text() } {
@@ -81,7 +81,7 @@ pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Opt
     }
 }
 
-fn changes_files(call: &Call) -> bool {
+fn changes_files(call: &Syscall) -> bool {
     match call.number() {
         libc::SYS_openat => call.arguments()[2].has(CHANGING_FLAGS | libc::O_CREAT),
         libc::SYS_newfstatat | libc::SYS_statx | libc::SYS_statfs | libc::SYS_readlinkat => false,
@@ -90,7 +90,7 @@ fn changes_files(call: &Call) -> bool {
     }
 }
 
-fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Answer {
+fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Syscall) -> SyscallResult {
     let [_, b, c, d, e, _] = call.arguments();
     let find = || on_disk(node, |disk| disk.find(path));
     match call.number() {
@@ -101,7 +101,7 @@ fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Answe
         libc::SYS_statx => unsafe { e.pointer() }.write(files::extended(files::status(node, find()?)?)),
         // SAFETY: the second argument of this call is a `statfs`.
         libc::SYS_statfs => unsafe { b.pointer() }.write(find().map(|_| files::file_system())?),
-        libc::SYS_truncate => return files::set_len(node, take_over(world, node, path)?, b.offset()?),
+        libc::SYS_truncate => return files::set_len(node, copy_up(world, node, path)?, b.offset()?),
         libc::SYS_mkdirat => on_disk(node, |disk| disk.make_directory(path))?,
         libc::SYS_unlinkat => on_disk(node, |disk| disk.remove(path, c.has(libc::AT_REMOVEDIR)))?,
         libc::SYS_linkat => {
@@ -119,7 +119,7 @@ fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Answe
                 _ => return Err(Errno(libc::EINVAL)),
             }
             if is_taken() {
-                take_over(world, node, &to)?;
+                copy_up(world, node, &to)?;
             }
             on_disk(node, |disk| disk.rename(path, &to))?;
         }
@@ -138,7 +138,7 @@ fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Answe
 /// Returns the inode of a file that the node is about to modify. A real file in a temporary directory is a test
 /// fixture, and is copied to the simulated disk. Any other real file is rejected, because leftovers from a real
 /// execution would affect this run.
-fn take_over(world: &World, node: &Node, path: &str) -> Result<Inode, Errno> {
+fn copy_up(world: &World, node: &Node, path: &str) -> Result<Inode, Errno> {
     let (inode, real) = on_disk(node, |disk| {
         disk.find(path).map(|inode| (inode, disk.real_path(inode).map(ToOwned::to_owned)))
     })?;
@@ -156,7 +156,7 @@ fn take_over(world: &World, node: &Node, path: &str) -> Result<Inode, Errno> {
     on_disk(node, |disk| disk.copy_real_file(inode, path)).map(|()| inode)
 }
 
-fn open(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Result<c_long, Errno> {
+fn open(world: &World, node: &Rc<Node>, path: &str, call: &Syscall) -> Result<c_long, Errno> {
     let flags = call.arguments()[2];
     if flags.int() & libc::O_TMPFILE == libc::O_TMPFILE {
         return Err(Errno(libc::EOPNOTSUPP));
@@ -173,7 +173,7 @@ fn open(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Result<c_lon
     match (is_directory, flags.has(CHANGING_FLAGS), real) {
         (true, true, _) => return Err(Errno(libc::EISDIR)),
         (false, ..) if flags.has(libc::O_DIRECTORY) => return Err(Errno(libc::ENOTDIR)),
-        (false, true, _) => _ = take_over(world, node, path)?,
+        (false, true, _) => _ = copy_up(world, node, path)?,
         (false, false, Some(real)) => {
             let path = Argument::new(real.as_ptr() as usize);
             let flags = Argument::new(flags.int() & !libc::O_CREAT);

@@ -29,12 +29,12 @@ const FOREIGN_PATHS: [&str; 12] = [
 const FOREIGN_FUNCTIONS: [&str; 7] = ["std::", "core::", "alloc::", "tokio::", "mio::", "squall_", "turmoil"];
 
 /// A backtrace of a call site, along with the backtrace that started or woke its thread.
-pub(super) struct Place {
+pub(super) struct CallSite {
     own: Backtrace,
-    cause: Option<Rc<Place>>,
+    cause: Option<Rc<CallSite>>,
 }
 
-impl Place {
+impl CallSite {
     pub(super) fn here() -> Self {
         let cause = with_thread(|thread| thread.cause.borrow().clone()).flatten();
         Self { cause, ..Self::alone() }
@@ -52,7 +52,7 @@ impl Place {
     }
 }
 
-impl From<Backtrace> for Place {
+impl From<Backtrace> for CallSite {
     fn from(own: Backtrace) -> Self {
         Self { own, cause: None }
     }
@@ -80,7 +80,7 @@ fn function_in(backtrace: &str) -> Option<String> {
     Some(name.replace("::{{closure}}", "").split(" as ").next()?.into())
 }
 
-impl Display for Place {
+impl Display for CallSite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let places = [Some(self), self.cause.as_deref()].into_iter().flatten();
         let printed = places.map(|place| inside(|| place.own.to_string()));

@@ -7,7 +7,7 @@ use std::rc::{Rc, Weak};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-use super::call::{Answer, Errno, Pointer};
+use super::call::{Errno, Pointer, SyscallResult};
 use super::descriptors::{Description, Kind};
 use super::threads::{wait_for, with_thread};
 use super::world::World;
@@ -27,12 +27,12 @@ fn events_of(description: &Description, context: &Context<'_>) -> c_int {
     }
 }
 
-/// Calls `look` until it finds events or `limit_ns` elapses. Returns the number of events.
-fn wait_for_events(limit_ns: u64, mut look: impl FnMut(&Context<'_>) -> usize) -> Answer {
+/// Calls `scan` until it finds events or `limit_ns` elapses. Returns the number of events.
+fn wait_for_events(limit_ns: u64, mut scan: impl FnMut(&Context<'_>) -> usize) -> SyscallResult {
     if limit_ns == 0 {
         with_thread(|thread| thread.spend(POLLING_WORK));
     }
-    let found = wait_for(limit_ns, |context| match look(context) {
+    let found = wait_for(limit_ns, |context| match scan(context) {
         0 => Poll::Pending,
         count => Poll::Ready(Ok(count as c_long)),
     });
@@ -44,7 +44,7 @@ pub(super) fn poll<'a>(
     world: &World,
     entries: impl Iterator<Item = Pointer<'a, libc::pollfd>> + Clone,
     limit_ns: u64,
-) -> Answer {
+) -> SyscallResult {
     wait_for_events(limit_ns, |context| {
         let is_ready = |place: &Pointer<'_, libc::pollfd>| {
             let Some(mut entry) = place.read() else { return false };
@@ -147,7 +147,7 @@ impl Poller {
         &self,
         places: impl Iterator<Item = Pointer<'a, libc::epoll_event>> + Clone,
         limit_ns: u64,
-    ) -> Answer {
+    ) -> SyscallResult {
         wait_for_events(limit_ns, |context| {
             // Taking an event may requeue its descriptor, which is left for the next pass.
             let changed = self.changes.lock().0.len();

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker, ready};
 use squall_host::kernel::{self, ConnectionId, Side};
 
 use super::addresses::Address;
-use super::call::{Answer, Argument, Errno};
+use super::call::{Argument, Errno, SyscallResult};
 use super::descriptors::{Description, Kind};
 use super::files::on_disk;
 use super::threads::{Node, wait_for};
@@ -177,7 +177,7 @@ impl Socket {
         if limit_ns == 0 { u64::MAX } else { limit_ns }
     }
 
-    pub(super) fn connect(&self, description: &Description, address: Address) -> Answer {
+    pub(super) fn connect(&self, description: &Description, address: Address) -> SyscallResult {
         let target = Self::resolve(&description.node, address)?;
         let id = match self.state.get() {
             _ if !self.is_stream => {
@@ -203,7 +203,7 @@ impl Socket {
         description: &Description,
         flags: Argument,
         report_peer: impl FnOnce(&[u8]),
-    ) -> Answer {
+    ) -> SyscallResult {
         let State::Listening(port) = self.state.get() else { return Err(Errno(libc::EINVAL)) };
         let limit_ns = self.limit_ns(description, 0, libc::SO_RCVTIMEO);
         let (id, peer) =
@@ -213,7 +213,7 @@ impl Socket {
     }
 
     /// Allocates a file descriptor for the socket.
-    pub(super) fn open(self, world: &World, node: &Rc<Node>, flags: Argument) -> Answer {
+    pub(super) fn open(self, world: &World, node: &Rc<Node>, flags: Argument) -> SyscallResult {
         world.open(node, Kind::Socket(self), libc::O_RDWR | flags.int() & libc::O_NONBLOCK)
     }
 
@@ -223,7 +223,7 @@ impl Socket {
         bytes: &[u8],
         flags: c_int,
         to: Option<Address>,
-    ) -> Answer {
+    ) -> SyscallResult {
         if !self.is_stream {
             let named = to.map(|to| Self::resolve(&description.node, to)).transpose()?;
             let (target, port) =
@@ -285,7 +285,7 @@ impl Socket {
         Ok(Received { count, sender: Vec::new(), is_truncated: false })
     }
 
-    pub(super) fn shut_down(&self, how: c_int) -> Answer {
+    pub(super) fn shut_down(&self, how: c_int) -> SyscallResult {
         let State::Stream((id, side)) = self.state.get() else { return Err(Errno(libc::ENOTCONN)) };
         if how != libc::SHUT_RD {
             kernel::with(|kernel| kernel.shut_down(id, side))?;
@@ -296,7 +296,7 @@ impl Socket {
         Ok(0)
     }
 
-    pub(super) fn set_option(&self, level: c_int, name: c_int, value: &[u8]) -> Answer {
+    pub(super) fn set_option(&self, level: c_int, name: c_int, value: &[u8]) -> SyscallResult {
         // Segmentation offload is unsupported: each call sends or receives one datagram.
         if level == libc::SOL_UDP {
             return Err(Errno(libc::ENOPROTOOPT));

@@ -16,26 +16,26 @@ use std::time::Duration;
 
 use crate::confinement::{Confinement, Stall, Termination};
 
-use super::context::{Loan, Registers};
+use super::context::{Registers, ThreadContext};
 use super::exits::claim_process;
 use super::filter;
-use super::place::Place;
+use super::place::CallSite;
 use super::world::{World, is_inside, slot_of, take_slot, with_world};
 
 /// The interval between progress checks. The watchdog counts checks instead of time, so a debugger pause counts as one.
-const LOOK: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How many times to try freezing a run outside libc before forcing it. Inside libc, the thread may hold process-wide
 /// locks.
-const GENTLE_ATTEMPTS: u32 = 200;
+const SAFE_FREEZE_ATTEMPTS: u32 = 200;
 
 thread_local! {
     static IS_FROZEN: Cell<bool> = const { Cell::new(false) };
 }
 
 /// A guard that detaches the thread from its run when the run's function returns or panics.
-struct Membership;
+struct WorldGuard;
 
-impl Drop for Membership {
+impl Drop for WorldGuard {
     fn drop(&mut self) {
         // SAFETY: the thread belongs to no world afterwards.
         unsafe { World::set_current(std::ptr::null()) }
@@ -60,7 +60,7 @@ fn run_confined<T>(run: u64, rules: Confinement, act: impl FnOnce() -> T) -> T {
         let remedy = "Use a system with seccomp, or accept that with .allow_escape(\"system-calls\")";
         world.escape("may make system calls that Squall does not see", remedy);
     }
-    let _membership = Membership;
+    let _guard = WorldGuard;
     // SAFETY: the guard is dropped before the world.
     unsafe { World::set_current(&raw const world) };
     act()
@@ -70,14 +70,14 @@ fn run_confined<T>(run: u64, rules: Confinement, act: impl FnOnce() -> T) -> T {
 ///
 /// # Errors
 ///
-/// Fails if `act` does not call [`beat`](super::beat) within `rules.stall_max`. Its thread is then frozen permanently.
+/// Fails if `act` does not call [`heartbeat`](super::heartbeat) within `rules.stall_max`. Its thread is then frozen permanently.
 pub fn confine<T: Send>(
     rules: Confinement,
     stack_bytes: usize,
     act: impl FnOnce() -> T + Send,
 ) -> Result<T, Stall> {
     let run = take_slot();
-    let (slot, looks_max) = (slot_of(run), rules.stall_max.as_millis() / LOOK.as_millis());
+    let (slot, checks_max) = (slot_of(run), rules.stall_max.as_millis() / CHECK_INTERVAL.as_millis());
     let (alive, ended) = mpsc::channel::<()>();
     let confined = move || {
         let _alive = alive;
@@ -87,21 +87,21 @@ pub fn confine<T: Send>(
     // used later.
     let thread = unsafe { thread::Builder::new().stack_size(stack_bytes).spawn_unchecked(confined) };
     let thread = thread.expect("failed to spawn the simulation thread");
-    let (mut beats, mut looks, mut attempts) = (0, 0, 0);
-    while ended.recv_timeout(if looks > looks_max { LOOK / 20 } else { LOOK })
+    let (mut heartbeats, mut checks, mut attempts) = (0, 0, 0);
+    while ended.recv_timeout(if checks > checks_max { CHECK_INTERVAL / 20 } else { CHECK_INTERVAL })
         == Err(RecvTimeoutError::Timeout)
     {
         // SAFETY: a frozen thread never leaves the function that has this value, and only this thread uses it from now on.
         if let Some(frozen) = unsafe { slot.frozen.swap(std::ptr::null_mut(), Acquire).as_ref() } {
-            let place = Place::from(frozen.backtrace()).to_string();
+            let place = CallSite::from(frozen.backtrace()).to_string();
             return Err(Stall { node: frozen.node, place, termination: frozen.termination });
         }
-        let now = slot.beats.load(Relaxed);
-        (looks, attempts) =
-            if std::mem::replace(&mut beats, now) == now { (looks + 1, attempts) } else { (0, 0) };
-        if looks > looks_max {
+        let now = slot.heartbeats.load(Relaxed);
+        (checks, attempts) =
+            if std::mem::replace(&mut heartbeats, now) == now { (checks + 1, attempts) } else { (0, 0) };
+        if checks > checks_max {
             attempts += 1;
-            slot.must_freeze.store(attempts > GENTLE_ATTEMPTS, Relaxed);
+            slot.must_freeze.store(attempts > SAFE_FREEZE_ATTEMPTS, Relaxed);
             // SAFETY: the thread has not been joined, and has a handler for the signal.
             unsafe { libc::pthread_kill(thread.as_pthread_t(), libc::SIGSYS) };
         }
@@ -116,7 +116,7 @@ pub fn confine<T: Send>(
 pub(super) struct Frozen {
     node: Option<usize>,
     termination: Option<Termination>,
-    loan: Loan,
+    thread_context: ThreadContext,
     /// The supervising thread's saved context while it runs on the frozen thread's stack.
     supervisor: Registers,
     /// The captured backtrace. Only the supervising thread accesses it, from either stack.
@@ -126,10 +126,10 @@ pub(super) struct Frozen {
 impl Frozen {
     /// Returns the frozen thread's backtrace.
     fn backtrace(&self) -> Backtrace {
-        self.loan.wait_until_lent();
+        self.thread_context.wait_until_lent();
         self.supervisor.claim();
         // SAFETY: the frozen thread has lent its registers in `give_up`, which then only calls `capture`.
-        unsafe { self.supervisor.borrow_stack(&self.loan.registers) };
+        unsafe { self.supervisor.borrow_stack(&self.thread_context.registers) };
         self.backtrace.lock().expect("no panic in `capture`").take().expect("`capture` has run")
     }
 
@@ -139,7 +139,7 @@ impl Frozen {
     fn capture(&self) -> ! {
         *self.backtrace.lock().expect("no panic before this") = Some(Backtrace::force_capture());
         // SAFETY: the supervising thread has saved its registers in `backtrace`.
-        unsafe { self.loan.registers.switch_to(&self.supervisor) };
+        unsafe { self.thread_context.registers.switch_to(&self.supervisor) };
         unreachable!("a frozen stack is borrowed once")
     }
 }
@@ -159,15 +159,15 @@ pub(super) fn freeze(is_in_library: bool) {
 pub(super) fn give_up(world: &World, termination: Option<Termination>) -> ! {
     IS_FROZEN.set(true);
     // Other runs need not wait for this time slice to end.
-    world.slot().turns.store(0, Relaxed);
+    world.slot().switches.store(0, Relaxed);
     let frozen = Frozen {
         node: (world.rules.node)(),
         termination,
-        loan: Loan::new(),
+        thread_context: ThreadContext::new(),
         supervisor: Registers::default(),
         backtrace: Mutex::new(None),
     };
     world.slot().frozen.store(std::ptr::from_ref(&frozen).cast_mut(), Release);
-    frozen.loan.lend();
+    frozen.thread_context.lend();
     frozen.capture()
 }

@@ -46,8 +46,9 @@ fn notice_in(world: &World, crates: [&str; 2]) {
     };
     for variable in crates.iter().flat_map(of_crate) {
         for thread in world.threads.borrow().iter().filter(|thread| thread.is_first && !thread.is_dying()) {
-            thread.loan.wait_until_lent();
-            let address = thread.loan.registers.thread_pointer().wrapping_add(variable.offset) as *const u8;
+            thread.thread_context.wait_until_lent();
+            let address =
+                thread.thread_context.registers.thread_pointer().wrapping_add(variable.offset) as *const u8;
             // SAFETY: the thread is alive and suspended, and the variable's offset and size come from the symbol table.
             let is_changed =
                 unsafe { libc::memcmp(address.cast(), variable.first.as_ptr().cast(), variable.first.len()) }

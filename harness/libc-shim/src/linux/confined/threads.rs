@@ -19,10 +19,10 @@ use crate::confinement::NodeExit;
 use crate::simulated;
 
 use super::call::Errno;
-use super::context::Loan;
+use super::context::ThreadContext;
 use super::futex::{self, FutexWait};
 use super::mappings::Mappings;
-use super::place::Place;
+use super::place::CallSite;
 use super::world::{World, inside, with_world};
 
 pub(super) const NS_PER_MS: u64 = 1_000_000;
@@ -30,7 +30,7 @@ pub(super) const NS_PER_MS: u64 = 1_000_000;
 /// costs 1.
 const WORK_MAX: u64 = 20_000;
 /// The work units charged each time a thread is scheduled.
-const TURN_WORK: u64 = 10;
+const TIME_SLICE_WORK: u64 = 10;
 /// The maximum number of times that a crashed node's clock skips to its next timer to let its threads exit.
 const LAST_TIMERS_MAX: u32 = 64;
 /// The stack size of a node's main thread, matching that of a real main thread.
@@ -69,7 +69,7 @@ impl Wake for WakeFlag {
 /// A simulated thread in a node.
 pub(super) struct Thread {
     pub(super) node: Rc<Node>,
-    pub(super) loan: Arc<Loan>,
+    pub(super) thread_context: Arc<ThreadContext>,
     id: Cell<libc::pthread_t>,
     pub(super) is_first: bool,
     flag: Arc<WakeFlag>,
@@ -84,14 +84,14 @@ pub(super) struct Thread {
     has_ended: Cell<bool>,
     joiner: Cell<Option<Waker>>,
     /// The source location that started or last woke this thread, if the run records locations.
-    pub(super) cause: RefCell<Option<Rc<Place>>>,
+    pub(super) cause: RefCell<Option<Rc<CallSite>>>,
     /// When and where the thread began an untimed futex wait, if the run records locations.
-    pub(super) blocked: RefCell<Option<(Duration, Place)>>,
+    pub(super) blocked: RefCell<Option<(Duration, CallSite)>>,
 }
 
 /// The startup data passed to a new thread.
-struct Birth {
-    loan: Arc<Loan>,
+struct ThreadStart {
+    thread_context: Arc<ThreadContext>,
     thread: *const Thread,
     world: *const World,
     inherit: Box<dyn FnOnce()>,
@@ -129,7 +129,7 @@ impl Thread {
     }
 
     /// Returns true if the node has not crashed and has other threads.
-    pub(super) fn has_rivals(&self) -> bool {
+    pub(super) fn has_other_threads(&self) -> bool {
         !self.is_dying() && self.node.threads.borrow().len() > 1
     }
 
@@ -141,7 +141,7 @@ impl Thread {
             let world = world.expect("a node's thread belongs to a run");
             // SAFETY: this is the current thread. The simulation thread saved its registers when it began this time
             // slice.
-            unsafe { self.loan.registers.switch_to(&world.driver) }
+            unsafe { self.thread_context.registers.switch_to(&world.driver) }
         });
     }
 
@@ -191,7 +191,7 @@ impl Thread {
             [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 3][decide("host.hand-over") as usize % 16];
         self.not_before_ns.set(self.node.now_ns.get() + delay_ms * NS_PER_MS);
         if world.rules.records_places {
-            self.cause.replace(Some(Rc::new(Place::alone())));
+            self.cause.replace(Some(Rc::new(CallSite::alone())));
         }
     }
 
@@ -241,7 +241,7 @@ pub(super) unsafe fn create(
     let (flag, is_first) = (Arc::<WakeFlag>::default(), world.current_thread().is_none());
     let thread = Rc::new(Thread {
         node,
-        loan: Arc::new(Loan::new()),
+        thread_context: Arc::new(ThreadContext::new()),
         id: Cell::new(0),
         is_first,
         waker: Arc::clone(&flag).into(),
@@ -261,9 +261,15 @@ pub(super) unsafe fn create(
         kernel();
         others();
     });
-    let birth =
-        Birth { loan: Arc::clone(&thread.loan), thread: &raw const *thread, world, inherit, start, argument };
-    match create(begin, Box::into_raw(Box::new(birth)).cast()) {
+    let thread_start = ThreadStart {
+        thread_context: Arc::clone(&thread.thread_context),
+        thread: &raw const *thread,
+        world,
+        inherit,
+        start,
+        argument,
+    };
+    match create(begin, Box::into_raw(Box::new(thread_start)).cast()) {
         Ok(id) => thread.id.set(id),
         Err(error) => {
             world.escape(
@@ -280,12 +286,12 @@ pub(super) unsafe fn create(
 }
 
 /// The entry point for node threads. It starts on a new OS thread and continues on the simulation thread.
-unsafe extern "C-unwind" fn begin(birth: *mut c_void) -> *mut c_void {
-    let birth = birth.cast::<Birth>();
-    // SAFETY: `create` passed ownership of a `Birth`. Only its `Arc` is read before the context is handed over.
-    let Birth { thread, world, inherit, start, argument, .. } = unsafe {
-        (*birth).loan.lend();
-        *Box::from_raw(birth)
+unsafe extern "C-unwind" fn begin(thread_start: *mut c_void) -> *mut c_void {
+    let thread_start = thread_start.cast::<ThreadStart>();
+    // SAFETY: `create` passed ownership of a `ThreadStart`. Only its `Arc` is read before the context is handed over.
+    let ThreadStart { thread, world, inherit, start, argument, .. } = unsafe {
+        (*thread_start).thread_context.lend();
+        *Box::from_raw(thread_start)
     };
     CURRENT.set(thread);
     // SAFETY: a thread runs only when its world schedules it. The key exists, and `start` receives its own argument.
@@ -319,22 +325,22 @@ unsafe extern "C" fn end(round: *mut c_void) {
         return;
     }
     // The thread and its world may be gone when the real thread continues here, so no reference to them crosses the switch.
-    let last_turn = with_world(|world| {
+    let last_switch = with_world(|world| {
         let (world, thread) = (world?, world?.current_thread()?);
         thread.has_ended.set(true);
         if let Some(joiner) = thread.joiner.take() {
             joiner.wake();
         }
         // The real thread needs its second stack until it is back here.
-        Some((Arc::clone(&thread.loan), &raw const world.driver))
+        Some((Arc::clone(&thread.thread_context), &raw const world.driver))
     });
-    let Some((loan, driver)) = last_turn else { return };
+    let Some((thread_context, driver)) = last_switch else { return };
     CURRENT.set(std::ptr::null());
     simulated::unshare();
     // SAFETY: the thread leaves its world. The simulation thread saved its registers when it began this time slice.
     unsafe {
         World::set_current(std::ptr::null());
-        loan.registers.switch_to(driver);
+        thread_context.registers.switch_to(driver);
     }
 }
 
@@ -401,23 +407,23 @@ impl Process {
     fn run_at(&mut self, world: &World, now_ns: u64) {
         let node = &self.0;
         node.now_ns.set(now_ns.max(node.now_ns.get()));
-        let mut readings = 0;
+        let mut clock_reads = 0;
         while let Some(thread) = self.next(world) {
             thread.flag.0.store(false, Relaxed);
-            thread.is_exhausted_after(TURN_WORK);
-            thread.loan.wait_until_lent();
-            simulated::enter_node(node.now_ns.get(), readings);
-            world.slot().count_turn();
+            thread.is_exhausted_after(TIME_SLICE_WORK);
+            thread.thread_context.wait_until_lent();
+            simulated::enter_node(node.now_ns.get(), clock_reads);
+            world.slot().count_switch();
             // SAFETY: this is the simulation thread, and the other thread has saved its registers.
-            unsafe { world.driver.switch_to(&thread.loan.registers) };
-            world.slot().count_turn();
+            unsafe { world.driver.switch_to(&thread.thread_context.registers) };
+            world.slot().count_switch();
             node.now_ns.set(simulated::node_ns());
-            readings = simulated::leave_node();
+            clock_reads = simulated::leave_node();
             if thread.has_ended.get() {
                 for threads in [&node.threads, &world.threads] {
                     threads.borrow_mut().retain(|other| !Rc::ptr_eq(other, &thread));
                 }
-                thread.loan.give_back();
+                thread.thread_context.give_back();
             }
         }
     }
@@ -465,9 +471,9 @@ impl Process {
             if let Some(wait) = thread.futex.get() {
                 futex::note_abandoned(world, wait);
             }
-            thread.loan.abandon();
+            thread.thread_context.abandon();
             // The real thread is still on its second stack.
-            std::mem::forget(Arc::clone(&thread.loan));
+            std::mem::forget(Arc::clone(&thread.thread_context));
         }
     }
 }

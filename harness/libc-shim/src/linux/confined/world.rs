@@ -11,7 +11,7 @@ use super::call::Errno;
 use super::context::Registers;
 use super::descriptors::Table;
 use super::futex::note_static_thread;
-use super::place::Place;
+use super::place::CallSite;
 use super::supervision::Frozen;
 use super::threads::Thread;
 
@@ -24,11 +24,11 @@ pub(super) const SLOTS_MAX: usize = 1 << 10;
 pub(super) struct Slot {
     is_used: AtomicBool,
     /// Incremented at the start and end of each time slice, so it is odd while a node's thread is running.
-    pub(super) turns: AtomicU64,
+    pub(super) switches: AtomicU64,
     /// The number of heartbeats that the run has sent to the watchdog.
-    pub(super) beats: AtomicU64,
+    pub(super) heartbeats: AtomicU64,
     /// True if a thread outside the run has used one of its descriptors.
-    pub(super) is_disturbed: AtomicBool,
+    pub(super) has_external_wakeup: AtomicBool,
     /// True if the run must be frozen even while it is inside a shared library.
     pub(super) must_freeze: AtomicBool,
     /// Points to the frozen thread's state, which stays on its stack permanently. Null while the run is active.
@@ -38,9 +38,9 @@ pub(super) struct Slot {
 pub(super) static SLOTS: [Slot; SLOTS_MAX] = [const {
     Slot {
         is_used: AtomicBool::new(false),
-        turns: AtomicU64::new(0),
-        beats: AtomicU64::new(0),
-        is_disturbed: AtomicBool::new(false),
+        switches: AtomicU64::new(0),
+        heartbeats: AtomicU64::new(0),
+        has_external_wakeup: AtomicBool::new(false),
         must_freeze: AtomicBool::new(false),
         frozen: AtomicPtr::new(std::ptr::null_mut()),
     }
@@ -52,7 +52,7 @@ pub(super) fn take_slot() -> u64 {
     let mut numbers = std::iter::repeat_with(|| RUNS.fetch_add(1, Relaxed)).take(8 * SLOTS_MAX);
     let number = numbers.find(|number| !slot_of(*number).is_used.swap(true, Relaxed));
     let number = number.unwrap_or_else(|| panic!("a process supports at most {SLOTS_MAX} concurrent runs"));
-    slot_of(number).is_disturbed.store(false, Relaxed);
+    slot_of(number).has_external_wakeup.store(false, Relaxed);
     number
 }
 
@@ -70,8 +70,8 @@ impl Slot {
     }
 
     /// Records the start or end of a time slice. Only the run's own thread calls this.
-    pub(super) fn count_turn(&self) {
-        self.turns.store(self.turns.load(Relaxed) + 1, Relaxed);
+    pub(super) fn count_switch(&self) {
+        self.switches.store(self.switches.load(Relaxed) + 1, Relaxed);
     }
 }
 
@@ -145,7 +145,7 @@ impl World {
     /// Records an escape from the simulation, unless one is already recorded. Returns the errno for the rejected call.
     pub(super) fn escape(&self, act: &str, remedy: &str) -> Errno {
         if self.escape.borrow().is_none() && !self.current_thread().is_some_and(Thread::is_dying) {
-            let (node, place) = ((self.rules.node)(), Place::here().to_string());
+            let (node, place) = ((self.rules.node)(), CallSite::here().to_string());
             self.escape.replace(Some(Escape {
                 node,
                 act: act.into(),
@@ -165,7 +165,7 @@ impl World {
     }
 
     /// Records that a thread outside the run has woken the running node.
-    pub(super) fn note_disturbance(&self) {
+    pub(super) fn note_fault(&self) {
         if self.escape.borrow().is_none() {
             let act = "is woken by a thread outside the run".into();
             let remedy = format!(

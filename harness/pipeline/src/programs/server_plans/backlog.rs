@@ -7,12 +7,12 @@
 //! Building a backlog is too expensive to test only one crash point. In most of these seeds, the server therefore
 //! crashes after each new crash point and gets one step further with every restart.
 
-use squall_engine::nemesis::{AFTER_NEW_CALL, Cue, DiskLoss, Selection};
+use squall_engine::nemesis::{AFTER_NEW_CRASH_POINT, DiskLoss, Selection, TriggerSpec};
 use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::Decide;
 
-use super::rare_work::{crash, draw_fault_at_call};
-use super::{ServerPlans, add_fault, lot, with_lean_minima};
+use super::crash_points::{crash, draw_fault_at_call};
+use super::{ServerPlans, add_fault, lot, with_light_load_minima};
 
 /// The fraction of seeds with a backlog, in parts per million. Each can cost as much as twenty other seeds.
 const BACKLOG_PPM: u32 = 30_000;
@@ -69,12 +69,18 @@ impl ServerPlans {
         if draw.chance(STEPWISE_PPM) {
             let loss = *draw.pick(&[DiskLoss::Nothing, DiskLoss::Unsynced]);
             for nth in 1..=STEPWISE_CRASHES {
-                let cue = Cue { of: Some(target), nth, ..Cue::first(AFTER_NEW_CALL) };
-                add_fault(&mut plan, (CALM_MS + away_ms, DOWN_MS), Some(cue), crash(target, loss));
+                let trigger =
+                    TriggerSpec { of: Some(target), nth, ..TriggerSpec::first(AFTER_NEW_CRASH_POINT) };
+                add_fault(&mut plan, (CALM_MS + away_ms, DOWN_MS), Some(trigger), crash(target, loss));
             }
-        } else if let Some((cue, fault)) = draw_fault_at_call(settings, &mut draw) {
-            add_fault(&mut plan, (CALM_MS + away_ms, CALM_MS), Some(Cue { of: Some(target), ..cue }), fault);
+        } else if let Some((trigger, fault)) = draw_fault_at_call(settings, &mut draw) {
+            add_fault(
+                &mut plan,
+                (CALM_MS + away_ms, CALM_MS),
+                Some(TriggerSpec { of: Some(target), ..trigger }),
+                fault,
+            );
         }
-        Some(with_lean_minima(plan))
+        Some(with_light_load_minima(plan))
     }
 }

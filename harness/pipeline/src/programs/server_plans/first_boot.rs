@@ -1,13 +1,13 @@
 //! The first-boot seed profile, which injects a fault while a server creates its initial files.
 
-use squall_engine::nemesis::{Cue, Target};
+use squall_engine::nemesis::{Target, TriggerSpec};
 use squall_engine::trial::limits::{DURATION_MS_MAX, WAIT_MS_MAX};
 use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::decide::Draw;
 
-use super::rare_work::draw_fault_at_call;
+use super::crash_points::draw_fault_at_call;
 use super::survey::Occasion;
-use super::{LEAN_MS_MIN, ServerPlans, add_fault};
+use super::{LIGHT_LOAD_MS_MIN, ServerPlans, add_fault};
 
 /// The length of the fault, in milliseconds.
 const FAULT_MS: u64 = 200;
@@ -23,10 +23,11 @@ impl ServerPlans {
         let targets: Vec<Target> = self.boot_targets.clone().map(Target::Server).collect();
         let (any, fault) = draw_fault_at_call(settings, draw).filter(|_| !targets.is_empty())?;
         let survey = self.survey(settings);
-        let cue = survey.aim(&Occasion::Boot, &Cue { of: Some(*draw.pick(&targets)), ..any }, draw)?;
+        let trigger =
+            survey.aim(&Occasion::Boot, &TriggerSpec { of: Some(*draw.pick(&targets)), ..any }, draw)?;
         // The boot may have to restart just before it would have finished.
-        let boot_ms = (2 * survey.boot_ms + FAULT_MS).min(DURATION_MS_MAX - LEAN_MS_MIN);
-        let mut plan = self.usual_plan(&self.with_few_clients(settings, LEAN_MS_MIN), seed);
+        let boot_ms = (2 * survey.boot_ms + FAULT_MS).min(DURATION_MS_MAX - LIGHT_LOAD_MS_MIN);
+        let mut plan = self.usual_plan(&self.with_few_clients(settings, LIGHT_LOAD_MS_MIN), seed);
         plan.config.rules.from_boot = true;
         plan.config.duration_ms += boot_ms;
         // A cluster that must bootstrap again gets the normal startup timeout.
@@ -35,7 +36,7 @@ impl ServerPlans {
             first.pause_ms += u32::try_from(boot_ms).expect("a part of the duration");
         }
         plan.faults.clear();
-        add_fault(&mut plan, (0, FAULT_MS), Some(cue), fault);
+        add_fault(&mut plan, (0, FAULT_MS), Some(trigger), fault);
         Some(plan)
     }
 }

@@ -3,9 +3,9 @@
 //!
 //! | profile | clients | faults |
 //! |---|---|---|
-//! | full-load | all | the generic faults, plus those in [`heavy`] |
+//! | full-load | all | the generic faults, plus those in [`full_load`] |
 //! | light-load | one per server, for a few failover periods | the generic faults |
-//! | crash-point | as in light-load | see [`rare_work`] |
+//! | crash-point | as in light-load | see [`crash_points`] |
 //! | backlog | all, without pauses | a server falls behind and must catch up: see [`backlog`] |
 //! | long-outage | as in light-load, but nearly idle | see [`outages`] |
 //! | quorum-handover, corruption | as in long-outage | see [`handover`] |
@@ -18,13 +18,13 @@
 
 mod backlog;
 mod contention;
+mod crash_points;
 mod failover;
 mod first_boot;
+mod full_load;
 mod handover;
-mod heavy;
 mod measuring;
 mod outages;
-mod rare_work;
 mod retry;
 mod scripts;
 mod survey;
@@ -37,8 +37,8 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::json;
 use squall_engine::nemesis::{
-    Action, ClientSide, Cue, DiskLoss, Disturbance, Family, Fault, PartitionFault, PlannedDisturbance,
-    ProcessFault, SYNC_AFTER_STALL, Selection, ServerFault, Target,
+    Action, ClientSide, DiskLoss, Family, Fault, FaultSpec, PartitionFault, PlannedFaultSpec, ProcessFault,
+    SYNC_AFTER_STALL, Selection, ServerFault, Target, TriggerSpec,
 };
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings};
 use squall_programs::ServerSystem;
@@ -51,15 +51,15 @@ pub(super) use failover::Failover;
 pub(super) use scripts::WRITE_ONCE_KEYS;
 
 /// The probability of the full-load profile when a seed's faults need load, and when they do not, in parts per million.
-const LOADED_HEAVY_PPM: u32 = 600_000;
-const HEAVY_PPM: u32 = 80_000;
+const LOAD_DEPENDENT_FULL_LOAD_PPM: u32 = 600_000;
+const FULL_LOAD_PPM: u32 = 80_000;
 /// The probability of the long-outage profile for a seed that is not full-load.
 const LONG_PPM: u32 = 200_000;
 /// An additional probability of the long-outage profile, used if failover is too slow for the other profiles.
 const FURTHER_LONG_PPM: u32 = 250_000;
 /// The probabilities of the profiles that are tried in order for a seed that is neither full-load nor long-outage.
-const DAMAGE_PPM: u32 = 600_000;
-const RELAY_PPM: u32 = 250_000;
+const CORRUPTION_PPM: u32 = 600_000;
+const QUORUM_HANDOVER_PPM: u32 = 250_000;
 const FIRST_BOOT_PPM: u32 = 70_000;
 const RETRY_PPM: u32 = 150_000;
 const CONTENTION_PPM: u32 = 60_000;
@@ -70,11 +70,11 @@ const DURABLE_BOOT_PPM: u32 = 500_000;
 /// Among seeds with stalls, the fraction in which a stall can occur at any syscall.
 const ANYWHERE_PPM: u32 = 250_000;
 /// The probability of the crash-point profile for the remaining seeds, without and with maintenance commands.
-const RARE_WORK_PPM: u32 = 200_000;
+const CRASH_POINT_PPM: u32 = 200_000;
 const MAINTAINED_PPM: u32 = 500_000;
 /// The fraction of seeds with write-once keys, without and with targeted crashes, in parts per million.
 const WRITE_ONCE_PPM: u32 = 200_000;
-const AIMED_WRITE_ONCE_PPM: u32 = 800_000;
+const TARGETED_WRITE_ONCE_PPM: u32 = 800_000;
 /// The fractions of seeds with request bursts, lengthened faults, a late-rejoining server and an operator action.
 const BURSTS_PPM: u32 = 250_000;
 const STRETCHED_PPM: u32 = 400_000;
@@ -85,10 +85,10 @@ const BURST_LENGTHS: [usize; 3] = [2, 4, 8];
 /// The minimum number of clients in a seed that is not full-load.
 const CLIENTS_MIN: u32 = 3;
 /// The fault window of a light-load seed: a multiple of the failover time, with a minimum in milliseconds.
-const LEAN_FAILOVERS: u64 = 2;
-const LEAN_MS_MIN: u64 = 3_000;
+const LIGHT_LOAD_FAILOVERS: u64 = 2;
+const LIGHT_LOAD_MS_MIN: u64 = 3_000;
 /// The time before the first fault of a light-load seed, in milliseconds. It lets clients write data that can be lost.
-const LEAN_CALM_MS: u64 = 500;
+const LIGHT_LOAD_WARMUP_MS: u64 = 500;
 /// The maximum number of operations per client in a long-outage seed.
 const LONG_STEPS_MAX: usize = 50;
 /// In a seed that is not full-load, at least one in this many planned operations must succeed.
@@ -164,9 +164,9 @@ impl ServerPlans {
 
     /// Returns a seed's plan, with random variations applied on top of its profile.
     fn varied_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        let ((mut plan, has_room), decide) = (self.plan_of_kind(settings, seed), Decide::new(seed));
+        let ((mut plan, has_room), decide) = (self.plan_for_profile(settings, seed), Decide::new(seed));
         plan.config.rules.stalls_anywhere = plan.faults.iter().any(|planned| {
-            matches!(planned.fault, Disturbance::Common(Fault::Process(ProcessFault::Slow { .. })))
+            matches!(planned.fault, FaultSpec::Common(Fault::Process(ProcessFault::Slow { .. })))
         }) && lot(&decide, "servers.anywhere", ANYWHERE_PPM).is_some();
         plan.config.rules.durable_boot = settings.open.duration
             && !plan.faults.is_empty()
@@ -184,8 +184,8 @@ impl ServerPlans {
             scripts::gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
         }
         // A crash within a protocol step loses only a single write.
-        let is_aimed = plan.faults.iter().any(|planned| planned.on.is_some());
-        let ppm = if is_aimed { AIMED_WRITE_ONCE_PPM } else { WRITE_ONCE_PPM };
+        let is_targeted = plan.faults.iter().any(|planned| planned.on.is_some());
+        let ppm = if is_targeted { TARGETED_WRITE_ONCE_PPM } else { WRITE_ONCE_PPM };
         if self.write_once.is_some()
             && plan.config.rules.keys_per_second.is_none()
             && lot(&decide, "servers.write-once", ppm).is_some()
@@ -196,7 +196,7 @@ impl ServerPlans {
     }
 
     /// Returns the plan for a seed's profile, and whether more faults may be added to it.
-    fn plan_of_kind(&self, settings: &SeedSettings, seed: u64) -> (RunSpec, bool) {
+    fn plan_for_profile(&self, settings: &SeedSettings, seed: u64) -> (RunSpec, bool) {
         let (mut plan, decide) = (self.usual_plan(settings, seed), Decide::new(seed));
         let late_return = lot(&decide, "servers.late-return", LATE_RETURN_PPM)
             .filter(|_| settings.nemesis == Selection::All);
@@ -205,14 +205,15 @@ impl ServerPlans {
             .iter()
             .flat_map(|planned| &planned.on)
             .any(|on| on.event.name() == Some(SYNC_AFTER_STALL));
-        let heavy_ppm = if has_stalls || late_return.is_some() { LOADED_HEAVY_PPM } else { HEAVY_PPM };
-        let is_heavy = !settings.open.duration
+        let full_load_ppm =
+            if has_stalls || late_return.is_some() { LOAD_DEPENDENT_FULL_LOAD_PPM } else { FULL_LOAD_PPM };
+        let is_full_load = !settings.open.duration
             || plan.faults.is_empty()
-            || lot(&decide, "servers.heavy", heavy_ppm).is_some();
-        if !is_heavy {
+            || lot(&decide, "servers.heavy", full_load_ppm).is_some();
+        if !is_full_load {
             let long = self.long_plan(settings, seed).map(|plan| (plan, true));
             let staged = || Some((self.staged_plan(settings, seed)?, false));
-            return long.or_else(staged).unwrap_or_else(|| (self.lean_plan(settings, seed), true));
+            return long.or_else(staged).unwrap_or_else(|| (self.light_load_plan(settings, seed), true));
         }
         // Crashes after stalls need no election, so lengthening them would only reduce their number.
         if lot(&decide, "servers.stretched", STRETCHED_PPM).is_some() && !has_stalls {
@@ -222,7 +223,7 @@ impl ServerPlans {
             self.return_late(&mut plan, settings, &mut draw);
         }
         if settings.open.duration && !plan.faults.is_empty() && self.is_slow(settings) {
-            heavy::begin_calmly(&mut plan);
+            full_load::begin_calmly(&mut plan);
         }
         (plan, true)
     }
@@ -235,8 +236,8 @@ impl ServerPlans {
         }
         let contention_ppm = if self.has_transactions { TRANSACTIONS_CONTENTION_PPM } else { CONTENTION_PPM };
         let kinds: [(_, _, Kind); 5] = [
-            ("servers.damage", DAMAGE_PPM, Self::damage_plan),
-            ("servers.relay", RELAY_PPM, Self::relay_plan),
+            ("servers.damage", CORRUPTION_PPM, Self::corruption_plan),
+            ("servers.relay", QUORUM_HANDOVER_PPM, Self::quorum_handover_plan),
             ("servers.first-boot", FIRST_BOOT_PPM, Self::first_boot_plan),
             ("servers.retry", RETRY_PPM, Self::retry_plan),
             ("servers.contention", contention_ppm, Self::contention_plan),
@@ -244,7 +245,7 @@ impl ServerPlans {
         let draw = |(site, ppm, kind): (_, _, Kind)| {
             kind(self, settings, seed, &mut lot(&Decide::new(seed), site, ppm)?)
         };
-        kinds.into_iter().find_map(draw).map(with_lean_minima)
+        kinds.into_iter().find_map(draw).map(with_light_load_minima)
     }
 
     /// Returns a long-outage plan, or `None` if the seed has a different profile.
@@ -259,28 +260,29 @@ impl ServerPlans {
             scripts::spread(&mut plan, LONG_STEPS_MAX);
         }
         outages.replace_faults(&mut plan);
-        Some(with_lean_minima(plan))
+        Some(with_light_load_minima(plan))
     }
 
-    fn lean_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+    fn light_load_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         // Test commands have a fixed count and determine their own duration.
         let faults_ms = match settings.steps_per_client {
             Some(_) => settings.config.duration_ms,
-            None => (self.capped_failover_ms(settings) * LEAN_FAILOVERS).max(LEAN_MS_MIN),
+            None => (self.capped_failover_ms(settings) * LIGHT_LOAD_FAILOVERS).max(LIGHT_LOAD_MS_MIN),
         };
-        let mut plan = self.usual_plan(&self.with_few_clients(settings, LEAN_CALM_MS + faults_ms), seed);
+        let mut plan =
+            self.usual_plan(&self.with_few_clients(settings, LIGHT_LOAD_WARMUP_MS + faults_ms), seed);
         plan.faults = self.usual_plan(&self.with_few_clients(settings, faults_ms), seed).faults;
-        plan.faults.iter_mut().for_each(|planned| planned.at_ms += LEAN_CALM_MS);
+        plan.faults.iter_mut().for_each(|planned| planned.at_ms += LIGHT_LOAD_WARMUP_MS);
 
         let tasks = if settings.nemesis == Selection::All { &self.tasks[..] } else { &[] };
-        let ppm = if tasks.is_empty() { RARE_WORK_PPM } else { MAINTAINED_PPM };
-        if is_selected(settings, &rare_work::crash(Target::Leader, DiskLoss::Nothing))
+        let ppm = if tasks.is_empty() { CRASH_POINT_PPM } else { MAINTAINED_PPM };
+        if is_selected(settings, &crash_points::crash(Target::Leader, DiskLoss::Nothing))
             && let Some(mut draw) = lot(&Decide::new(seed), "servers.rare-work", ppm)
         {
             plan.faults.clear();
-            self.add_rare_work(&mut plan, settings, tasks, &mut draw);
+            self.add_crash_point_rounds(&mut plan, settings, tasks, &mut draw);
         }
-        with_lean_minima(plan)
+        with_light_load_minima(plan)
     }
 
     /// Returns reduced-load settings. Each server keeps one client, which performs its final reads.
@@ -317,7 +319,7 @@ impl ServerPlans {
                 plan,
                 (first_ms + nth * each_ms, for_ms),
                 None,
-                Disturbance::Server(action.aimed_at(target)),
+                FaultSpec::Server(action.targeting(target)),
             );
         }
     }
@@ -335,7 +337,12 @@ impl ServerPlans {
         let is_maintained = named.iter().any(|fault| matches!(fault, ServerFault::Maintain { .. }))
             || !settings.open.duration && under_all("servers.maintained", MAINTAINED_PPM).is_some();
         if is_maintained && !self.tasks.is_empty() {
-            self.add_rare_work(plan, settings, &self.tasks, &mut decide.at("servers.maintenance", &[]));
+            self.add_crash_point_rounds(
+                plan,
+                settings,
+                &self.tasks,
+                &mut decide.at("servers.maintenance", &[]),
+            );
         }
         if !named.is_empty() {
             plan.minima.iter_mut().for_each(|minima| minima.effective_faults = 1);
@@ -350,20 +357,20 @@ fn lot(decide: &Decide, site: &'static str, ppm: u32) -> Option<Draw> {
     draw.chance(ppm).then_some(draw)
 }
 
-fn is_selected(settings: &SeedSettings, fault: &Disturbance) -> bool {
+fn is_selected(settings: &SeedSettings, fault: &FaultSpec) -> bool {
     settings.nemesis.kinds(&settings.config.topology()).iter().any(|kind| kind.name == fault.name())
 }
 
 /// Adds a fault to a plan, with its start time and duration in milliseconds.
-fn add_fault(plan: &mut RunSpec, (at_ms, for_ms): (u64, u64), on: Option<Cue>, fault: Disturbance) {
+fn add_fault(plan: &mut RunSpec, (at_ms, for_ms): (u64, u64), on: Option<TriggerSpec>, fault: FaultSpec) {
     let id = plan.faults.iter().map(|planned| planned.id).max().unwrap_or(0) + 1;
-    plan.faults.push(PlannedDisturbance { id, at_ms, for_ms, on, fault });
+    plan.faults.push(PlannedFaultSpec { id, at_ms, for_ms, on, fault });
     plan.faults.sort_by_key(|planned| planned.at_ms);
 }
 
 /// Lowers the minimum activity required of a plan with few clients. Their operations rarely overlap, and one election
 /// may take up most of the run.
-fn with_lean_minima(mut plan: RunSpec) -> RunSpec {
+fn with_light_load_minima(mut plan: RunSpec) -> RunSpec {
     let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
     if let Some(minima) = &mut plan.minima {
         minima.ok = minima.ok.min(steps.div_ceil(STEPS_PER_SUCCESS));
@@ -373,7 +380,7 @@ fn with_lean_minima(mut plan: RunSpec) -> RunSpec {
     plan
 }
 
-fn cut_leader() -> Disturbance {
+fn cut_leader() -> FaultSpec {
     PartitionFault::Isolate { target: Target::Leader, clients: ClientSide::Follow }.into()
 }
 

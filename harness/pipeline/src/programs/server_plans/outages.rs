@@ -5,7 +5,7 @@
 //! are idle.
 
 use squall_engine::nemesis::{
-    ClientSide, DiskFault, DiskLoss, Disturbance, PartitionFault, ProcessFault, Target,
+    ClientSide, DiskFault, DiskLoss, FaultSpec, PartitionFault, ProcessFault, Target,
 };
 use squall_engine::trial::limits::WAIT_MS_MAX;
 use squall_engine::trial::{RunSpec, SeedSettings};
@@ -26,7 +26,7 @@ const LEADER_PPM: u32 = 800_000;
 /// The outages of one seed.
 pub(super) struct Outages {
     /// Each outage's start time and duration in milliseconds, and its fault.
-    faults: Vec<((u64, u64), Disturbance)>,
+    faults: Vec<((u64, u64), FaultSpec)>,
     /// The run duration needed to fit all outages.
     pub(super) duration_ms: u64,
     /// How long the servers may remain affected after the faults have ended.
@@ -36,7 +36,7 @@ pub(super) struct Outages {
 impl ServerPlans {
     /// Generates a seed's outages. Returns `None` if no outage fault is selected.
     pub(super) fn draw_outages(&self, settings: &SeedSettings, draw: &mut Draw) -> Option<Outages> {
-        let selected = |target, length_ms| -> Vec<Disturbance> {
+        let selected = |target, length_ms| -> Vec<FaultSpec> {
             outages_of(target, length_ms).into_iter().filter(|fault| is_selected(settings, fault)).collect()
         };
         if selected(Target::Leader, 1).is_empty() {
@@ -73,7 +73,7 @@ impl Outages {
 }
 
 /// Lists the faults that make a server temporarily unavailable.
-fn outages_of(target: Target, length_ms: u64) -> [Disturbance; 5] {
+fn outages_of(target: Target, length_ms: u64) -> [FaultSpec; 5] {
     [
         PartitionFault::Isolate { target, clients: ClientSide::Follow }.into(),
         PartitionFault::Isolate { target, clients: ClientSide::ReachAll }.into(),
@@ -84,6 +84,6 @@ fn outages_of(target: Target, length_ms: u64) -> [Disturbance; 5] {
 }
 
 /// Returns a fault that delays fsyncs by `length_ms`, capped at half of the maximum recovery time.
-fn hanging_syncs(target: Target, length_ms: u64) -> Disturbance {
+fn hanging_syncs(target: Target, length_ms: u64) -> FaultSpec {
     DiskFault::SlowSync { target, sync_ms: length_ms.min(WAIT_MS_MAX / 2) }.into()
 }

@@ -4,7 +4,7 @@
 //! may succeed even though the failed run left corruption. Clients stay idle meanwhile, because their writes would go
 //! to the same pages and could repair them by accident. Like every disk error, the fault ends with a power loss.
 
-use squall_engine::nemesis::{Cue, DiskFault, Disturbance, SYNC_BEGUN, ServerFault};
+use squall_engine::nemesis::{DiskFault, FaultSpec, SYNC_BEGUN, ServerFault, TriggerSpec};
 use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::decide::Draw;
 
@@ -24,7 +24,7 @@ impl ServerPlans {
     /// Returns a retry plan, or `None` if no maintenance task fsyncs files.
     pub(super) fn retry_plan(&self, settings: &SeedSettings, seed: u64, draw: &mut Draw) -> Option<RunSpec> {
         let target = self.any_server(draw);
-        let error = Disturbance::from(DiskFault::FailedSync { target });
+        let error = FaultSpec::from(DiskFault::FailedSync { target });
         if self.tasks.is_empty() || !is_selected(settings, &error) {
             return None;
         }
@@ -33,7 +33,11 @@ impl ServerPlans {
         let syncs: Vec<_> =
             self.tasks.iter().flat_map(|task| (0..syncs_of(task)).map(move |nth| (task, nth))).collect();
         let &(task, passed) = (!syncs.is_empty()).then(|| draw.pick(&syncs))?;
-        let cue = (passed > 0).then(|| Cue { of: Some(target), nth: passed, ..Cue::first(SYNC_BEGUN) });
+        let trigger = (passed > 0).then(|| TriggerSpec {
+            of: Some(target),
+            nth: passed,
+            ..TriggerSpec::first(SYNC_BEGUN)
+        });
 
         let mut plan = self.usual_plan(&self.with_few_clients(settings, WORK_MS), seed);
         scripts::spread(&mut plan, STEPS_MAX);
@@ -42,9 +46,9 @@ impl ServerPlans {
         plan.config.duration_ms = silent_ms + 3 * ATTEMPT_MS;
         for at_ms in [0, silent_ms, silent_ms + ATTEMPT_MS] {
             let maintain = ServerFault::Maintain { target, task: task.clone() };
-            add_fault(&mut plan, (at_ms, 1), None, Disturbance::Server(maintain));
+            add_fault(&mut plan, (at_ms, 1), None, FaultSpec::Server(maintain));
         }
-        add_fault(&mut plan, (silent_ms, 2 * ATTEMPT_MS), cue, error);
+        add_fault(&mut plan, (silent_ms, 2 * ATTEMPT_MS), trigger, error);
         Some(plan)
     }
 }

@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{DiskAct, Happening};
+use squall_engine::facts::{FileOperation, ServerEventKind};
 use squall_engine::nemesis::{
-    AFTER_RARE_CALL, Cue, CueEvent, DiskLoss, Disturbance, Selection, ServerFault, Target,
+    AFTER_CRASH_POINT, DiskLoss, FaultSpec, Selection, ServerFault, Target, TriggerEvent, TriggerSpec,
 };
 use squall_engine::trial::{RunPhase, RunResult, SeedSettings};
 use squall_workloads::decide::Draw;
 
-use super::rare_work::crash;
-use super::{LEAN_CALM_MS, ServerPlans, add_fault, scripts};
+use super::crash_points::crash;
+use super::{LIGHT_LOAD_WARMUP_MS, ServerPlans, add_fault, scripts};
 
 /// The time for which the server is down, and the time for each task, in milliseconds.
 const DOWN_MS: u64 = 1_000;
@@ -49,7 +49,7 @@ pub(in crate::programs) struct Survey {
 #[derive(Debug, Serialize, Deserialize)]
 struct Seen {
     count: u32,
-    act: DiskAct,
+    act: FileOperation,
 }
 
 impl Survey {
@@ -61,7 +61,7 @@ impl Survey {
         };
         let mut survey = Self { boot_ms: formed_us / 1_000, calls: BTreeMap::new() };
         for event in outcome.node_events.iter().filter(|event| event.server == server as usize) {
-            let Happening::RareCall(call) = &event.what else { continue };
+            let ServerEventKind::CrashPoint(call) = &event.what else { continue };
             let occasion = occasions.iter().rfind(|(at_ms, _)| formed_us + at_ms * 1_000 <= event.time_us);
             let kinds = survey
                 .calls
@@ -76,14 +76,14 @@ impl Survey {
     /// Returns how many of an activity's crash points are fsyncs.
     pub(super) fn syncs(&self, occasion: &Occasion) -> u32 {
         let kinds = self.calls.get(occasion).into_iter().flat_map(BTreeMap::values);
-        kinds.filter(|seen| seen.act == DiskAct::Sync).map(|seen| seen.count).sum()
+        kinds.filter(|seen| seen.act == FileOperation::Sync).map(|seen| seen.count).sum()
     }
 
     /// Returns a trigger for a random crash point of an activity, favoring rarer ones. The server and trigger phase are
     /// copied from the wildcard trigger `any`. Returns `None` if the activity has no crash points.
-    pub(super) fn aim(&self, occasion: &Occasion, any: &Cue, draw: &mut Draw) -> Option<Cue> {
+    pub(super) fn aim(&self, occasion: &Occasion, any: &TriggerSpec, draw: &mut Draw) -> Option<TriggerSpec> {
         let weight = |seen: &Seen| {
-            let is_final = matches!(seen.act, DiskAct::Rename { .. } | DiskAct::Remove);
+            let is_final = matches!(seen.act, FileOperation::Rename { .. } | FileOperation::Remove);
             WEIGHT.div_ceil(seen.count.max(1).into()) * if is_final { 3 } else { 1 }
         };
         let lots: Vec<_> = self
@@ -93,9 +93,10 @@ impl Survey {
             .flat_map(|kind| (0..weight(kind.1)).map(move |_| kind))
             .collect();
         let (call, seen) = *draw.pick(&lots);
-        let event = CueEvent::Call { call: call.clone(), after: any.event.name() == Some(AFTER_RARE_CALL) };
+        let event =
+            TriggerEvent::Call { call: call.clone(), after: any.event.name() == Some(AFTER_CRASH_POINT) };
         let nth = u32::try_from(draw.range(1..=seen.count.max(1).into())).expect("few calls are rare");
-        Some(Cue { event, nth, ..any.clone() })
+        Some(TriggerSpec { event, nth, ..any.clone() })
     }
 }
 
@@ -106,7 +107,7 @@ impl ServerPlans {
             let target = Target::Server(server);
             // Restart last. Otherwise a slow recovery would overlap the tasks, and its syscalls would be attributed to
             // them.
-            let (mut occasions, mut crash_ms) = (Vec::new(), LEAN_CALM_MS);
+            let (mut occasions, mut crash_ms) = (Vec::new(), LIGHT_LOAD_WARMUP_MS);
             for task in &self.tasks {
                 occasions.push((crash_ms, Occasion::Task(task.clone())));
                 crash_ms += TASK_MS;
@@ -127,14 +128,14 @@ impl ServerPlans {
                         &mut plan,
                         (*at_ms, 1),
                         None,
-                        Disturbance::Server(ServerFault::Maintain { target, task: task.clone() }),
+                        FaultSpec::Server(ServerFault::Maintain { target, task: task.clone() }),
                     );
                 }
             }
             // Programs report crash points only while a fault is waiting for one, so add a trigger that never matches.
-            let never = Cue {
-                event: CueEvent::Call { call: "^$".into(), after: true },
-                ..Cue::first(AFTER_RARE_CALL)
+            let never = TriggerSpec {
+                event: TriggerEvent::Call { call: "^$".into(), after: true },
+                ..TriggerSpec::first(AFTER_CRASH_POINT)
             };
             add_fault(&mut plan, (0, 1), Some(never), crash(Target::Actor, DiskLoss::Nothing));
             self.measure(plan, |outcome| Survey::of(outcome, server, &occasions))

@@ -130,20 +130,20 @@ fn plans(nodes: u32, failover_ms: u64, selection: &str, open: OpenSizes) -> Vec<
     (0..100).map(|seed| servers.plan(&settings, seed)).inspect(|plan| plan.check().unwrap()).collect()
 }
 
-fn count(plans: &[RunSpec], has: impl Fn(&PlannedDisturbance) -> bool) -> usize {
+fn count(plans: &[RunSpec], has: impl Fn(&PlannedFaultSpec) -> bool) -> usize {
     plans.iter().filter(|plan| plan.faults.iter().any(&has)).count()
 }
 
 #[test]
-fn most_seeds_are_lean_unless_the_user_has_set_their_sizes() {
-    let is_heavy = |plan: &&RunSpec| (plan.config.clients, plan.config.duration_ms) == (10, 10_000);
+fn most_seeds_are_light_load_unless_the_user_has_set_their_sizes() {
+    let is_full_load = |plan: &&RunSpec| (plan.config.clients, plan.config.duration_ms) == (10, 10_000);
     for nodes in [1, 3] {
         let open = plans(nodes, 1_000, "all", OPEN);
-        assert!((15..40).contains(&open.iter().filter(is_heavy).count()));
-        assert!(count(&open, |planned| planned.on.iter().any(|on| on.event.is_rare_call())) > 15);
+        assert!((15..40).contains(&open.iter().filter(is_full_load).count()));
+        assert!(count(&open, |planned| planned.on.iter().any(|on| on.event.is_crash_point())) > 15);
     }
     let fixed = plans(3, 1_000, "all", OpenSizes::default());
-    assert_eq!(fixed.iter().filter(is_heavy).count(), 100);
+    assert_eq!(fixed.iter().filter(is_full_load).count(), 100);
     assert!(count(&fixed, |planned| planned.fault.name() == "maintain") > 15);
     assert!(
         plans(3, 1_000, "all", OpenSizes { clients: false, ..OPEN })

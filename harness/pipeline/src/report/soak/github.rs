@@ -7,7 +7,7 @@ use crate::soak::SoakSummary;
 use squall_engine::trial::run_summary::pluralize;
 
 use super::unknown_seeds;
-use super::{command, confidence_words, fault_words, seed_list};
+use super::{command, fault_words, format_confidence, seed_list};
 
 /// The maximum number of annotations that GitHub shows per step.
 const ANNOTATIONS_MAX: usize = 10;
@@ -21,9 +21,9 @@ pub fn annotations(summary: &SoakSummary) -> String {
 pub fn annotations_for(invocation: &Invocation, summary: &SoakSummary) -> String {
     let mut text = String::new();
     for group in summary.groups.iter().take(ANNOTATIONS_MAX) {
-        let (story, level) = (group.story(), if group.is_known { "notice" } else { "error" });
+        let (explanation, level) = (group.explanation(), if group.is_known { "notice" } else { "error" });
         let again = command(invocation, group);
-        let message = format!("{story}\n{}; {again}", pluralize(group.seeds, "seed"));
+        let message = format!("{explanation}\n{}; {again}", pluralize(group.seeds, "seed"));
         let _ = writeln!(
             text,
             "::{level} title={}::{}",
@@ -82,7 +82,7 @@ pub fn step_summary_for(invocation: &Invocation, summary: &SoakSummary) -> Strin
             verdicts.invalid,
             verdicts.unknown,
             verdicts.vacuous,
-            confidence_words(line.failure_probability_max)
+            format_confidence(line.failure_probability_max)
         );
     }
     if !summary.groups.is_empty() {

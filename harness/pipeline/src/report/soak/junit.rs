@@ -88,7 +88,7 @@ fn cause_case(invocation: &Invocation, group: &FailureGroup) -> Case {
     }
     let again = command(invocation, group);
     let (count, first) = (pluralize(group.seeds, "seed"), seed_list(&group.first_seeds));
-    let text = format!("{}\n{count}, first {first}\n{again}", group.story());
+    let text = format!("{}\n{count}, first {first}\n{again}", group.explanation());
     Case(
         group.title(),
         CaseResult::Failure { kind: group.check.clone(), message: group.sentence().into(), text },

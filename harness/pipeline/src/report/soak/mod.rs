@@ -35,7 +35,7 @@ fn seed_list(seeds: &[u64]) -> String {
 }
 
 /// Formats the upper bound of the failure probability in percent; a dash if there is none.
-fn confidence_words(failure_probability_max: Option<f64>) -> String {
+fn format_confidence(failure_probability_max: Option<f64>) -> String {
     match failure_probability_max {
         Some(bound) => format!("under {} %", two_digits(100.0 * bound)),
         None => "–".into(),

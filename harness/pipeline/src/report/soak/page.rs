@@ -14,7 +14,7 @@ use squall_engine::nemesis::Family;
 use squall_engine::trial::record::FaultCounts;
 use squall_engine::trial::run_summary::pluralize;
 
-use super::{command, confidence_words, fault_words, seed_list, two_digits};
+use super::{command, fault_words, format_confidence, seed_list, two_digits};
 
 /// The stylesheet that the soak and planted bug pages add to [`STYLE`].
 pub(in crate::report) const SOAK_STYLE: &str = include_str!("../page/soak.css");
@@ -157,20 +157,20 @@ fn configuration(line: &ConfigurationLine) -> Vec<String> {
         line.completed_operations_per_seed_median.to_string(),
         duration(line.simulated_ms),
         format!("{:.0}", line.seeds_per_cpu_minute),
-        confidence_words(line.failure_probability_max),
+        format_confidence(line.failure_probability_max),
     ]
 }
 
 fn failure<'a>(invocation: &Invocation, group: &'a FailureGroup) -> FailureRow<'a> {
     let size = group.example.as_ref().and_then(|example| example.shrunk);
-    let folder = group.example.as_ref().and_then(|example| example.results.rsplit(['/', '\\']).next());
+    let directory = group.example.as_ref().and_then(|example| example.results.rsplit(['/', '\\']).next());
     let below = if size.is_some() { "/shrunk" } else { "" };
     FailureRow {
         group,
         faults: fault_words(group),
         first_seeds: seed_list(&group.first_seeds),
         shrunk: size,
-        report: folder.map(|folder| format!("failures/{folder}{below}/report.html")),
+        report: directory.map(|directory| format!("failures/{directory}{below}/report.html")),
         command: command(invocation, group),
     }
 }

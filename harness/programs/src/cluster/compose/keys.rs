@@ -65,15 +65,16 @@ const LEFT_OUT: [&str; 23] = [
 /// Checks for unsupported keys. Returns a note listing the ignored keys, or an error listing the rejected ones.
 pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
     let (mut left_out, mut refused) = (BTreeSet::new(), Vec::new());
-    left_out.extend(project.networks.values().flat_map(|network| telling("networks.", &network.others)));
-    left_out.extend(project.volumes.values().flat_map(|volume| telling("volumes.", volume)));
+    left_out
+        .extend(project.networks.values().flat_map(|network| significant_keys("networks.", &network.others)));
+    left_out.extend(project.volumes.values().flat_map(|volume| significant_keys("volumes.", volume)));
     for (name, service) in &project.services {
         let mut tables = vec![("", &service.others), ("deploy.", &service.deploy.others)];
         tables.extend(service.networks.values().flatten().map(|one| ("networks.", &one.others)));
         tables.extend(service.volumes.iter().map(|one| ("volumes.", &one.options)));
         tables.extend(service.secrets.iter().map(|one| ("secrets.", &one.others)));
         tables.extend(service.configs.iter().map(|one| ("configs.", &one.others)));
-        for key in tables.into_iter().flat_map(|(prefix, table)| telling(prefix, table)) {
+        for key in tables.into_iter().flat_map(|(prefix, table)| significant_keys(prefix, table)) {
             if LEFT_OUT.iter().any(|known| key.starts_with(known)) {
                 left_out.insert(key);
             } else {
@@ -96,7 +97,7 @@ pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
 }
 
 /// Returns the keys in `table` that are set and are not listed in `HARMLESS`.
-fn telling(prefix: &str, table: &Others) -> Vec<String> {
+fn significant_keys(prefix: &str, table: &Others) -> Vec<String> {
     let is_blank = |value: &Value| {
         value.is_null() || *value == false || value.as_object().is_some_and(|table| table.is_empty())
     };

@@ -14,7 +14,7 @@ use squall_images::{HealthCheck, Images};
 
 use crate::cluster::container::{Changes, Container, literals};
 use crate::cluster::placeholders::literal;
-use crate::cluster::role::{Condition, Ending, Role};
+use crate::cluster::role::{CompletionPolicy, Condition, Role};
 
 use project::{Awaited, Project, Service};
 
@@ -36,15 +36,15 @@ pub fn compose_services(path: &Path) -> Result<Vec<(String, Option<u16>)>, Strin
 /// Converts a Compose file into roles, and returns notes about ignored settings. `path` must be absolute.
 pub(super) fn roles(path: &Path) -> Result<(Vec<Role>, Vec<String>), String> {
     let project = Project::read(path)?;
-    let mut remarks = keys::check(&project)?;
-    remarks.extend(mounts::check_sharing(&project)?);
-    let (mut images, mut roles) = (Images::of_project(&project.folder), Vec::new());
+    let mut notes = keys::check(&project)?;
+    notes.extend(mounts::check_sharing(&project)?);
+    let (mut images, mut roles) = (Images::of_project(&project.directory), Vec::new());
     for (name, service) in &project.services {
         roles.push(
             role(&project, name, service, &mut images).map_err(|words| format!("service {name}: {words}"))?,
         );
     }
-    Ok((roles, remarks))
+    Ok((roles, notes))
 }
 
 fn role(project: &Project, name: &str, service: &Service, images: &mut Images) -> Result<Role, String> {
@@ -53,7 +53,7 @@ fn role(project: &Project, name: &str, service: &Service, images: &mut Images) -
     let changes = Changes {
         user: service.user.clone(),
         groups: service.group_add.clone(),
-        folder: service.working_dir.clone(),
+        directory: service.working_dir.clone(),
         mounts: mounts::of(project, service)?,
     };
     let container = Container::new(images.get(&image, &format!("docker compose {verb} {name}"))?, changes)?;
@@ -66,9 +66,9 @@ fn role(project: &Project, name: &str, service: &Service, images: &mut Images) -
         |other: &Service| other.depends_on.get(name).is_some_and(|on| on.condition == Awaited::End);
     let is_job = project.services.values().any(awaits_end);
     let (restarts, ending) = match service.restart_policy() {
-        "no" | "none" => (false, Ending::UnlessItHasListened),
-        policy if policy.starts_with("on-failure") => (true, Ending::UnlessItHasListened),
-        _ => (true, Ending::Never),
+        "no" | "none" => (false, CompletionPolicy::UnlessItHasListened),
+        policy if policy.starts_with("on-failure") => (true, CompletionPolicy::UnlessItHasListened),
+        _ => (true, CompletionPolicy::Never),
     };
     Ok(Role {
         count: service.count(),
@@ -79,8 +79,8 @@ fn role(project: &Project, name: &str, service: &Service, images: &mut Images) -
         // A one-off job finishes before the first fault.
         has_faults: !is_job,
         restarts,
-        ending: if is_job { Ending::Always } else { ending },
-        presence: networks::presence(project, name, service)?,
+        ending: if is_job { CompletionPolicy::Always } else { ending },
+        network_identity: networks::network_identity(project, name, service)?,
         ..Role::new(name.into(), command)
     })
 }

@@ -17,7 +17,7 @@ pub(super) fn of(project: &Project, service: &Service) -> Result<Vec<(String, Mo
             VolumeKind::Volume => Mount::Directory,
             VolumeKind::Tmpfs => Mount::Memory,
             VolumeKind::Bind => host_mount(
-                &project.folder.join(volume.source.as_deref().unwrap_or_default()),
+                &project.directory.join(volume.source.as_deref().unwrap_or_default()),
                 volume.read_only,
             )?,
         };
@@ -48,7 +48,7 @@ pub(super) fn of(project: &Project, service: &Service) -> Result<Vec<(String, Mo
 fn file(project: &Project, Content { file, text, environment }: &Content) -> Option<Mount> {
     match file {
         Some(file) => {
-            host_mount(&project.folder.join(file), true).ok().filter(|mount| *mount != Mount::Directory)
+            host_mount(&project.directory.join(file), true).ok().filter(|mount| *mount != Mount::Directory)
         }
         None => text.clone().or_else(|| std::env::var(environment.as_ref()?).ok()).map(Mount::Text),
     }
@@ -78,7 +78,7 @@ pub(super) fn check_sharing(project: &Project) -> Result<Option<String>, String>
                 "the machines of {names} share the volume {source}, but each has a disk of its own; give each its own volume, or bind a directory that has the files"
             ));
         }
-        if !project.folder.join(source).is_file() {
+        if !project.directory.join(source).is_file() {
             copied.push(users[0].2.target.as_str());
         }
     }

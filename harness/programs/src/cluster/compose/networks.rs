@@ -4,11 +4,15 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::cluster::members::check_name;
-use crate::cluster::role::Presence;
+use crate::cluster::role::NetworkIdentity;
 
 use super::project::{Project, Service};
 
-pub(super) fn presence(project: &Project, name: &str, service: &Service) -> Result<Presence, String> {
+pub(super) fn network_identity(
+    project: &Project,
+    name: &str,
+    service: &Service,
+) -> Result<NetworkIdentity, String> {
     service.hostname.as_deref().map(check_name).transpose()?;
     let addresses: Vec<Ipv4Addr> =
         service.networks.values().flatten().filter_map(|one| one.ipv4_address).collect();
@@ -29,7 +33,7 @@ pub(super) fn presence(project: &Project, name: &str, service: &Service) -> Resu
         project.services.values().flat_map(|other| &other.links).filter_map(|link| link.split_once(':'));
     aliases.extend(links.filter(|(target, _)| *target == name).map(|(_, alias)| alias.to_owned()));
 
-    Ok(Presence {
+    Ok(NetworkIdentity {
         host_name: service.hostname.clone(),
         aliases,
         numbered_alias: service.container_name.is_none().then(|| format!("{}-{name}-", project.name)),

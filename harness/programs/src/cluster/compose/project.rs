@@ -26,7 +26,7 @@ pub(super) struct Project {
     pub(super) secrets: BTreeMap<String, Content>,
     pub(super) configs: BTreeMap<String, Content>,
     #[serde(skip)]
-    pub(super) folder: PathBuf,
+    pub(super) directory: PathBuf,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -212,7 +212,7 @@ impl Project {
         if project.services.is_empty() {
             return Err(format!("it has no services; {expected}"));
         }
-        Ok(Self { folder: path.parent().unwrap_or(path).to_owned(), ..project })
+        Ok(Self { directory: path.parent().unwrap_or(path).to_owned(), ..project })
     }
 }
 

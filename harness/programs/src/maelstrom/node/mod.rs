@@ -14,27 +14,27 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use squall_engine::driven::{Boot, DrivenNode, Io, RequestId};
-use squall_tracer::SealedMachine;
+use squall_engine::sans_io::{Boot, Io, RequestId, SansIoNode};
+use squall_tracer::Sandbox;
 use squall_workloads::OpError;
 use squall_workloads::maelstrom::{MaelstromOp, MaelstromSpec, Pace, READY};
 
 use crate::maelstrom::messages::request;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::servers::site::Site;
-use crate::snapshots::taped::TapedAssertions;
+use crate::snapshots::logged::LoggedAssertions;
 
 pub(crate) use names::Names;
 use routing::Transit;
 pub(crate) use shared::NodeRun;
 use shared::{OpenRequest, Shared};
-use squall_engine::driven::Blame;
+use squall_engine::sans_io::Blame;
 
 /// The timeout for replying to `init` and `topology`. `PACED_INIT_MAX` applies when using Maelstrom's timing.
 const INIT_MAX: Duration = Duration::from_secs(5);
 const PACED_INIT_MAX: Duration = Duration::from_secs(10);
 /// The maximum interval between polls of a program.
-const LOOK_MAX: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// The maximum line length in failure messages, in characters. `LOGGED_LINE_MAX` applies to the log.
 const SHOWN_LINE_MAX: usize = 200;
 const LOGGED_LINE_MAX: usize = 2_000;
@@ -75,7 +75,7 @@ pub(crate) struct ProgramNode {
     number: u64,
     restarts: u64,
     program: NodeProgram,
-    assertions: Option<TapedAssertions>,
+    assertions: Option<LoggedAssertions>,
     stage: Stage,
     now: NodeTime,
     /// Buffered partial lines from the program's stdout and stderr.
@@ -131,16 +131,13 @@ impl ProgramNode {
 
     /// Starts the program and sends it `init`.
     fn start(&mut self) -> Result<(), String> {
-        let NodeRun { command, programs, folder, .. } = &*self.run;
+        let NodeRun { command, programs, directory, .. } = &*self.run;
         let site = if programs.real_time.is_some() {
-            Site::on_host(folder.clone(), folder.clone())
+            Site::on_host(directory.clone(), directory.clone())
         } else {
-            let machine = programs.machines.get(
-                &format!("n{}", self.number),
-                || vec![command.clone()],
-                SealedMachine::new,
-            );
-            Site::sealed(machine.map_err(|error| programs.note_launch(self.number, &error))?)
+            let machine =
+                programs.machines.get(&format!("n{}", self.number), || vec![command.clone()], Sandbox::new);
+            Site::sandbox(machine.map_err(|error| programs.note_launch(self.number, &error))?)
         };
         let (command, assertions) =
             site.with_assertions(&format!("{}-{}", self.number, self.restarts), command.clone())?;
@@ -196,7 +193,7 @@ impl ProgramNode {
         if self.stage == Stage::Ended {
             return;
         }
-        self.run.programs.begin_turn(self.number, self.now.steady);
+        self.run.programs.begin_time_slice(self.number, self.now.steady);
         if !self.program.is_running()
             && let Err(error) = self.start()
         {
@@ -274,11 +271,14 @@ impl ProgramNode {
             .into_iter()
             .chain(transit)
             .min()
-            .map_or(LOOK_MAX, |next| next.saturating_sub(self.now.steady));
+            .map_or(POLL_INTERVAL_MAX, |next| next.saturating_sub(self.now.steady));
         // Poll soon if the program is waiting for other nodes or has unread input.
         let has_input = self.has_new_input && !self.run.test.is_first_revision();
-        let longest =
-            if self.stage == Stage::Initialized || has_input { Duration::from_millis(1) } else { LOOK_MAX };
+        let longest = if self.stage == Stage::Initialized || has_input {
+            Duration::from_millis(1)
+        } else {
+            POLL_INTERVAL_MAX
+        };
         io.tick_after(next.clamp(Duration::from_micros(100), longest));
     }
 
@@ -296,7 +296,7 @@ impl ProgramNode {
     }
 }
 
-impl DrivenNode for ProgramNode {
+impl SansIoNode for ProgramNode {
     type Spec = MaelstromSpec;
     type Message = Line;
     type Record = ();

@@ -3,7 +3,7 @@
 //! When numbering starts at `n0`, the simulator's last node becomes `n0` and all others keep their names. Programs
 //! never see the simulator's name for that node, so replacing the name in a result cannot alter program output.
 
-use squall_engine::facts::{Finding, Happening, TraceStep};
+use squall_engine::facts::{Finding, ServerEventKind, TraceStep};
 use squall_engine::trial::{RunResult, RunSpec};
 
 /// Maps between simulator node numbers and the node names that programs see.
@@ -66,7 +66,7 @@ impl Names {
         let RunResult { findings, faults, lines, node_events, nodes, node_states, trace, .. } = outcome;
         nodes.iter_mut().chain(node_states).for_each(rename);
         for event in node_events {
-            if let Happening::Reported { kind, detail } = &mut event.what
+            if let ServerEventKind::Reported { kind, detail } = &mut event.what
                 && kind != "log"
             {
                 rename(detail);
@@ -80,7 +80,7 @@ impl Names {
                 Finding::Gap { words, .. }
                 | Finding::Undecided { words }
                 | Finding::TooLittle { words }
-                | Finding::Remark { words } => rename(words),
+                | Finding::Note { words } => rename(words),
                 Finding::Assertion(_) => {}
             }
         }

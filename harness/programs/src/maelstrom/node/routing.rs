@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use squall_engine::driven::Blame;
-use squall_engine::driven::Io;
+use squall_engine::sans_io::Blame;
+use squall_engine::sans_io::Io;
 use squall_workloads::decide::Draw;
 use squall_workloads::{MaelstromWorkload, OpError};
 
@@ -200,7 +200,7 @@ impl ProgramNode {
             Transit::ToService { service, source, body, draw } => (service, source, body, draw),
         };
         let mut answer = self.shared().services.handle(&service, &source, &body, &mut draw);
-        io.note(format!("asks {service}: {} → {}", in_words(&body), in_words(&answer)));
+        io.note(format!("asks {service}: {} → {}", describe_body(&body), describe_body(&answer)));
         answer["in_reply_to"] = body["msg_id"].clone();
         if self.run.test.is_first_revision() {
             answer["msg_id"] = json!(self.next_id());
@@ -216,7 +216,7 @@ impl ProgramNode {
 }
 
 /// Describes the body of a message to or from a service: `cas key "sum" from 3 to 5`.
-fn in_words(body: &Json) -> String {
+fn describe_body(body: &Json) -> String {
     let field = |name: &&str| Some(format!(" {name} {}", body.get(name)?));
     let fields: String = ["key", "value", "from", "to", "ts", "text"].iter().filter_map(field).collect();
     shortened(&format!("{}{fields}", body["type"].as_str().unwrap_or("?")))

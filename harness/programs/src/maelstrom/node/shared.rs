@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde_json::{Value as Json, json};
-use squall_engine::driven::RequestId;
+use squall_engine::sans_io::RequestId;
 use squall_tracer::Command;
 use squall_workloads::maelstrom::MaelstromOp;
 use squall_workloads::{Decide, MaelstromTest};
@@ -30,7 +30,7 @@ pub(crate) struct NodeRun {
     pub(crate) clients: u32,
     pub(crate) decide: Decide,
     /// The directory where programs write their assertions in real-time mode.
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
     pub(crate) shared: Mutex<Shared>,
 }
 

@@ -95,14 +95,18 @@ mod tests {
             }
             Handler::Name => "Change directory entries on the simulated disk.",
             Handler::Length => "Resize a file on the simulated disk. Preallocated space uses no memory.",
-            Handler::FileTimes => "Files written during the run have simulated timestamps. Host files keep theirs.",
+            Handler::FileTimes => {
+                "Files written during the run have simulated timestamps. Host files keep theirs."
+            }
             Handler::Resources => {
                 "Report one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does."
             }
             Handler::Map => {
                 "Writes to shared mappings are detected at the next fsync or power loss. RDRAND and RDSEED in mapped code return seeded values."
             }
-            Handler::Absent => "Fails with `ENOSYS`. If the program then exits, the error message mentions this syscall.",
+            Handler::Absent => {
+                "Fails with `ENOSYS`. If the program then exits, the error message mentions this syscall."
+            }
             Handler::Submit => "Completes its requests immediately, on the simulated disk.",
             Handler::Sync => {
                 "Make files durable after a simulated delay. `sync_file_range` makes nothing durable."
@@ -134,7 +138,11 @@ mod tests {
                 "Programs fall back to older syscalls, as on an older kernel.",
             ),
             (Class::Forbidden, "Rejected with `EPERM`", "These syscalls would expose or modify the host."),
-            (Class::Unsupported, "Unsupported", "The run ends with the verdict `unknown` and reports the syscall."),
+            (
+                Class::Unsupported,
+                "Unsupported",
+                "The run ends with the verdict `unknown` and reports the syscall.",
+            ),
             (
                 Class::Passes,
                 "Passed to the kernel",

@@ -165,14 +165,14 @@ fn futex([word, flags, value, time, second, value3]: Arguments) -> Futex {
         libc::FUTEX_WAKE_BITSET => FutexOperation::Wake { count: value, bits: Some(value3) },
         libc::FUTEX_REQUEUE => requeue(None),
         libc::FUTEX_CMP_REQUEUE => requeue(Some(value3)),
-        libc::FUTEX_WAKE_OP => FutexOperation::ChangeAndWake {
+        libc::FUTEX_WAKE_OP => FutexOperation::WakeOp {
             count: value,
             second: Address(second),
             second_count: value2,
             encoded: value3,
         },
-        libc::FUTEX_LOCK_PI | FUTEX_LOCK_PI2 => FutexOperation::LockWithPriority,
-        libc::FUTEX_WAIT_REQUEUE_PI => FutexOperation::WaitRequeueWithPriority,
+        libc::FUTEX_LOCK_PI | FUTEX_LOCK_PI2 => FutexOperation::LockPi,
+        libc::FUTEX_WAIT_REQUEUE_PI => FutexOperation::WaitRequeuePi,
         _ => FutexOperation::Other,
     };
     Futex { word: Address(word), is_private: flags & libc::FUTEX_PRIVATE_FLAG != 0, operation }
@@ -198,7 +198,7 @@ fn transfer(number: c_long, [a, b, c, d, e, f]: Arguments) -> Transfer {
         file_flags: 0,
         receiver: None,
     };
-    let vector = Transfer { data: Data::Vector { pieces: Address(b), count: count(c, PIECES_MAX) }, ..plain };
+    let vector = Transfer { data: Data::Vector { pieces: Address(b), count: count(c, UIO_MAXIOV) }, ..plain };
     let offset = (d != u64::MAX).then_some(d);
     match number {
         libc::SYS_read | libc::SYS_write => plain,
@@ -215,7 +215,7 @@ fn transfer(number: c_long, [a, b, c, d, e, f]: Arguments) -> Transfer {
         }
         libc::SYS_recvmmsg | libc::SYS_sendmmsg => {
             let has_timeout = number == libc::SYS_recvmmsg && e != 0;
-            let data = Data::Messages { first: Address(b), count: count(c, PIECES_MAX), has_timeout };
+            let data = Data::Messages { first: Address(b), count: count(c, UIO_MAXIOV), has_timeout };
             Transfer { data, message_flags: d as c_int, ..plain }
         }
         libc::SYS_accept | libc::SYS_accept4 => Transfer { data: Data::Connection, ..plain },
@@ -375,7 +375,7 @@ fn resource(number: c_long, [a, b, c, ..]: Arguments) -> Resource {
         libc::SYS_times => Resource::Times(Address(a)),
         libc::SYS_sysinfo => Resource::System(Address(a)),
         libc::SYS_sched_getaffinity => Resource::Affinity(buffer(c, b)),
-        libc::SYS_getcpu => Resource::Processor { cpu_place: Address(a), node_place: Address(b) },
+        libc::SYS_getcpu => Resource::Cpu { cpu_place: Address(a), node_place: Address(b) },
         libc::SYS_statfs | libc::SYS_fstatfs => Resource::FileSystem(Address(b)),
         _ => not_decoded(number),
     }

@@ -55,7 +55,7 @@ const TIMED_OPTIONS: [(c_int, c_int); 4] = [
 const NUMBER: u32 = 0;
 const ARCHITECTURE: u32 = 4;
 const ARGUMENTS: u32 = 16;
-const X86_64: u32 = 0xc000_003e;
+const AUDIT_ARCH_X86_64: u32 = 0xc000_003e;
 
 const LOAD: u16 = 0x20;
 const JUMP_IF_EQUAL: u16 = 0x15;
@@ -69,7 +69,7 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
     let jump = |code, k, jt, jf| sock_filter { code, jt, jf, k };
     let mut filter = vec![
         statement(LOAD, ARCHITECTURE),
-        jump(JUMP_IF_EQUAL, X86_64, 1, 0),
+        jump(JUMP_IF_EQUAL, AUDIT_ARCH_X86_64, 1, 0),
         statement(RETURN, libc::SECCOMP_RET_TRACE | FOREIGN),
         statement(LOAD, NUMBER),
     ];
@@ -141,10 +141,7 @@ fn ranges(is_in_container: bool) -> Vec<(u32, u32)> {
             Class::Missing => fail_with(libc::ENOSYS),
             Class::Forbidden => fail_with(libc::EPERM),
         };
-        assert!(
-            ranges.last().is_none_or(|(last, _)| last < number),
-            "the table is sorted by syscall number"
-        );
+        assert!(ranges.last().is_none_or(|(last, _)| last < number), "the table is sorted by syscall number");
         if ranges.last().is_some_and(|(last, _)| last + 1 < *number) {
             ranges.push((number - 1, fail_with(libc::ENOSYS)));
         }

@@ -28,7 +28,7 @@ use super::tracing::ptrace;
 use requests::Request;
 
 /// The 64-bit user code segment selector.
-const CODE_SEGMENT: u64 = 0x33;
+const USER_CS: u64 = 0x33;
 /// The length of the `syscall` instruction.
 const INSTRUCTION_BYTES: u64 = 2;
 
@@ -101,7 +101,7 @@ impl Call {
     /// Returns true if this is a 32-bit x86 syscall, which uses different syscall numbers.
     pub(crate) fn is_foreign(&self, thread: pid_t) -> bool {
         // `syscall` leaves its return address in `rcx`. Checking that first avoids a ptrace request.
-        let is_native = self.registers.cs == CODE_SEGMENT && self.registers.rcx == self.registers.rip;
+        let is_native = self.registers.cs == USER_CS && self.registers.rcx == self.registers.rip;
         !is_native && ptrace::event_message(thread) == filter::FOREIGN as c_int
     }
 

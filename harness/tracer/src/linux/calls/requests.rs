@@ -7,7 +7,7 @@ use crate::linux::tracing::memory::{Address, BadAddress, Buffer, Memory, TimeUni
 use super::user_calls::UserRequest;
 
 /// The maximum number of `iovec` entries or messages per syscall (Linux's `UIO_MAXIOV`).
-pub(crate) const PIECES_MAX: u64 = 1_024;
+pub(crate) const UIO_MAXIOV: u64 = 1_024;
 /// The size of the `mmsghdr` struct used by `sendmmsg` and `recvmmsg`.
 pub(crate) const MESSAGE_BYTES: u64 = 64;
 /// The size of a `pollfd` struct.
@@ -169,15 +169,15 @@ pub(crate) enum FutexOperation {
         expected: Option<u32>,
     },
     /// `FUTEX_WAKE_OP`.
-    ChangeAndWake {
+    WakeOp {
         count: u32,
         second: Address,
         second_count: u32,
         encoded: u32,
     },
     /// Acquires a priority-inheritance futex.
-    LockWithPriority,
-    WaitRequeueWithPriority,
+    LockPi,
+    WaitRequeuePi,
     /// Any other operation. None of them block.
     Other,
 }
@@ -252,7 +252,7 @@ impl Data {
 
 /// Reads an array of `iovec`.
 pub(crate) fn read_vector(memory: Memory, pieces: Address, count: u64) -> Result<Vec<Buffer>, BadAddress> {
-    let bytes = memory.read(pieces, 16 * count.min(PIECES_MAX))?;
+    let bytes = memory.read(pieces, 16 * count.min(UIO_MAXIOV))?;
     let (words, _) = bytes.as_chunks();
     let buffer = |piece: &[[u8; 8]]| Buffer {
         address: Address(u64::from_ne_bytes(piece[0])),
@@ -478,7 +478,7 @@ pub(crate) enum Resource {
     /// `sched_getaffinity`: the CPUs that a thread may run on.
     Affinity(Buffer),
     /// `getcpu`. Either output pointer may be null.
-    Processor { cpu_place: Address, node_place: Address },
+    Cpu { cpu_place: Address, node_place: Address },
     /// `statfs`.
     FileSystem(Address),
 }

@@ -15,7 +15,7 @@ use crate::linux::tracing::copies::{Watched, may_wait, option};
 use crate::linux::tracing::memory::{BadAddress, Memory};
 
 /// The number of bytes that a writable descriptor accepts without blocking. A pipe accepts twice as many.
-const ROOM_BYTES: u64 = 2_048;
+const WRITABLE_BYTES: u64 = 2_048;
 
 /// Tracks whether polling duplicates of a program's descriptors gives accurate results.
 #[derive(Clone, Debug, Default)]
@@ -97,7 +97,7 @@ pub(crate) fn write(
         return Handled::Continues;
     }
     let watched = Watched { descriptor, events: libc::POLLOUT };
-    let is_short = matches!(transfer.data, Data::Buffer(buffer) if buffer.length <= ROOM_BYTES);
+    let is_short = matches!(transfer.data, Data::Buffer(buffer) if buffer.length <= WRITABLE_BYTES);
     if is_short && watched.is_ready() {
         return Handled::Continues;
     }

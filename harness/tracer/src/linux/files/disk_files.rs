@@ -20,7 +20,7 @@ pub(super) struct DiskFiles {
     pub(super) path: PathBuf,
     pub(super) places: Places,
     pub(super) image: Image,
-    pub(super) unnoted: BTreeMap<u64, Unnoted>,
+    pub(super) untracked: BTreeMap<u64, Untracked>,
     /// The inodes that have lost a durable link.
     pub(super) unlinked: Vec<u64>,
     /// A cached handle to the most recently used file.
@@ -31,7 +31,7 @@ pub(super) struct DiskFiles {
 
 /// Reasons why a file's dirty pages must be found by comparing it with the durable image.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Unnoted {
+pub(super) struct Untracked {
     /// True if any page may have changed since the last fsync.
     pub(super) is_changed_anywhere: bool,
     /// True if the file is memory-mapped, so that pages can change without a syscall.
@@ -42,7 +42,7 @@ pub(super) struct Unnoted {
 impl Clone for DiskFiles {
     fn clone(&self) -> Self {
         let files = Self::new(self.path.clone(), self.places.clone(), self.image.clone());
-        Self { unnoted: self.unnoted.clone(), unlinked: self.unlinked.clone(), ..files }
+        Self { untracked: self.untracked.clone(), unlinked: self.unlinked.clone(), ..files }
     }
 }
 
@@ -114,12 +114,12 @@ impl Store for DiskFiles {
     }
 
     fn unnoted_pages(&mut self, file: u64, range: Range<u64>, is_settled: bool) -> io::Result<Vec<u64>> {
-        let Some(unnoted) =
-            self.unnoted.get_mut(&file).filter(|own| own.is_changed_anywhere || own.is_mapped)
+        let Some(untracked) =
+            self.untracked.get_mut(&file).filter(|own| own.is_changed_anywhere || own.is_mapped)
         else {
             return Ok(Vec::new());
         };
-        unnoted.is_changed_anywhere &= range.start > 0 || range.end < u64::MAX / PAGE_BYTES;
+        untracked.is_changed_anywhere &= range.start > 0 || range.end < u64::MAX / PAGE_BYTES;
         let Some(opened) = self.open(file)? else { return Ok(Vec::new()) };
         let (mut pages, opened) = (data_pages(opened, &range), opened.try_clone()?);
         let durable = &self.image.inode(file).pages;

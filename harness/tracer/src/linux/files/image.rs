@@ -125,18 +125,18 @@ impl Image {
     }
 
     /// Recreates the tree under inode `root` in a fresh file system, preserving inode numbers. The new file system must
-    /// have the same initial files as the old one, with the empty directory `nursery` created last.
-    pub(super) fn write_out(&mut self, root: u64, directory: &Path, nursery: &Path) -> io::Result<()> {
+    /// have the same initial files as the old one, with the empty directory `scratch` created last.
+    pub(super) fn write_out(&mut self, root: u64, directory: &Path, scratch: &Path) -> io::Result<()> {
         let names = self.names(root, directory);
         let files: BTreeSet<u64> = names.iter().map(|(_, file)| *file).collect();
         self.0.retain(|file, _| *file == root || files.contains(file));
 
         // tmpfs assigns inode numbers in creation order.
-        let last_old = fs::metadata(nursery)?.ino();
-        let (mut last, born) = (last_old, |file: u64| nursery.join(file.to_string()));
+        let last_old = fs::metadata(scratch)?.ino();
+        let (mut last, born) = (last_old, |file: u64| scratch.join(file.to_string()));
         for &file in files.range(last_old + 1..) {
             for _ in last + 1..file {
-                File::options().write(true).custom_flags(libc::O_TMPFILE).open(nursery)?;
+                File::options().write(true).custom_flags(libc::O_TMPFILE).open(scratch)?;
             }
             self.inode(file).create(&born(file))?;
             last = fs::symlink_metadata(born(file))?.ino();

@@ -59,7 +59,7 @@ pub(super) fn find(
 }
 
 /// Selects the most relevant losses, preferring those that contain text and then those in the data directory.
-pub(super) fn most_telling(mut losses: Vec<Loss>) -> Vec<Loss> {
+pub(super) fn most_relevant(mut losses: Vec<Loss>) -> Vec<Loss> {
     let is_elsewhere = |loss: &Loss| loss.name().is_some_and(|name| Path::new(name).is_absolute());
     losses.sort_by_cached_key(|loss| {
         (loss.text().is_empty(), is_elsewhere(loss), loss.name().map(str::to_owned))

@@ -16,8 +16,8 @@ use crate::linux::threads::thread::{Handled, Handling, Thread};
 use crate::linux::time::clock::Clock;
 use crate::linux::tracing::copies::open_flags;
 
-use super::follower::{DiskFollower, lose_track};
 use super::paths::{self, Opened};
+use super::tracker::{DiskTracker, lose_track};
 
 /// A directory entry.
 struct Entry {
@@ -44,7 +44,7 @@ impl Entry {
 pub(super) fn open(
     thread: &mut Thread,
     open: Open,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
     let Some(Opened { path, flags }) =
@@ -58,22 +58,22 @@ pub(super) fn open(
         Some(file) if file.file_type().is_fifo() => return Ok(Handled::Continues),
         Some(file) if file.is_file() && flags & libc::O_TRUNC == 0 => return Ok(Handled::Continues),
         None if flags & libc::O_CREAT != 0 => {
-            follower.require_room(thread, || paths::find(thread.id, path.parent()?))?;
+            tracker.require_space(thread, || paths::find(thread.id, path.parent()?))?;
         }
         _ => {}
     }
     let descriptor = runner.execute(thread)?;
     let Some(file) = thread.copy_descriptor(descriptor as c_int) else { return Ok(Handled::Continues) };
     let length_before = before.as_ref().filter(|before| before.is_file()).map(fs::Metadata::len);
-    note_length(&file, length_before, follower, runner.clock())?;
+    note_length(&file, length_before, tracker, runner.clock())?;
     let is_created = before.is_none() && file.metadata().is_ok_and(|file| file.is_file() && file.nlink() > 0);
     // A symbolic link may have caused the file to be created at a different path than requested.
     if is_created
         && let Ok(name) = fs::read_link(paths::path_of(&file))
         && let Some(entry) = Entry::find(thread, &name)
     {
-        follower.users().into_iter().for_each(|mut users| users.note_creation(thread, &name));
-        note_names(&[entry], false, follower, runner.clock())?;
+        tracker.users().into_iter().for_each(|mut users| users.note_creation(thread, &name));
+        note_names(&[entry], false, tracker, runner.clock())?;
     }
     Ok(Handled::Continues)
 }
@@ -82,7 +82,7 @@ pub(super) fn open(
 pub(super) fn change(
     thread: &mut Thread,
     change: NameChange,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
     let names = match change {
@@ -93,8 +93,8 @@ pub(super) fn change(
     let entries: Option<Vec<Entry>> = names.into_iter().map(find).collect();
     let is_replacement = matches!(entries.as_deref(), Some([to, _from]) if to.path.exists());
     if let (NameChange::Create(_), Some([entry])) = (change, entries.as_deref()) {
-        follower
-            .require_room(thread, || entry.directory.try_clone().ok().filter(|_| !entry.path.exists()))?;
+        tracker
+            .require_space(thread, || entry.directory.try_clone().ok().filter(|_| !entry.path.exists()))?;
     }
     if runner.execute(thread)? != 0 {
         return Ok(Handled::Continues);
@@ -104,12 +104,12 @@ pub(super) fn change(
             if matches!(change, NameChange::Create(_))
                 && let Ok(file) = fs::symlink_metadata(&entries[0].path)
             {
-                follower.touch(&file, runner.clock());
+                tracker.touch(&file, runner.clock());
             }
-            note_owner(thread, change, &entries, follower);
-            note_names(&entries, is_replacement, follower, runner.clock())?;
+            note_owner(thread, change, &entries, tracker);
+            note_names(&entries, is_replacement, tracker, runner.clock())?;
         }
-        None if follower.disk().is_some() => {
+        None if tracker.disk().is_some() => {
             return Err(lose_track(io::Error::other("its path goes through /proc")));
         }
         None => {}
@@ -118,8 +118,8 @@ pub(super) fn change(
 }
 
 /// Records the file owner for a new directory entry in a container.
-fn note_owner(thread: &Thread, change: NameChange, entries: &[Entry], follower: &DiskFollower) {
-    let Some(mut users) = follower.users() else { return };
+fn note_owner(thread: &Thread, change: NameChange, entries: &[Entry], tracker: &DiskTracker) {
+    let Some(mut users) = tracker.users() else { return };
     let names: Vec<PathBuf> = entries.iter().filter_map(Entry::shown).collect();
     match (change, &names[..]) {
         (NameChange::Create(_) | NameChange::Link(_), [name]) => users.note_creation(thread, name),
@@ -130,20 +130,15 @@ fn note_owner(thread: &Thread, change: NameChange, entries: &[Entry], follower: 
 
 /// Records an atomic change to directory entries. `is_replacement` is true if the first entry previously referred to
 /// another file.
-fn note_names(
-    entries: &[Entry],
-    is_replacement: bool,
-    follower: &DiskFollower,
-    clock: &Clock,
-) -> Handling<()> {
+fn note_names(entries: &[Entry], is_replacement: bool, tracker: &DiskTracker, clock: &Clock) -> Handling<()> {
     let mut names = Vec::new();
     for Entry { directory, path } in entries {
         let Ok(metadata) = directory.metadata() else { continue };
-        follower.touch(&metadata, clock);
-        let located = follower.locate(directory, &metadata)?.map(|(_, located)| located);
+        tracker.touch(&metadata, clock);
+        let located = tracker.locate(directory, &metadata)?.map(|(_, located)| located);
         names.extend(located.zip(path.file_name()));
     }
-    match follower.disk().filter(|_| !names.is_empty()) {
+    match tracker.disk().filter(|_| !names.is_empty()) {
         Some(mut disk) => disk.note_names(&names, is_replacement).map_err(lose_track),
         None => Ok(()),
     }
@@ -153,7 +148,7 @@ fn note_names(
 pub(super) fn resize(
     thread: &mut Thread,
     resize: Resize,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
     let file = match resize {
@@ -166,20 +161,20 @@ pub(super) fn resize(
     let Ok(before) = file.metadata() else { return Ok(Handled::Continues) };
     match resize {
         Resize::Allocate { mode, start, end, .. } if before.is_file() => {
-            allocate(thread, &file, mode, start..end, follower, runner)?;
+            allocate(thread, &file, mode, start..end, tracker, runner)?;
         }
         _ => _ = runner.execute(thread)?,
     }
-    note_length(&file, Some(before.len()), follower, runner.clock())?;
+    note_length(&file, Some(before.len()), tracker, runner.clock())?;
     Ok(Handled::Continues)
 }
 
 /// Records that a file was created or possibly resized.
-fn note_length(file: &File, before: Option<u64>, follower: &DiskFollower, clock: &Clock) -> Handling<()> {
+fn note_length(file: &File, before: Option<u64>, tracker: &DiskTracker, clock: &Clock) -> Handling<()> {
     let Some(metadata) = file.metadata().ok().filter(fs::Metadata::is_file) else { return Ok(()) };
-    follower.touch(&metadata, clock);
+    tracker.touch(&metadata, clock);
     if before.is_some_and(|before| before != metadata.len())
-        && let Some((mut disk, file)) = follower.locate(file, &metadata)?
+        && let Some((mut disk, file)) = tracker.locate(file, &metadata)?
     {
         disk.note_length(&file.metadata);
     }
@@ -192,7 +187,7 @@ fn allocate(
     file: &File,
     mode: c_int,
     bytes: Range<u64>,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling<()> {
     let before = file.metadata().map_err(lose_track)?;
@@ -200,9 +195,9 @@ fn allocate(
         && bytes.end <= i64::MAX as u64
         && open_flags(file) & libc::O_ACCMODE != libc::O_RDONLY;
     let reserves = is_valid && mode & !(libc::FALLOC_FL_KEEP_SIZE | libc::FALLOC_FL_ZERO_RANGE) == 0;
-    if let Some((mut disk, file)) = follower.locate(file, &before)? {
+    if let Some((mut disk, file)) = tracker.locate(file, &before)? {
         if reserves && disk.fitting_bytes(&file, &bytes).map_err(lose_track)? < bytes.end - bytes.start {
-            disk.note_refusal(thread.call.name(), false);
+            disk.note_out_of_space(thread.call.name(), false);
             return Err(thread.fail(libc::ENOSPC));
         }
         if reserves {
@@ -210,7 +205,7 @@ fn allocate(
         }
         // The other modes change the content.
         if mode & !libc::FALLOC_FL_KEEP_SIZE != 0 {
-            disk.unnoted(file.metadata.ino()).is_changed_anywhere = true;
+            disk.untracked(file.metadata.ino()).is_changed_anywhere = true;
         }
     }
     if !reserves {

@@ -30,7 +30,7 @@ const READ_PIECES: usize = 32;
 /// A program's files, with a copy of each as of its last fsync.
 #[derive(Clone, Debug)]
 pub struct SyncedFiles {
-    folder: PathBuf,
+    directory: PathBuf,
     copies: Arc<Mutex<BTreeMap<FileId, Copy>>>,
 }
 
@@ -53,8 +53,8 @@ impl SyncedFiles {
     /// # Errors
     ///
     /// If the files cannot be read.
-    pub fn new(folder: &Path) -> io::Result<Self> {
-        let files = Self { folder: folder.to_owned(), copies: Arc::default() };
+    pub fn new(directory: &Path) -> io::Result<Self> {
+        let files = Self { directory: directory.to_owned(), copies: Arc::default() };
         files.keep_all()?;
         Ok(files)
     }
@@ -70,7 +70,7 @@ impl SyncedFiles {
     ///
     /// If the files cannot be written.
     pub fn restore(&self, surviving: &dyn Fn(&Path, u64) -> u64) -> io::Result<()> {
-        for_each(&self.folder, &mut |path| {
+        for_each(&self.directory, &mut |path| {
             let file = File::options().read(true).write(true).open(path)?;
             let metadata = file.metadata()?;
             let copy = self.copies().get(&id_of(&metadata)).cloned().unwrap_or_default();
@@ -78,7 +78,7 @@ impl SyncedFiles {
                 return Ok(());
             }
             if metadata.len() > copy.length && copy.is_beginning_of(&file)? {
-                let name = path.strip_prefix(&self.folder).unwrap_or(path);
+                let name = path.strip_prefix(&self.directory).unwrap_or(path);
                 let appended = metadata.len() - copy.length;
                 return file.set_len(copy.length + surviving(name, appended).min(appended));
             }
@@ -115,7 +115,7 @@ impl SyncedFiles {
     }
 
     fn keep_all(&self) -> io::Result<()> {
-        for_each(&self.folder, &mut |path| self.keep(&File::open(path)?))
+        for_each(&self.directory, &mut |path| self.keep(&File::open(path)?))
     }
 
     /// Copies a file's current contents.
@@ -199,8 +199,8 @@ fn id_of(metadata: &Metadata) -> FileId {
 }
 
 /// Calls `visit` for every file in a directory tree.
-fn for_each(folder: &Path, visit: &mut impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn for_each(directory: &Path, visit: &mut impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let kind = entry.file_type()?;
         if kind.is_dir() {

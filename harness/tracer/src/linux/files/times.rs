@@ -14,8 +14,8 @@ use crate::linux::calls::requests::{Description, SetTimes};
 use crate::linux::threads::runner::Runner;
 use crate::linux::threads::thread::{Handled, Handling, Thread};
 
-use super::follower::DiskFollower;
 use super::paths;
+use super::tracker::DiskTracker;
 
 const NS_PER_S: u64 = 1_000_000_000;
 
@@ -111,7 +111,7 @@ impl FileTimes {
 pub(super) fn describe(
     thread: &mut Thread,
     Description { file: named, place }: Description,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
     // Word indexes into the struct. atime, mtime and ctime take two words each.
@@ -125,13 +125,13 @@ pub(super) fn describe(
     if runner.execute(thread)? == 0 {
         let mut file: [u64; TIMES + 6] = thread.memory().read_words(place)?;
         let (device, time) =
-            follower.times().show(file[DEVICE], file[INODE], [file[MODIFIED], file[MODIFIED + 1]], || {
+            tracker.times().show(file[DEVICE], file[INODE], [file[MODIFIED], file[MODIFIED + 1]], || {
                 paths::real_path(thread.id, named)
             });
         file[DEVICE] = libc::makedev(0, device as u32);
         file[TIMES..].copy_from_slice(&time.repeat(3));
         thread.memory().write_words(place, &file)?;
-        if let Some(users) = follower.users() {
+        if let Some(users) = tracker.users() {
             users.show_owner(thread, named, place.plus(OWNER))?;
         }
     }
@@ -142,7 +142,7 @@ pub(super) fn describe(
 pub(super) fn describe_extended(
     thread: &mut Thread,
     Description { file: named, place }: Description,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
     // Word indexes into the struct. `statx` adds a birth time and splits the device into major and minor numbers.
@@ -159,12 +159,12 @@ pub(super) fn describe_extended(
         let device = libc::makedev(file[DEVICE] as u32, (file[DEVICE] >> 32) as u32);
         let modified = [file[MODIFIED], u64::from(file[MODIFIED + 1] as u32)];
         let (device, time) =
-            follower.times().show(device, file[INODE], modified, || paths::real_path(thread.id, named));
+            tracker.times().show(device, file[INODE], modified, || paths::real_path(thread.id, named));
         file[TIMES..TIMES + 8].copy_from_slice(&time.repeat(4));
         file[DEVICE] = device << 32;
         file[MOUNT] = device;
         thread.memory().write_words(place, &file)?;
-        if let Some(users) = follower.users() {
+        if let Some(users) = tracker.users() {
             users.show_owner(thread, named, place.plus(OWNER))?;
         }
     }
@@ -175,7 +175,7 @@ pub(super) fn describe_extended(
 pub(super) fn set(
     thread: &mut Thread,
     set: SetTimes,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
     if runner.execute(thread)? != 0 {
@@ -198,11 +198,11 @@ pub(super) fn set(
     };
     match mark {
         Some(libc::UTIME_OMIT) => {}
-        Some(libc::UTIME_NOW) => follower.touch(&file, runner.clock()),
+        Some(libc::UTIME_NOW) => tracker.touch(&file, runner.clock()),
         _ => {
             let time_ns =
                 (file.mtime() as u64).saturating_mul(NS_PER_S).saturating_add(file.mtime_nsec() as u64);
-            follower.times().note_change(&file, time_ns);
+            tracker.times().note_change(&file, time_ns);
         }
     }
     Ok(Handled::Continues)

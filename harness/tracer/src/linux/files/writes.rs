@@ -19,7 +19,7 @@ use crate::Cutoff;
 use crate::linux::tracing::copies::open_flags;
 use crate::linux::tracing::memory::{Address, BadAddress, Buffer, Memory};
 
-use super::follower::{DiskFollower, OnDisk, lose_track};
+use super::tracker::{DiskTracker, OnDisk, lose_track};
 
 /// The maximum number of bytes that the kernel writes in one syscall.
 const WRITTEN_BYTES_MAX: u64 = 1 << 31;
@@ -29,11 +29,11 @@ const REQUESTS_MAX: u64 = 1 << 16;
 const SECTOR_BYTES: u64 = 512;
 
 /// `io_submit` opcodes.
-const READ: u16 = 0;
-const WRITE: u16 = 1;
-const SYNC: u16 = 2;
-const SYNC_DATA: u16 = 3;
-const WRITE_VECTOR: u16 = 8;
+const IOCB_CMD_PREAD: u16 = 0;
+const IOCB_CMD_PWRITE: u16 = 1;
+const IOCB_CMD_FSYNC: u16 = 2;
+const IOCB_CMD_FDSYNC: u16 = 3;
+const IOCB_CMD_PWRITEV: u16 = 8;
 
 /// A sync that is performed as part of another syscall, such as an `O_SYNC` write.
 struct IncludedSync {
@@ -89,30 +89,30 @@ pub(crate) fn write(
     transfer: Transfer,
     file: &File,
     metadata: &Metadata,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
     // Let the kernel return the correct error for an unreadable `iovec` array.
     let Ok(buffers) = transfer.data.buffers(thread.memory()) else { return Ok(Handled::Continues) };
-    follower.touch(metadata, runner.clock());
-    if follower.disk().is_none() {
+    tracker.touch(metadata, runner.clock());
+    if tracker.disk().is_none() {
         return Ok(Handled::Continues);
     }
     let Transfer { offset, file_flags, .. } = transfer;
     let Some(mut write) = FileWrite::new(file, metadata.len(), offset, &buffers, file_flags) else {
         return Ok(Handled::Continues);
     };
-    if follower.disk().is_some_and(|mut disk| !disk.is_within_limit(write.length())) {
+    if tracker.disk().is_some_and(|mut disk| !disk.is_within_limit(write.length())) {
         return Ok(Handled::CutOff(Cutoff::Disk));
     }
-    let Some((mut disk, located)) = follower.locate(file, metadata)? else { return Ok(Handled::Continues) };
+    let Some((mut disk, located)) = tracker.locate(file, metadata)? else { return Ok(Handled::Continues) };
     if open_flags(file) & libc::O_DIRECT != 0 && !is_aligned(write.bytes.start, &buffers) {
         return Ok(thread.fail(libc::EINVAL));
     }
     let fitting = disk.fitting_bytes(&located, &write.bytes).map_err(lose_track)?;
     let is_short = fitting < write.length();
     if is_short {
-        disk.note_refusal(thread.call.name(), fitting > 0);
+        disk.note_out_of_space(thread.call.name(), fitting > 0);
         if fitting == 0 {
             return Ok(thread.fail(libc::ENOSPC));
         }
@@ -123,7 +123,7 @@ pub(crate) fn write(
     if !is_short {
         runner.execute(thread)?;
     }
-    await_sync(file, &sync, follower)
+    await_sync(file, &sync, tracker)
 }
 
 /// Returns true if the file offset and buffer lengths are aligned for direct I/O.
@@ -157,40 +157,35 @@ pub(crate) fn copy_into(
     thread: &mut Thread,
     file: &File,
     metadata: &Metadata,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
-    follower.require_room(thread, || file.try_clone().ok())?;
-    follower.touch(metadata, runner.clock());
-    if let Some((mut disk, file)) = follower.locate(file, metadata)? {
-        disk.unnoted(file.metadata.ino()).is_changed_anywhere = true;
+    tracker.require_space(thread, || file.try_clone().ok())?;
+    tracker.touch(metadata, runner.clock());
+    if let Some((mut disk, file)) = tracker.locate(file, metadata)? {
+        disk.untracked(file.metadata.ino()).is_changed_anywhere = true;
     }
     runner.execute(thread)?;
     if open_flags(file) & libc::O_DSYNC == 0 {
         return Ok(Handled::Continues);
     }
-    await_sync(file, &IncludedSync { bytes: WHOLE, is_data_only: false }, follower)
+    await_sync(file, &IncludedSync { bytes: WHOLE, is_data_only: false }, tracker)
 }
 
-fn await_sync(file: &File, sync: &IncludedSync, follower: &DiskFollower) -> Handling {
-    let sync = follower.begin_sync(file, &sync.bytes, sync.is_data_only)?;
+fn await_sync(file: &File, sync: &IncludedSync, tracker: &DiskTracker) -> Handling {
+    let sync = tracker.begin_sync(file, &sync.bytes, sync.is_data_only)?;
     Ok(sync.map_or(Handled::Continues, Handled::Syncs))
 }
 
 /// Handles an `mmap` that creates a shared file mapping.
-pub(super) fn map(
-    thread: &Thread,
-    descriptor: c_int,
-    is_writable: bool,
-    follower: &DiskFollower,
-) -> Handling {
+pub(super) fn map(thread: &Thread, descriptor: c_int, is_writable: bool, tracker: &DiskTracker) -> Handling {
     let file =
         thread.copy_descriptor(descriptor).filter(|file| open_flags(file) & libc::O_ACCMODE == libc::O_RDWR);
     if let Some(file) = file
-        && let Some((mut disk, file)) = follower.locate(&file, &file.metadata().map_err(lose_track)?)?
+        && let Some((mut disk, file)) = tracker.locate(&file, &file.metadata().map_err(lose_track)?)?
     {
         if is_writable {
-            disk.unnoted(file.metadata.ino()).is_mapped = true;
+            disk.untracked(file.metadata.ino()).is_mapped = true;
         } else {
             disk.has_protected_mapping = true;
         }
@@ -199,10 +194,10 @@ pub(super) fn map(
 }
 
 /// Handles a syscall that makes a memory range writable, since the range may include file mappings.
-pub(super) fn make_writable(thread: &Thread, range: Buffer, follower: &DiskFollower) -> Handling {
-    if follower.disk().is_some_and(|disk| disk.has_protected_mapping) {
-        for (file, _) in follower.mapped_files(thread, range)? {
-            follower.disk().expect("mapped files imply a simulated disk").unnoted(file).is_mapped = true;
+pub(super) fn make_writable(thread: &Thread, range: Buffer, tracker: &DiskTracker) -> Handling {
+    if tracker.disk().is_some_and(|disk| disk.has_protected_mapping) {
+        for (file, _) in tracker.mapped_files(thread, range)? {
+            tracker.disk().expect("mapped files imply a simulated disk").untracked(file).is_mapped = true;
         }
     }
     Ok(Handled::Continues)
@@ -247,7 +242,7 @@ pub(super) fn submit(
     thread: &mut Thread,
     requests: Address,
     count: u64,
-    follower: &DiskFollower,
+    tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
     let memory = thread.memory();
@@ -261,18 +256,18 @@ pub(super) fn submit(
             continue;
         };
         let buffers = match request.operation {
-            WRITE => vec![request.data],
-            WRITE_VECTOR => match read_vector(memory, request.data.address, request.data.length) {
+            IOCB_CMD_PWRITE => vec![request.data],
+            IOCB_CMD_PWRITEV => match read_vector(memory, request.data.address, request.data.length) {
                 Ok(buffers) => buffers,
                 Err(BadAddress) => break,
             },
-            SYNC | SYNC_DATA => {
-                let sync = IncludedSync { bytes: WHOLE, is_data_only: request.operation == SYNC_DATA };
+            IOCB_CMD_FSYNC | IOCB_CMD_FDSYNC => {
+                let sync = IncludedSync { bytes: WHOLE, is_data_only: request.operation == IOCB_CMD_FDSYNC };
                 if metadata.is_file() {
                     // A kernel thread would complete the fsync in real time. A zero-length transfer yields the same
                     // result.
                     let is_read_only = open_flags(&file) & libc::O_ACCMODE == libc::O_RDONLY;
-                    replaced.push((request, if is_read_only { READ } else { WRITE }));
+                    replaced.push((request, if is_read_only { IOCB_CMD_PREAD } else { IOCB_CMD_PWRITE }));
                 }
                 syncs.push((file, sync));
                 continue;
@@ -280,10 +275,10 @@ pub(super) fn submit(
             _ => continue,
         };
         let Submission { offset, flags, .. } = request;
-        follower.touch(&metadata, runner.clock());
+        tracker.touch(&metadata, runner.clock());
         let write = FileWrite::new(&file, metadata.len(), Some(offset), &buffers, flags);
         if let Some(sync) =
-            write.zip(follower.locate(&file, &metadata)?).and_then(|(write, place)| write.note(place))
+            write.zip(tracker.locate(&file, &metadata)?).and_then(|(write, place)| write.note(place))
         {
             syncs.push((file, sync));
         }
@@ -296,8 +291,8 @@ pub(super) fn submit(
         request.write_operation(memory, request.operation);
     }
     for (file, sync) in syncs {
-        if let Some(sync) = follower.begin_sync(&file, &sync.bytes, sync.is_data_only)? {
-            follower.finish_sync(sync.infallible());
+        if let Some(sync) = tracker.begin_sync(&file, &sync.bytes, sync.is_data_only)? {
+            tracker.finish_sync(sync.infallible());
         }
     }
     Ok(Handled::Continues)

@@ -16,8 +16,8 @@ use crate::linux::random::mix;
 use crate::linux::time::page::MONOTONIC_START_NS;
 
 use super::launch::{self, Failure};
-use super::layout::{DISK_DESCRIPTOR, STAGE_DESCRIPTOR, USER};
-use super::steps::{DROPPING, FILE_ACCESS, Step, map_user, take_all, text};
+use super::layout::{DISK_DESCRIPTOR, USER, VOLATILE_FS_DESCRIPTOR};
+use super::steps::{CAP_DAC_OVERRIDE_MASK, CAP_SETPCAP_MASK, Step, map_user, take_all, text};
 
 /// The uptime at which the first program starts after a power loss.
 const BOOTING_NS: i64 = 10_000_000_000;
@@ -62,7 +62,7 @@ impl Boot {
         // Programs run in a nested user namespace, so they cannot change the mounts.
         steps.extend([Step::Try(vec![renumber], Vec::new()), Step::Unshare(libc::CLONE_NEWUSER)]);
         let as_user = [&steps[..], &map_user(USER, USER)].concat();
-        let without_rights = [&map_user(user, group), &as_user[..]].concat();
+        let unprivileged = [&map_user(user, group), &as_user[..]].concat();
 
         let refused = |what: &str, error| LaunchError::Untraceable(format!("it cannot {what}: {error}"));
         let (mut reports, report) = io::pipe().map_err(|error| refused("create a pipe", error))?;
@@ -74,7 +74,7 @@ impl Boot {
         let steps = match (maps_all_users, namespaces == own) {
             (true, _) => steps.as_slice(),
             (false, true) => &as_user,
-            (false, false) => &without_rights,
+            (false, false) => &unprivileged,
         };
         if holder == 0 {
             hold(steps, report.as_raw_fd());
@@ -107,7 +107,11 @@ impl Boot {
     pub(crate) fn entry(&self, is_container: bool) -> Vec<Step> {
         // SAFETY: these calls take no arguments.
         let is_root = unsafe { libc::geteuid() == 0 && libc::getegid() == 0 };
-        let kept = if is_container { Some(FILE_ACCESS | DROPPING) } else { is_root.then_some(FILE_ACCESS) };
+        let kept = if is_container {
+            Some(CAP_DAC_OVERRIDE_MASK | CAP_SETPCAP_MASK)
+        } else {
+            is_root.then_some(CAP_DAC_OVERRIDE_MASK)
+        };
         [Step::Join(self.holder, self.namespaces)]
             .into_iter()
             .chain(kept.map(Step::KeepCapabilities))
@@ -122,7 +126,7 @@ impl Boot {
     /// Returns the tracer's paths to the persistent and volatile file systems.
     pub(crate) fn file_systems(&self) -> (PathBuf, PathBuf) {
         let path = |descriptor| format!("/proc/{}/fd/{descriptor}", self.holder).into();
-        (path(DISK_DESCRIPTOR), path(STAGE_DESCRIPTOR))
+        (path(DISK_DESCRIPTOR), path(VOLATILE_FS_DESCRIPTOR))
     }
 
     /// Returns the offset of the monotonic clock from simulation time, for a program that starts now.

@@ -89,17 +89,21 @@ fn named_paths(commands: &[Command]) -> BTreeSet<PathBuf> {
     let search_path = std::env::var_os("PATH").unwrap_or_default();
     let (mut named, mut searched) = (BTreeSet::new(), BTreeSet::new());
     for command in commands {
-        let folder = std::path::absolute(&command.folder).unwrap_or_default();
+        let directory = std::path::absolute(&command.directory).unwrap_or_default();
         let words = [&command.program].into_iter().chain(&command.arguments);
         let in_words = words.clone().flat_map(|word| paths_in(word.as_bytes()));
-        let installed = std::env::split_paths(&search_path).map(|directory| directory.join(&command.program));
+        let installed = std::env::split_paths(&search_path).map(|entry| entry.join(&command.program));
         searched.extend(
-            words.map(|word| folder.join(word)).chain(in_words).chain(installed).chain([folder.clone()]),
+            words
+                .map(|word| directory.join(word))
+                .chain(in_words)
+                .chain(installed)
+                .chain([directory.clone()]),
         );
         // `HOME=/tmp` refers to the sandbox's own `/tmp`.
         let in_variables = command.environment.iter().flat_map(|(_, value)| paths_in(value.as_bytes()));
         named.extend(in_variables.filter(|path| !TEMPORARY.iter().any(|own| path == Path::new(own))));
-        named.insert(folder);
+        named.insert(directory);
     }
     searched
         .retain(|path| path.exists() && !TEMPORARY.iter().chain(&REPLACED).any(|own| path == Path::new(own)));

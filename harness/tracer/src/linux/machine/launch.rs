@@ -48,7 +48,7 @@ pub(crate) struct Launched {
 /// A command converted to C strings for `execve`.
 struct Prepared {
     program: CString,
-    folder: CString,
+    directory: CString,
     arguments: Vec<CString>,
     environment: Vec<CString>,
 }
@@ -62,7 +62,7 @@ impl Prepared {
         let own = VARIABLES.into_iter().map(CString::new);
         Ok(Self {
             program: text(&command.program)?,
-            folder: CString::new(command.folder.as_os_str().as_bytes())?,
+            directory: CString::new(command.directory.as_os_str().as_bytes())?,
             arguments: [&command.program]
                 .into_iter()
                 .chain(&command.arguments)
@@ -198,10 +198,10 @@ impl Failure {
         let (Self { step, error }, program) = (self, command.program.to_string_lossy().into_owned());
         let what = match step {
             EXECUTE => return LaunchError::Start { program, error },
-            FOLDER => {
+            DIRECTORY => {
                 let error = io::Error::new(
                     error.kind(),
-                    format!("its directory {}: {error}", command.folder.display()),
+                    format!("its directory {}: {error}", command.directory.display()),
                 );
                 return LaunchError::Start { program, error };
             }
@@ -267,7 +267,7 @@ pub(crate) fn clone_process(choices: &[c_int]) -> io::Result<(pid_t, c_int)> {
 }
 
 /// Codes for the setup steps that a new process can report as failed. Sandbox entry steps are reported by index.
-const FOLDER: usize = 1_001;
+const DIRECTORY: usize = 1_001;
 const SECCOMP: usize = 1_002;
 const EXECUTE: usize = 1_003;
 const ADDRESSES: usize = 1_004;
@@ -333,8 +333,8 @@ impl Child<'_> {
                 self.fail(ADDRESSES);
             }
             libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
-            if libc::chdir(self.command.folder.as_ptr()) != 0 {
-                self.fail(FOLDER);
+            if libc::chdir(self.command.directory.as_ptr()) != 0 {
+                self.fail(DIRECTORY);
             }
             libc::dup2(self.time, DESCRIPTOR);
             let program = sock_fprog {

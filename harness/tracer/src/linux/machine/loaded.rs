@@ -20,7 +20,7 @@ const VDSO_BYTES_MAX: u64 = 64 << 10;
 /// The maximum number of auxiliary vector entries to scan.
 const AUXILIARY_MAX: u64 = 64;
 /// The ELF section type of the dynamic symbol table.
-const DYNAMIC_SYMBOLS: u32 = 11;
+const SHT_DYNSYM: u32 = 11;
 const SECTION_BYTES: usize = 64;
 const SYMBOL_BYTES: usize = 24;
 
@@ -98,7 +98,7 @@ fn functions(image: &[u8]) -> Vec<(String, u64)> {
     let place = |at| usize::try_from(word(at)).expect("addresses have 64 bits");
     let (sections, count) = (place(0x28), half(0x3c) & 0xffff);
     let section = |index: u32| sections + SECTION_BYTES * index as usize;
-    let Some(symbols) = (0..count).map(section).find(|section| half(section + 4) == DYNAMIC_SYMBOLS) else {
+    let Some(symbols) = (0..count).map(section).find(|section| half(section + 4) == SHT_DYNSYM) else {
         return Vec::new();
     };
     let names = place(section(half(symbols + 40)) + 24);

@@ -1,6 +1,6 @@
 //! Sandboxes, and launching programs inside them.
 //!
-//! A program must see the same environment in every run and leave nothing behind. The [`sealed`] module gives it
+//! A program must see the same environment in every run and leave nothing behind. The [`sandbox`] module gives it
 //! private namespaces and an in-memory root: [`layout`] defines the root's contents, and [`host_files`] selects the
 //! visible host files. The tracer emulates what namespaces cannot isolate; see [`resources`].
 //!
@@ -16,6 +16,6 @@ pub(crate) mod layout;
 pub(crate) mod loaded;
 pub(crate) mod random_instructions;
 pub(crate) mod resources;
+pub(crate) mod sandbox;
 pub(crate) mod saved;
-pub(crate) mod sealed;
 pub(crate) mod steps;

@@ -60,7 +60,7 @@ pub(crate) fn show(thread: &mut Thread, resource: Resource, runner: &mut Runner<
             memory.write_words(set.address, &[1])?;
             8
         }
-        Resource::Processor { cpu_place, node_place } => {
+        Resource::Cpu { cpu_place, node_place } => {
             for place in [cpu_place, node_place].into_iter().filter(|place| !place.is_null()) {
                 memory.write(place, &0_u32.to_ne_bytes())?;
             }

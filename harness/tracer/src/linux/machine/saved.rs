@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use libc::c_int;
 
 use super::boot::Boot;
-use super::sealed::{Machine, SealedMachine, lock};
+use super::sandbox::{Machine, Sandbox, lock};
 use super::steps::Step;
 use crate::Stalls;
 use crate::linux::files::disk::Disk;
@@ -30,7 +30,7 @@ pub(crate) struct SavedMachine {
 }
 
 impl SavedMachine {
-    pub(crate) fn of(machine: &SealedMachine) -> Self {
+    pub(crate) fn of(machine: &Sandbox) -> Self {
         // Destructure exhaustively, so that a new field cannot be forgotten.
         let Machine { layout, network, identity, provided, boot, times, disk, stalls, users } = &*machine.0;
         let boot = lock(boot);
@@ -50,11 +50,11 @@ impl SavedMachine {
     }
 
     /// Recreates the saved boot. Its file system contains only the initial layout.
-    pub(crate) fn boot(&self) -> io::Result<SealedMachine> {
+    pub(crate) fn boot(&self) -> io::Result<Sandbox> {
         let mut boot = Boot::start(&self.layout, self.network, self.identity, self.earlier_boots)
             .map_err(io::Error::other)?;
         (boot.began_ns, boot.signals) = (self.began_ns.clone(), self.signals.into());
-        Ok(SealedMachine(Arc::new(Machine {
+        Ok(Sandbox(Arc::new(Machine {
             layout: self.layout.clone(),
             network: self.network,
             identity: self.identity,

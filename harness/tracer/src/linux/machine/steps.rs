@@ -11,11 +11,11 @@ use libc::{c_int, c_ulong, pid_t};
 use crate::linux::network::isolation::raise_loopback;
 
 /// The bit mask for `CAP_DAC_OVERRIDE`, which bypasses file permission checks.
-pub(super) const FILE_ACCESS: u32 = 1 << 1;
+pub(super) const CAP_DAC_OVERRIDE_MASK: u32 = 1 << 1;
 /// The bit mask for `CAP_SETPCAP`, which allows dropping other capabilities.
-pub(super) const DROPPING: u32 = 1 << 8;
+pub(super) const CAP_SETPCAP_MASK: u32 = 1 << 8;
 /// The `capset` ABI version (`_LINUX_CAPABILITY_VERSION_3`).
-const CAPABILITIES_VERSION: u32 = 0x2008_0522;
+const LINUX_CAPABILITY_VERSION_3: u32 = 0x2008_0522;
 
 /// One step in setting up a new process's namespaces or file system.
 #[derive(Clone, Debug)]
@@ -129,7 +129,7 @@ impl Step {
                 Self::KeepCapabilities(set) => {
                     // The version and PID, then the low and high halves of the effective, permitted and inheritable
                     // sets.
-                    let (header, sets) = ([CAPABILITIES_VERSION, 0], [*set, *set, *set, 0, 0, 0]);
+                    let (header, sets) = ([LINUX_CAPABILITY_VERSION_3, 0], [*set, *set, *set, 0, 0, 0]);
                     let raise = |number: c_ulong| {
                         libc::prctl(libc::PR_CAP_AMBIENT, libc::PR_CAP_AMBIENT_RAISE, number, 0_u64, 0_u64)
                             == 0

@@ -14,7 +14,7 @@ pub(crate) fn loopback() -> Properties {
 }
 
 /// Returns the sysfs files for the network interface with this IP address.
-pub(crate) fn card(address: Ipv4Addr) -> Properties {
+pub(crate) fn nic(address: Ipv4Addr) -> Properties {
     let (index, packet_bytes) = (INDEX.to_string(), PACKET_BYTES_MAX.to_string());
     let own = [
         ("ifindex", index.as_str()),

@@ -1,6 +1,6 @@
 //! Network isolation: each run gets its own network namespace, with no outside connectivity.
 //!
-//! Nodes either share its loopback interface or each have their own [network interface](crate::NetworkCard).
+//! Nodes either share its loopback interface or each have their own [network interface](crate::NetworkInterface).
 
 use std::cell::Cell;
 use std::io;

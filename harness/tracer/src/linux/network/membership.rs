@@ -15,14 +15,14 @@ use libc::c_int;
 use crate::Traffic;
 use crate::linux::calls::requests::{Data, MESSAGE_BYTES, SocketOperation, Transfer};
 use crate::linux::files::paths;
-use crate::linux::machine::sealed::SealedMachine;
+use crate::linux::machine::sandbox::Sandbox;
 use crate::linux::threads::progress::Progress;
 use crate::linux::threads::thread::{Handled, Handling, Thread};
 use crate::linux::tracing::copies::option;
 use crate::linux::tracing::memory::{Address, Memory};
 
-use super::card::NetworkCard;
 use super::datagrams::{DATAGRAM_BYTES_MAX, Datagram};
+use super::nic::NetworkInterface;
 use super::routes::{Protocol, Routes};
 use super::{addresses, isolation};
 
@@ -32,7 +32,7 @@ pub(crate) enum Uplink {
     /// Nodes share a network namespace, and connections to other nodes are redirected to this port.
     Relay(u16),
     /// The node has its own network namespace and interface.
-    Card(NetworkCard),
+    Nic(NetworkInterface),
 }
 
 /// A program's attachment to the simulated network: its node, routes and uplink.
@@ -49,7 +49,7 @@ pub(crate) struct Membership {
 
 /// Sets `TCP_NODELAY`. Otherwise Nagle's algorithm could hold back a small segment until an ACK arrives, whose timing
 /// is nondeterministic. Accepted connections inherit the option from their listener.
-pub(crate) fn forbid_delays(socket: &File) {
+pub(crate) fn set_nodelay(socket: &File) {
     addresses::set_option(socket, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1);
 }
 
@@ -83,7 +83,7 @@ impl Membership {
         thread: &Thread,
         socket: &File,
         operation: SocketOperation,
-        machine: Option<&SealedMachine>,
+        machine: Option<&Sandbox>,
         now_ns: u64,
     ) -> Handling<Option<Handled>> {
         let address = match operation {
@@ -257,8 +257,8 @@ impl Membership {
 
     /// Drains the interface's packet queue to make room for the next syscall's packets.
     fn make_room(&self) {
-        if let Uplink::Card(card) = &self.uplink {
-            card.collect();
+        if let Uplink::Nic(nic) = &self.uplink {
+            nic.collect();
         }
     }
 
@@ -289,9 +289,9 @@ impl Membership {
     }
 
     /// Returns the node ID, routes and network interface, or `None` if the node uses a shared network.
-    pub(crate) fn own_network(&self) -> Option<(u32, &Routes, &NetworkCard)> {
-        let Uplink::Card(card) = &self.uplink else { return None };
-        Some((self.node, &self.routes, card))
+    pub(crate) fn own_network(&self) -> Option<(u32, &Routes, &NetworkInterface)> {
+        let Uplink::Nic(nic) = &self.uplink else { return None };
+        Some((self.node, &self.routes, nic))
     }
 }
 

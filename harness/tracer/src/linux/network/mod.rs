@@ -3,7 +3,7 @@
 //!
 //! Programs use real sockets in an isolated network namespace (see [`isolation`]). Nodes can be connected in two ways:
 //!
-//! - Each machine has its own namespace and IP address. The simulator reads and writes packets on its [`card`], which
+//! - Each machine has its own namespace and IP address. The simulator reads and writes packets on its [`nic`], which
 //!   [`netlink`] creates.
 //! - All nodes share one loopback interface, and the [`routes`] track which node has bound which port. A program's
 //!   [`membership`] redirects its connections to a relay in the simulator and hands over its [`datagrams`].
@@ -12,10 +12,10 @@
 //! random. See [`addresses`].
 
 pub(crate) mod addresses;
-pub(crate) mod card;
 mod datagrams;
 pub(crate) mod interfaces;
 pub(crate) mod isolation;
 pub(crate) mod membership;
 mod netlink;
+pub(crate) mod nic;
 pub(crate) mod routes;

@@ -12,7 +12,7 @@ use crate::linux::tracing::copies::open_socket;
 use super::addresses::{self, bytes_of};
 
 /// The ephemeral port range. The tracer assigns these ports itself, because the kernel would pick them at random.
-const CHOSEN_PORTS: std::ops::Range<u16> = 33_000..61_000;
+const EPHEMERAL_PORTS: std::ops::Range<u16> = 33_000..61_000;
 const UDP_HEADER_BYTES: usize = 8;
 
 /// The protocol of a socket.
@@ -136,9 +136,9 @@ impl Routes {
             return addresses::apply(libc::bind, socket, address);
         }
         let mut table = self.table();
-        let mut errors = CHOSEN_PORTS.map(|_| {
+        let mut errors = EPHEMERAL_PORTS.map(|_| {
             table.chosen += 1;
-            let port = CHOSEN_PORTS.start + (table.chosen % CHOSEN_PORTS.len()) as u16;
+            let port = EPHEMERAL_PORTS.start + (table.chosen % EPHEMERAL_PORTS.len()) as u16;
             addresses::apply(libc::bind, socket, &addresses::with_port(address, port))
         });
         errors.find(|error| *error != libc::EADDRINUSE).unwrap_or(libc::EADDRINUSE)

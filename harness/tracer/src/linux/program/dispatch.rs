@@ -9,7 +9,7 @@ use crate::linux::descriptors::{closing, readiness};
 use crate::linux::files::{self, writes};
 use crate::linux::machine::random_instructions::RandomInstructions;
 use crate::linux::machine::resources;
-use crate::linux::network::membership::forbid_delays;
+use crate::linux::network::membership::set_nodelay;
 use crate::linux::threads::futex;
 use crate::linux::threads::thread::{Handled, Handling, State, Thread};
 use crate::linux::time::sleep;
@@ -50,13 +50,13 @@ impl Program {
             Request::Wait(awaited) => attempts!(self).wait_in_call(thread, awaited),
             Request::Socket(request) => self.use_socket(thread, request),
             Request::CloseRange(range) => closing::close_range(thread, range, runner!(self)),
-            Request::File(request) => files::handle(thread, request, &self.follower, runner!(self)),
+            Request::File(request) => files::handle(thread, request, &self.tracker, runner!(self)),
             Request::MapCode(code) => self.map_code(thread, code),
             Request::Absent => {
                 self.absent_call = Some(thread.call.name());
                 Ok(thread.fail(libc::ENOSYS))
             }
-            Request::User(request) => match self.follower.users() {
+            Request::User(request) => match self.tracker.users() {
                 Some(mut users) => users.handle(thread, request, runner!(self)),
                 None => Ok(Handled::Continues),
             },
@@ -82,7 +82,7 @@ impl Program {
         let Some(file) = thread.copy_descriptor(transfer.descriptor) else { return Ok(Handled::Continues) };
         let Ok(metadata) = file.metadata() else { return Ok(Handled::Continues) };
         if metadata.is_file() {
-            return writes::write(thread, transfer, &file, &metadata, &self.follower, runner!(self));
+            return writes::write(thread, transfer, &file, &metadata, &self.tracker, runner!(self));
         }
         if metadata.file_type().is_fifo() {
             self.progress.note_write();
@@ -103,7 +103,7 @@ impl Program {
         };
         match file.metadata() {
             Ok(metadata) if metadata.is_file() => {
-                writes::copy_into(thread, &file, &metadata, &self.follower, runner!(self))
+                writes::copy_into(thread, &file, &metadata, &self.tracker, runner!(self))
             }
             // Interrupting the thread to check for a busy loop would cut this syscall short.
             _ => runner!(self).execute(thread).map(|_| Handled::Continues),
@@ -135,7 +135,7 @@ impl Program {
         SocketRequest { descriptor, operation }: SocketRequest,
     ) -> Handling {
         let Some(socket) = thread.copy_descriptor(descriptor) else { return Ok(Handled::Continues) };
-        forbid_delays(&socket);
+        set_nodelay(&socket);
         if let Some(membership) = &mut self.membership
             && let Some(handled) =
                 membership.handle(thread, &socket, operation, self.machine.as_ref(), self.clock.now_ns())?

@@ -27,7 +27,7 @@ impl Program {
                     Handled::CutOff(Cutoff::Threads)
                 }
             }
-            Stop::NewProcessAwaited(id) => {
+            Stop::Vfork(id) => {
                 self.begin_thread(thread, id);
                 ptrace::resume(thread.id, 0);
                 Handled::Stops(State::InKernel(id))
@@ -58,7 +58,7 @@ impl Program {
     fn begin_thread(&mut self, parent: &Thread, id: pid_t) {
         ptrace::wait(id);
         let thread = self.processes.adopt(id);
-        if let Some(mut users) = self.follower.users() {
+        if let Some(mut users) = self.tracker.users() {
             users.pass_on(parent, thread.own_id);
         }
         self.scheduler.add(thread);
@@ -85,7 +85,7 @@ impl Program {
         let Some(own_id) = self.processes.own_id(thread.process).filter(|_| !thread.is_first()) else {
             return Handled::Ends;
         };
-        if let Some(mut users) = self.follower.users() {
+        if let Some(mut users) = self.tracker.users() {
             users.pass_on(thread, own_id);
         }
         thread.id = thread.process;
@@ -170,7 +170,7 @@ impl Program {
         let may_pass_on = self.may_go_to_background && end == End::Exited(0);
         if process == self.processes.first() && !(may_pass_on && self.processes.pass_on()) {
             // Writes through `mmap` can reach the disk quota without a syscall.
-            let cutoff = (end != End::Exited(0) && self.follower.is_at_limit()).then_some(Cutoff::Disk);
+            let cutoff = (end != End::Exited(0) && self.tracker.is_at_limit()).then_some(Cutoff::Disk);
             return self.finish(Ending { cutoff, ..end.into() });
         }
         self.scheduler.reap(|thread| thread.process == process);
@@ -204,7 +204,7 @@ impl Program {
         for process in self.processes.take_all() {
             // If no traced thread remains, the PID may have been reused.
             if self.scheduler.has_thread_of(process) {
-                self.follower.note_kill(process);
+                self.tracker.note_kill(process);
                 ptrace::send_signal(process, libc::SIGKILL);
             }
         }

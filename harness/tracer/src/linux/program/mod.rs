@@ -2,7 +2,7 @@
 //!
 //! Each subsystem owns its state and does not depend on [`Program`]. Four modules connect them:
 //!
-//! - [`turns`] schedules threads until all are blocked.
+//! - [`time_slices`] schedules threads until all are blocked.
 //! - [`dispatch`] routes each system call to the relevant subsystems.
 //! - [`lifetime`] notifies the subsystems when a thread or process starts or exits.
 //! - [`saved`] saves the subsystems to a snapshot and restores them.
@@ -35,7 +35,7 @@ macro_rules! attempts {
 mod dispatch;
 mod lifetime;
 pub(crate) mod saved;
-mod turns;
+mod time_slices;
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
@@ -43,22 +43,22 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::linux::random::mix;
-use crate::{Command, Cutoff, End, LaunchError, Preemption, Traffic, WaitingLoop};
+use crate::{Command, Cutoff, End, LaunchError, Preemption, SpinLoop, Traffic};
 
 use super::calls::record::CallRecord;
 use super::descriptors::readiness::Readiness;
 use super::descriptors::streams::Streams;
-use super::files::follower::DiskFollower;
-use super::files::rare_calls::RareCalls;
+use super::files::crash_points::CrashPoints;
 use super::files::synced_files::SyncedFiles;
+use super::files::tracker::DiskTracker;
 use super::machine::boot::Boot;
 use super::machine::host_reads::HostReads;
 use super::machine::launch::{self, Launched};
 use super::machine::loaded;
 use super::machine::resources::Sources;
-use super::machine::sealed::SealedMachine;
-use super::network::card::NetworkCard;
+use super::machine::sandbox::Sandbox;
 use super::network::membership::{Membership, Uplink};
+use super::network::nic::NetworkInterface;
 use super::network::routes::Routes;
 use super::threads::processes::Processes;
 use super::threads::progress::Progress;
@@ -70,12 +70,12 @@ use super::time::clock::Clock;
 use super::time::page::MONOTONIC_START_NS;
 use super::time::timers::Timers;
 use super::tracing::status::Status;
-use super::tracing::{processor, ptrace};
+use super::tracing::{cpu, ptrace};
 
 /// A program that runs in simulated time, including its threads and child processes. Dropping this value kills it.
 #[derive(Debug)]
 pub struct Program {
-    machine: Option<SealedMachine>,
+    machine: Option<Sandbox>,
     /// The machine boot during which the program was started.
     boot: Option<Arc<Boot>>,
     /// The boot's signal count when the program last checked for signals from other programs.
@@ -91,7 +91,7 @@ pub struct Program {
     sources: Sources,
     streams: Streams,
     readiness: Readiness,
-    follower: DiskFollower,
+    tracker: DiskTracker,
     /// The attachment to the simulated network, or `None` if the program does not belong to a node.
     membership: Option<Membership>,
     /// Injects thread stalls. `None` unless stalls are enabled.
@@ -99,11 +99,11 @@ pub struct Program {
     stalls_anywhere: bool,
     waits: WaitReporter,
     /// Detects crash points. `None` unless crash point reporting is enabled.
-    rare_calls: Option<RareCalls>,
+    crash_points: Option<CrashPoints>,
     record: CallRecord,
     reads: HostReads,
     /// The known spin loops, sorted by start time. `None` if the run cannot be restarted when a new loop is found.
-    expected_loops: Option<Vec<WaitingLoop>>,
+    expected_loops: Option<Vec<SpinLoop>>,
     /// The first nondeterministic preemption, if any.
     preemption: Option<Preemption>,
     /// The most recent syscall that failed because Squall does not provide it.
@@ -162,24 +162,24 @@ impl Program {
     /// If the program cannot be started.
     #[doc(hidden)]
     pub fn launch_on(
-        machine: &SealedMachine,
+        machine: &Sandbox,
         command: &Command,
         seed: u64,
         now_ns: u64,
     ) -> Result<Self, LaunchError> {
-        let folder = std::path::absolute(&command.folder).unwrap_or_else(|_| command.folder.clone());
-        Self::start(Some(machine), &command.clone().folder(folder), seed, now_ns)
+        let directory = std::path::absolute(&command.directory).unwrap_or_else(|_| command.directory.clone());
+        Self::start(Some(machine), &command.clone().directory(directory), seed, now_ns)
     }
 
     fn start(
-        machine: Option<&SealedMachine>,
+        machine: Option<&Sandbox>,
         command: &Command,
         seed: u64,
         now_ns: u64,
     ) -> Result<Self, LaunchError> {
-        processor::bind_thread();
+        cpu::bind_thread();
         let untraceable = |error: std::io::Error| LaunchError::Untraceable(error.to_string());
-        let boot = machine.map(SealedMachine::boot);
+        let boot = machine.map(Sandbox::boot);
         let monotonic_start_ns =
             boot.as_ref().map_or(MONOTONIC_START_NS, |boot| boot.monotonic_start_ns(now_ns));
         let clock = Clock::new(now_ns, monotonic_start_ns).map_err(untraceable)?;
@@ -201,11 +201,11 @@ impl Program {
             output_bytes_max: u64::MAX,
             streams,
             readiness: Readiness::default(),
-            follower: DiskFollower::new(machine),
+            tracker: DiskTracker::new(machine),
             membership: None,
             staller: None,
             stalls_anywhere: command.stalls_anywhere,
-            rare_calls: None,
+            crash_points: None,
             waits: WaitReporter::new(machine.cloned()),
             record: CallRecord::default(),
             reads: HostReads::default(),
@@ -216,7 +216,7 @@ impl Program {
             thread: PhantomData,
         };
         let thread = program.processes.adopt(process);
-        if let Some(mut users) = program.follower.users() {
+        if let Some(mut users) = program.tracker.users() {
             users.log_in(&thread, &command.account);
         }
         let refusal = thread.copy_descriptor(0).is_none().then(std::io::Error::last_os_error);
@@ -287,7 +287,7 @@ impl Program {
     /// Registers known spin loops, in which threads will yield. Spinning in any other loop terminates the program with
     /// [`Cutoff::Loop`].
     #[doc(hidden)]
-    pub fn expect_loops(&mut self, loops: &[WaitingLoop]) {
+    pub fn expect_loops(&mut self, loops: &[SpinLoop]) {
         self.expected_loops.insert(loops.to_vec()).sort_by_key(|one| one.from_ns);
     }
 
@@ -364,42 +364,42 @@ impl Program {
     /// Starts tracking the program's writes on its machine's simulated disk. Each fsync then takes a time sampled from
     /// `sync_ns`.
     #[doc(hidden)]
-    pub fn follow_disk(&mut self, sync_ns: RangeInclusive<u64>) {
+    pub fn track_disk(&mut self, sync_ns: RangeInclusive<u64>) {
         let machine = self.machine.clone().expect("only a sandbox has a disk");
-        self.follower.follow(machine, sync_ns);
+        self.tracker.follow(machine, sync_ns);
     }
 
     /// Keeps copies of the files that the program fsyncs. Without this, an fsync does nothing.
     pub fn watch_files(&mut self, files: SyncedFiles) {
-        self.follower.keep_copies(files);
+        self.tracker.keep_copies(files);
     }
 
     /// Enables thread stalls, which are determined by the program's seed and the [machine's
-    /// faults](SealedMachine::set_stalls).
+    /// faults](Sandbox::set_stalls).
     #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
         assert!(self.machine.is_some(), "only a sandbox has faults");
         self.staller = Some(Staller::new(self.sources.seed(), self.stalls_anywhere));
     }
 
-    /// Reports every stall and fsync, with a stack trace, in the machine's [waits](SealedMachine::take_waits).
+    /// Reports every stall and fsync, with a stack trace, in the machine's [waits](Sandbox::take_waits).
     #[doc(hidden)]
     pub fn describe_spans(&mut self) {
         self.waits.describe_all();
     }
 
-    /// Starts reporting the program's [crash points](SealedMachine::take_rare_calls) to its machine. If `halts` is
+    /// Starts reporting the program's [crash points](Sandbox::take_crash_points) to its machine. If `halts` is
     /// true, all threads pause for one simulation step before and after each crash point.
     #[doc(hidden)]
-    pub fn report_rare_calls(&mut self, halts: bool) {
+    pub fn report_crash_points(&mut self, halts: bool) {
         assert!(self.machine.is_some(), "only a sandbox has a disk");
-        self.rare_calls.get_or_insert_default().halts = halts;
+        self.crash_points.get_or_insert_default().halts = halts;
     }
 
     /// Stops reporting crash points.
     #[doc(hidden)]
-    pub fn ignore_rare_calls(&mut self) {
-        self.rare_calls = None;
+    pub fn ignore_crash_points(&mut self) {
+        self.crash_points = None;
     }
 
     /// Mixes `key` into the seed, which changes all future random numbers, stalls and fsync latencies.
@@ -426,11 +426,10 @@ impl Program {
     }
 
     /// Attaches the program to a node that has its own network namespace. The program must have been started [inside
-    /// that namespace](NetworkCard::enter), and `routes` must belong to it.
+    /// that namespace](NetworkInterface::enter), and `routes` must belong to it.
     #[doc(hidden)]
-    pub fn join_own_network(&mut self, routes: &Routes, node: u32, card: &NetworkCard) {
-        self.membership =
-            Some(Membership::new(routes, node, Uplink::Card(card.clone()), self.take_traffic()));
+    pub fn join_own_network(&mut self, routes: &Routes, node: u32, nic: &NetworkInterface) {
+        self.membership = Some(Membership::new(routes, node, Uplink::Nic(nic.clone()), self.take_traffic()));
     }
 
     /// Drains the outgoing traffic to other nodes. Connections are listed in the order in which they reach the relay.
@@ -471,7 +470,7 @@ impl Program {
 impl Drop for Program {
     fn drop(&mut self) {
         // A PID namespace cannot exit until all its tracees are reaped, so a panic would otherwise become a hang.
-        if let Some(id) = self.scheduler.abandon_turn().filter(|id| Status::read(*id).process().is_some()) {
+        if let Some(id) = self.scheduler.abandon_slice().filter(|id| Status::read(*id).process().is_some()) {
             self.scheduler.add(self.processes.adopt(id));
         }
         self.kill();

@@ -9,18 +9,18 @@ use std::path::Path;
 use libc::pid_t;
 
 use super::{
-    CallRecord, Clock, DiskFollower, HostReads, Membership, Program, Progress, RareCalls, Readiness, Sources,
-    Staller, Streams, Timers, Uplink, WaitReporter, launch,
+    CallRecord, Clock, CrashPoints, DiskTracker, HostReads, Membership, Program, Progress, Readiness,
+    Sources, Staller, Streams, Timers, Uplink, WaitReporter, launch,
 };
-use crate::linux::snapshot::{Equipment, Seat, Translation, refuse};
+use crate::linux::snapshot::{MachineConfig, Placement, Translation, refuse};
 use crate::linux::threads::saved::SavedThreads;
 use crate::linux::threads::thread::State;
 use crate::linux::time::clock::SavedClock;
-use crate::{Command, WaitingLoop};
+use crate::{Command, SpinLoop};
 
 /// The saved tracer state of a [`Program`]. `D` represents a file descriptor.
 pub(crate) struct SavedProgram<D> {
-    pub(crate) seat: Seat,
+    pub(crate) placement: Placement,
     pub(crate) clock: SavedClock,
     threads: SavedThreads<D>,
     timers: Timers<D>,
@@ -36,15 +36,18 @@ pub(crate) struct SavedProgram<D> {
     sources: Sources,
     readiness: Readiness,
     staller: Option<Staller>,
-    rare_calls: Option<RareCalls>,
+    crash_points: Option<CrashPoints>,
     record: CallRecord,
     reads: HostReads,
-    expected_loops: Option<Vec<WaitingLoop>>,
+    expected_loops: Option<Vec<SpinLoop>>,
 }
 
 impl Program {
     /// Locates the program's machine, network interface and routes. Fails if the program cannot be snapshotted.
-    pub(crate) fn seat_in(&self, Equipment { machines, cards, routes }: &Equipment) -> io::Result<Seat> {
+    pub(crate) fn placement_in(
+        &self,
+        MachineConfig { machines, nics, routes }: &MachineConfig,
+    ) -> io::Result<Placement> {
         if self.ending.is_some() || self.scheduler.threads().any(|thread| thread.is_dying()) {
             return refuse("just exited");
         }
@@ -52,12 +55,12 @@ impl Program {
             return refuse("computed for so long that its run may not be reproducible");
         }
         let find = || {
-            let (machine, (node, own_routes, card)) =
+            let (machine, (node, own_routes, nic)) =
                 (self.machine.as_ref()?, self.membership.as_ref()?.own_network()?);
-            Some(Seat {
+            Some(Placement {
                 node,
                 machine: machines.iter().position(|other| other.is(machine))?,
-                card: cards.iter().position(|other| other.is(card))?,
+                nic: nics.iter().position(|other| other.is(nic))?,
                 routes: routes.iter().position(|other| other.is(own_routes))?,
             })
         };
@@ -65,7 +68,7 @@ impl Program {
     }
 
     /// Returns true if any thread is runnable or in an uninterruptible wait, rather than idle.
-    pub(crate) fn is_at_work(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.scheduler.threads().any(|thread| {
             thread.can_run()
                 || matches!(&thread.state, State::Waiting(wait) if !wait.event.is_interruptible())
@@ -78,14 +81,18 @@ impl Program {
         ids
     }
 
-    pub(crate) fn save<D>(&self, seat: Seat, by: &Translation<'_, File, D>) -> io::Result<SavedProgram<D>> {
+    pub(crate) fn save<D>(
+        &self,
+        placement: Placement,
+        by: &Translation<'_, File, D>,
+    ) -> io::Result<SavedProgram<D>> {
         Ok(SavedProgram {
-            seat,
+            placement,
             clock: SavedClock::of(&self.clock),
             threads: SavedThreads::of(&self.scheduler, &self.processes, by)?,
             timers: self.timers.translate(by)?,
             streams: self.streams.translate(by)?,
-            sync_ns: self.follower.sync_ns(),
+            sync_ns: self.tracker.sync_ns(),
             waits: self.waits.copy(None, by.thread),
             signals_seen: self.signals_seen,
             may_go_to_background: self.may_go_to_background,
@@ -96,7 +103,7 @@ impl Program {
             sources: self.sources.clone(),
             readiness: self.readiness.clone(),
             staller: self.staller.clone(),
-            rare_calls: self.rare_calls.clone(),
+            crash_points: self.crash_points.clone(),
             record: self.record.clone(),
             reads: self.reads.clone(),
             expected_loops: self.expected_loops.clone(),
@@ -109,38 +116,39 @@ impl<D> SavedProgram<D> {
     pub(crate) fn launch(
         &self,
         executable: &Path,
-        equipment: &Equipment,
+        machine_config: &MachineConfig,
         clock: &Clock,
     ) -> io::Result<pid_t> {
-        let machine = &equipment.machines[self.seat.machine];
+        let machine = &machine_config.machines[self.placement.machine];
         let is_in_container = machine.users().is_some();
         let entry = machine.boot().entry(is_in_container);
-        let command = Command::new(executable).folder("/").stalling_anywhere(self.stalls_anywhere);
+        let command = Command::new(executable).directory("/").stalling_anywhere(self.stalls_anywhere);
         let launch = || launch::launch(&command, Some(&entry), is_in_container, clock.page());
-        Ok(equipment.cards[self.seat.card].enter(launch).map_err(io::Error::other)?.process)
+        Ok(machine_config.nics[self.placement.nic].enter(launch).map_err(io::Error::other)?.process)
     }
 
     pub(crate) fn restore(
         &self,
-        equipment: &Equipment,
+        machine_config: &MachineConfig,
         clock: Clock,
         by: &Translation<'_, D, File>,
     ) -> io::Result<Program> {
-        let Seat { node, machine, card, routes } = self.seat;
-        let (machine, uplink) = (&equipment.machines[machine], Uplink::Card(equipment.cards[card].clone()));
+        let Placement { node, machine, nic, routes } = self.placement;
+        let (machine, uplink) =
+            (&machine_config.machines[machine], Uplink::Nic(machine_config.nics[nic].clone()));
         let (scheduler, processes) = self.threads.restore(by)?;
-        let mut follower = DiskFollower::new(Some(machine));
+        let mut tracker = DiskTracker::new(Some(machine));
         if let Some(sync_ns) = &self.sync_ns {
-            follower.follow(machine.clone(), sync_ns.clone());
+            tracker.follow(machine.clone(), sync_ns.clone());
         }
         Ok(Program {
             machine: Some(machine.clone()),
             boot: Some(machine.boot()),
-            membership: Some(Membership::new(&equipment.routes[routes], node, uplink, Vec::new())),
+            membership: Some(Membership::new(&machine_config.routes[routes], node, uplink, Vec::new())),
             processes,
             scheduler,
             clock,
-            follower,
+            tracker,
             timers: self.timers.translate(by)?,
             streams: self.streams.translate(by)?,
             waits: self.waits.copy(Some(machine.clone()), by.thread),
@@ -153,7 +161,7 @@ impl<D> SavedProgram<D> {
             sources: self.sources.clone(),
             readiness: self.readiness.clone(),
             staller: self.staller.clone(),
-            rare_calls: self.rare_calls.clone(),
+            crash_points: self.crash_points.clone(),
             record: self.record.clone(),
             reads: self.reads.clone(),
             expected_loops: self.expected_loops.clone(),

@@ -67,7 +67,7 @@ pub(super) fn shows(file: &File, events: c_short) -> bool {
 }
 
 /// Runs `act` on a temporary thread, so that it can irreversibly enter a namespace or chroot.
-pub(super) fn apart<T: Send>(act: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+pub(super) fn on_temporary_thread<T: Send>(act: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     std::thread::scope(|scope| {
         std::thread::Builder::new().spawn_scoped(scope, act)?.join().expect("the thread does not panic")
     })

@@ -7,14 +7,14 @@ use std::{fs, io};
 
 use libc::pid_t;
 
-use super::numbers::Numbers;
+use super::numbers::PidAllocator;
 use super::segments::{self, Segment};
 use super::sockets::Binding;
 use super::sources::Files;
 use super::store::Store;
 use super::tree::Tree;
-use crate::linux::SealedMachine;
-use crate::linux::machine::layout::FOLLOWED;
+use crate::linux::Sandbox;
+use crate::linux::machine::layout::TRACKED;
 use crate::linux::machine::saved::SavedMachine;
 
 pub(super) struct MachineImage {
@@ -22,7 +22,7 @@ pub(super) struct MachineImage {
     /// The tracer's path to the machine's root when the snapshot was taken.
     pub(super) root: PathBuf,
     disk: Tree,
-    stage: Tree,
+    volatile_fs: Tree,
     /// A sample path for each device number, because the same mounts get different numbers after a restore.
     devices: BTreeMap<u64, PathBuf>,
     segments: Vec<Segment>,
@@ -30,23 +30,24 @@ pub(super) struct MachineImage {
 }
 
 impl MachineImage {
-    pub(super) fn save(machine: &SealedMachine, store: &mut Store) -> io::Result<Self> {
+    pub(super) fn save(machine: &Sandbox, store: &mut Store) -> io::Result<Self> {
         store.charge(machine.disk().durable_bytes())?;
         let known = SavedMachine::of(machine);
-        let (disk, stage) = machine.boot().file_systems();
+        let (disk, volatile_fs) = machine.boot().file_systems();
         let newest = |device| known.times.newest_inode(device);
-        let (disk, stage) = (Tree::save(&disk, newest, store)?, Tree::save(&stage, newest, store)?);
+        let (disk, volatile_fs) =
+            (Tree::save(&disk, newest, store)?, Tree::save(&volatile_fs, newest, store)?);
         // overlayfs reports a separate device number for modified files.
-        let followed = disk.regular_files().filter_map(|path| path.strip_prefix(FOLLOWED).ok());
-        let paths = known.times.examples().iter().cloned().chain(known.disk.places().in_overlays(followed));
+        let tracked = disk.regular_files().filter_map(|path| path.strip_prefix(TRACKED).ok());
+        let paths = known.times.examples().iter().cloned().chain(known.disk.places().in_overlays(tracked));
         Ok(Self {
             root: machine.path("/".as_ref()),
             devices: paths.filter_map(|path| Some((device_at(machine, &path)?, path))).collect(),
             segments: segments::save(machine, store)?,
-            last_number: Numbers::of(machine)?.last()?,
+            last_number: PidAllocator::of(machine)?.last()?,
             known,
             disk,
-            stage,
+            volatile_fs,
         })
     }
 
@@ -55,11 +56,11 @@ impl MachineImage {
         bindings: &[Binding<'_>],
         files: &mut Files<'_>,
         store: &Store,
-    ) -> io::Result<SealedMachine> {
+    ) -> io::Result<Sandbox> {
         let machine = self.known.boot()?;
-        let (root, (disk, stage)) = (machine.path("/".as_ref()), machine.boot().file_systems());
+        let (root, (disk, volatile_fs)) = (machine.path("/".as_ref()), machine.boot().file_systems());
         let mut devices = BTreeMap::new();
-        for (tree, path) in [(&self.disk, disk), (&self.stage, stage)] {
+        for (tree, path) in [(&self.disk, disk), (&self.volatile_fs, volatile_fs)] {
             tree.restore((&path, &root), bindings, files, store)?;
             devices.insert(tree.device, fs::metadata(path)?.dev());
         }
@@ -71,6 +72,6 @@ impl MachineImage {
     }
 }
 
-fn device_at(machine: &SealedMachine, path: &Path) -> Option<u64> {
+fn device_at(machine: &Sandbox, path: &Path) -> Option<u64> {
     fs::symlink_metadata(machine.path(path)).ok().map(|file| file.dev())
 }

@@ -33,19 +33,19 @@ use libc::pid_t;
 
 use self::descriptors::{FileIndex, OpenFiles};
 use self::machine::MachineImage;
-use self::processes::Family;
-use self::sources::NamelessFiles;
+use self::processes::ProcessTree;
+use self::sources::UnlinkedFiles;
 use self::store::Store;
 use crate::linux::program::saved::SavedProgram;
-use crate::linux::{NetworkCard, Program, Routes, SealedMachine};
+use crate::linux::{NetworkInterface, Program, Routes, Sandbox};
 
 /// A run's machines, network interfaces and routes.
 #[derive(Debug)]
-pub struct Equipment {
+pub struct MachineConfig {
     /// All machines, including those with no running programs.
-    pub machines: Vec<SealedMachine>,
+    pub machines: Vec<Sandbox>,
     /// The network interfaces that the programs use.
-    pub cards: Vec<NetworkCard>,
+    pub nics: Vec<NetworkInterface>,
     /// The routing tables for the programs' networks.
     pub routes: Vec<Routes>,
 }
@@ -53,20 +53,20 @@ pub struct Equipment {
 /// A point-in-time copy of programs, along with their machines and networks.
 pub struct Snapshot {
     machines: Vec<MachineImage>,
-    cards: Vec<Ipv4Addr>,
+    nics: Vec<Ipv4Addr>,
     routes: Vec<Routes>,
-    programs: Vec<(SavedProgram<FileIndex>, Family)>,
+    programs: Vec<(SavedProgram<FileIndex>, ProcessTree)>,
     open_files: OpenFiles,
-    nameless: NamelessFiles,
+    unlinked: UnlinkedFiles,
     store: Store,
 }
 
 /// Where a program runs: its node ID, and the indexes of its machine, network interface and routes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seat {
+pub(crate) struct Placement {
     pub(crate) node: u32,
     pub(crate) machine: usize,
-    pub(crate) card: usize,
+    pub(crate) nic: usize,
     pub(crate) routes: usize,
 }
 
@@ -87,41 +87,43 @@ impl Snapshot {
     /// # Errors
     ///
     /// If some state cannot be saved. Such state is often transient, so a later attempt may succeed.
-    pub fn take(equipment: &Equipment, programs: &[&Program], bytes_max: u64) -> io::Result<Self> {
+    pub fn take(machine_config: &MachineConfig, programs: &[&Program], bytes_max: u64) -> io::Result<Self> {
         // The cheap steps that often fail come first.
-        let seats =
-            programs.iter().map(|program| program.seat_in(equipment)).collect::<io::Result<Vec<_>>>()?;
-        if !equipment.cards.iter().all(NetworkCard::is_idle) {
+        let placements = programs
+            .iter()
+            .map(|program| program.placement_in(machine_config))
+            .collect::<io::Result<Vec<_>>>()?;
+        if !machine_config.nics.iter().all(NetworkInterface::is_idle) {
             return refuse("packets in flight");
         }
-        let (mut store, mut nameless) = (Store::new(bytes_max)?, NamelessFiles::default());
+        let (mut store, mut unlinked) = (Store::new(bytes_max)?, UnlinkedFiles::default());
         let collector = RefCell::new(descriptors::Collector::default());
         let mut saved = Vec::new();
-        for (program, seat) in programs.iter().zip(seats) {
-            let tables = collector.borrow_mut().add_processes(&program.process_ids(), seat)?;
-            let descriptor = &|file: &File| collector.borrow_mut().add_own(file, seat);
-            let known = program.save(seat, &Translation { descriptor, thread: &|id| id })?;
-            if program.is_at_work() {
+        for (program, placement) in programs.iter().zip(placements) {
+            let tables = collector.borrow_mut().add_processes(&program.process_ids(), placement)?;
+            let descriptor = &|file: &File| collector.borrow_mut().add_own(file, placement);
+            let known = program.save(placement, &Translation { descriptor, thread: &|id| id })?;
+            if program.is_busy() {
                 collector.borrow().check_epolls(&tables)?;
             }
             saved.push((known, tables));
         }
-        let open_files = collector.into_inner().save(equipment, &mut nameless, &mut store)?;
-        equipment.cards.iter().try_for_each(|card| card.enter(sockets::check_closed_ones))?;
+        let open_files = collector.into_inner().save(machine_config, &mut unlinked, &mut store)?;
+        machine_config.nics.iter().try_for_each(|nic| nic.enter(sockets::check_closed_ones))?;
 
         let mut programs = Vec::new();
         for (program, tables) in saved {
-            let machine = &equipment.machines[program.seat.machine];
-            programs.push((program, Family::save(tables, machine, &mut nameless, &mut store)?));
+            let machine = &machine_config.machines[program.placement.machine];
+            programs.push((program, ProcessTree::save(tables, machine, &mut unlinked, &mut store)?));
         }
-        let machines = equipment.machines.iter().map(|machine| MachineImage::save(machine, &mut store));
+        let machines = machine_config.machines.iter().map(|machine| MachineImage::save(machine, &mut store));
         Ok(Self {
             machines: machines.collect::<io::Result<_>>()?,
-            cards: equipment.cards.iter().map(NetworkCard::address).collect(),
-            routes: equipment.routes.iter().map(|routes| routes.copy(&[])).collect(),
+            nics: machine_config.nics.iter().map(NetworkInterface::address).collect(),
+            routes: machine_config.routes.iter().map(|routes| routes.copy(&[])).collect(),
             programs,
             open_files,
-            nameless,
+            unlinked,
             store,
         })
     }
@@ -136,13 +138,13 @@ impl Snapshot {
     /// # Errors
     ///
     /// Returns the step that the operating system rejected.
-    pub fn resume(&self) -> io::Result<(Equipment, Vec<Program>)> {
+    pub fn resume(&self) -> io::Result<(MachineConfig, Vec<Program>)> {
         crate::linux::isolate_network().map_err(io::Error::other)?;
-        let cards = self.cards.iter().map(|address| NetworkCard::new(*address).map_err(io::Error::other));
-        let cards = cards.collect::<io::Result<Vec<_>>>()?;
+        let nics = self.nics.iter().map(|address| NetworkInterface::new(*address).map_err(io::Error::other));
+        let nics = nics.collect::<io::Result<Vec<_>>>()?;
         // Create sockets first, because Unix sockets are bound while the machine's files are restored.
-        let sockets = self.open_files.sockets.create(&cards)?;
-        let mut files = self.nameless.begin();
+        let sockets = self.open_files.sockets.create(&nics)?;
+        let mut files = self.unlinked.begin();
         let mut machines = Vec::new();
         for (index, image) in self.machines.iter().enumerate() {
             let bindings = self.open_files.sockets.bindings(index, &sockets);
@@ -150,47 +152,48 @@ impl Snapshot {
         }
         self.open_files.sockets.complete(&sockets)?;
         files.complete(&self.store)?;
-        cards.iter().try_for_each(|card| card.receive().map(drop))?;
+        nics.iter().try_for_each(|nic| nic.receive().map(drop))?;
 
         let roots =
             self.machines.iter().zip(&machines).map(|(old, new)| (old.root.clone(), new.path("/".as_ref())));
         let roots: Vec<_> = roots.collect();
         let routes = self.routes.iter().map(|routes| routes.copy(&roots)).collect();
-        let equipment = Equipment { machines, cards, routes };
-        let programs = self.resume_programs(&equipment, sockets, &files)?;
-        Ok((equipment, programs))
+        let machine_config = MachineConfig { machines, nics, routes };
+        let programs = self.resume_programs(&machine_config, sockets, &files)?;
+        Ok((machine_config, programs))
     }
 
     fn resume_programs(
         &self,
-        equipment: &Equipment,
+        machine_config: &MachineConfig,
         sockets: descriptors::Opened,
         files: &sources::Files<'_>,
     ) -> io::Result<Vec<Program>> {
-        let numbers = equipment.machines.iter().map(numbers::Numbers::of).collect::<io::Result<Vec<_>>>()?;
+        let numbers =
+            machine_config.machines.iter().map(numbers::PidAllocator::of).collect::<io::Result<Vec<_>>>()?;
         let mut born = Vec::new();
         for (program, family) in &self.programs {
             let clock = program.clock.restore()?;
-            let launch = |executable: &_| program.launch(executable, equipment, &clock);
-            born.push((family.create(launch, clock.page(), &numbers[program.seat.machine])?, clock));
+            let launch = |executable: &_| program.launch(executable, machine_config, &clock);
+            born.push((family.create(launch, clock.page(), &numbers[program.placement.machine])?, clock));
         }
         for (numbers, image) in numbers.into_iter().zip(&self.machines) {
             numbers.set_last(image.last_number)?;
         }
 
         // Files in `/proc` can be opened only now that the processes exist.
-        let opened = self.open_files.open(sockets, equipment, files)?;
+        let opened = self.open_files.open(sockets, machine_config, files)?;
         let mut programs = Vec::new();
-        for ((program, family), (newborn, clock)) in self.programs.iter().zip(born) {
-            let machine = &equipment.machines[program.seat.machine];
+        for ((program, family), (restored_threads, clock)) in self.programs.iter().zip(born) {
+            let machine = &machine_config.machines[program.placement.machine];
             family.fill(
-                &newborn,
-                &processes::Supplies { machine, files, opened: &opened, store: &self.store },
+                &restored_threads,
+                &processes::RestoreContext { machine, files, opened: &opened, store: &self.store },
             )?;
             let descriptor = &|index: &FileIndex| opened[index].try_clone();
-            let translation = Translation { descriptor, thread: &|old| newborn.id_of(old) };
-            programs.push(program.restore(equipment, clock, &translation)?);
-            newborn.hand_over();
+            let translation = Translation { descriptor, thread: &|old| restored_threads.id_of(old) };
+            programs.push(program.restore(machine_config, clock, &translation)?);
+            restored_threads.hand_over();
         }
         Ok(programs)
     }

@@ -11,7 +11,7 @@ use std::os::unix::net::UnixStream;
 use libc::{c_int, pid_t};
 
 use super::kernel::{about, number};
-use crate::linux::SealedMachine;
+use crate::linux::Sandbox;
 use crate::linux::machine::launch;
 
 /// The first of a few PIDs used for helper processes. Sandboxes rarely reach it, and it is valid on every kernel.
@@ -21,13 +21,13 @@ const FILE: &str = "/proc/sys/kernel/ns_last_pid";
 const READ: &str = "?";
 
 /// A helper process that reads and writes `ns_last_pid` inside a sandbox. It exits when this value is dropped.
-pub(super) struct Numbers {
+pub(super) struct PidAllocator {
     helper: pid_t,
     line: UnixStream,
 }
 
-impl Numbers {
-    pub(super) fn of(machine: &SealedMachine) -> io::Result<Self> {
+impl PidAllocator {
+    pub(super) fn of(machine: &Sandbox) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).open(machine.path(FILE.as_ref())).map_err(about(FILE))?;
         let namespace = File::open(machine.boot().about("ns/pid"))?;
@@ -50,13 +50,12 @@ impl Numbers {
         let mut answer = [0; 16];
         let length = (&self.line).write_all(request.as_bytes()).and_then(|()| (&self.line).read(&mut answer));
         let last = length.and_then(|length| number(str::from_utf8(answer[..length].trim_ascii()).ok(), 10));
-        let refusal =
-            "the kernel does not let Squall choose process IDs (clone3 and ns_last_pid)";
+        let refusal = "the kernel does not let Squall choose process IDs (clone3 and ns_last_pid)";
         last.map(|last| last as pid_t).map_err(|_| io::Error::other(refusal))
     }
 }
 
-impl Drop for Numbers {
+impl Drop for PidAllocator {
     fn drop(&mut self) {
         // The helper exits when its socket closes.
         let _ = self.line.shutdown(std::net::Shutdown::Both);

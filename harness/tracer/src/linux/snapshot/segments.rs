@@ -7,10 +7,10 @@ use std::os::fd::AsRawFd;
 
 use libc::c_int;
 
-use super::kernel::{apart, checked, number, read_text};
+use super::kernel::{checked, number, on_temporary_thread, read_text};
 use super::refuse;
 use super::store::{Content, Store};
-use crate::linux::SealedMachine;
+use crate::linux::Sandbox;
 
 /// The maximum number of segments to create and remove while trying to obtain the original segment ID.
 const ATTEMPTS_MAX: usize = 10_000;
@@ -25,7 +25,7 @@ pub(super) struct Segment {
     content: Content,
 }
 
-pub(super) fn save(machine: &SealedMachine, store: &mut Store) -> io::Result<Vec<Segment>> {
+pub(super) fn save(machine: &Sandbox, store: &mut Store) -> io::Result<Vec<Segment>> {
     on_machine(machine, || {
         for (table, what) in [("sem", "System V semaphores"), ("msg", "System V message queues")] {
             if read_text(format!("/proc/sysvipc/{table}"))?.lines().count() > 1 {
@@ -50,7 +50,7 @@ pub(super) fn save(machine: &SealedMachine, store: &mut Store) -> io::Result<Vec
     })
 }
 
-pub(super) fn restore(segments: &[Segment], machine: &SealedMachine, store: &Store) -> io::Result<()> {
+pub(super) fn restore(segments: &[Segment], machine: &Sandbox, store: &Store) -> io::Result<()> {
     if segments.is_empty() {
         return Ok(());
     }
@@ -88,9 +88,9 @@ fn attached(id: c_int, length: usize, act: impl FnOnce(&mut [u8])) -> io::Result
     Ok(())
 }
 
-fn on_machine<T: Send>(machine: &SealedMachine, act: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+fn on_machine<T: Send>(machine: &Sandbox, act: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     let namespace = File::open(machine.boot().about("ns/ipc"))?;
-    apart(|| {
+    on_temporary_thread(|| {
         // SAFETY: the call takes no pointers.
         checked("setns", unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWIPC) })?;
         act()

@@ -11,7 +11,7 @@ use libc::c_int;
 
 use super::kernel::about;
 use super::store::{Content, Store, joined};
-use crate::linux::SealedMachine;
+use crate::linux::Sandbox;
 use crate::linux::files::paths::path_of;
 use crate::linux::tracing::copies::own;
 
@@ -26,22 +26,22 @@ pub(super) fn id_of(file: &Metadata) -> FileId {
 pub(super) enum Source {
     /// A canonical path inside the sandbox.
     Named(PathBuf),
-    Nameless(FileId),
+    Unlinked(FileId),
 }
 
 impl Source {
     /// Classifies a path reported by `/proc` as a named or a deleted file.
     pub(super) fn new(path: &Path, id: FileId) -> Self {
         let is_removed = path.as_os_str().as_encoded_bytes().ends_with(b" (deleted)");
-        if is_removed { Self::Nameless(id) } else { Self::Named(path.into()) }
+        if is_removed { Self::Unlinked(id) } else { Self::Named(path.into()) }
     }
 }
 
 #[derive(Default)]
-pub(super) struct NamelessFiles(BTreeMap<FileId, Nameless>);
+pub(super) struct UnlinkedFiles(BTreeMap<FileId, Unlinked>);
 
 #[derive(Default)]
-struct Nameless {
+struct Unlinked {
     length: u64,
     parts: Vec<Content>,
     /// True if the whole file was saved through a descriptor. Otherwise only the mapped `pages` were saved.
@@ -49,7 +49,7 @@ struct Nameless {
     pages: BTreeSet<u64>,
 }
 
-impl NamelessFiles {
+impl UnlinkedFiles {
     /// Saves an unlinked file through an open descriptor.
     pub(super) fn keep_open(
         &mut self,
@@ -89,7 +89,7 @@ impl NamelessFiles {
 
 /// Provides the backing files while a snapshot is being restored.
 pub(super) struct Files<'a> {
-    saved: &'a NamelessFiles,
+    saved: &'a UnlinkedFiles,
     made: BTreeMap<FileId, File>,
 }
 
@@ -120,10 +120,10 @@ impl Files<'_> {
     }
 
     /// Reopens a file with a saved descriptor's flags.
-    pub(super) fn open(&self, source: &Source, machine: &SealedMachine, flags: c_int) -> io::Result<File> {
+    pub(super) fn open(&self, source: &Source, machine: &Sandbox, flags: c_int) -> io::Result<File> {
         let (path, flags, name) = match source {
             Source::Named(path) => (machine.path(path), flags, &**path),
-            Source::Nameless(id) => (
+            Source::Unlinked(id) => (
                 path_of(&self.made[id]),
                 flags & !(libc::O_TMPFILE | libc::O_NOFOLLOW),
                 "a removed file".as_ref(),

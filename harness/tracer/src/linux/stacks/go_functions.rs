@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_table_has_no_functions() {
+    fn a_corrupt_table_has_no_functions() {
         let table = [[0xf1, 0xff, 0xff, 0xff, 0, 0, 1, 8].as_slice(), &[0xff; 72]].concat();
         assert_eq!((read(&table, 0), read(&table[..20], 0)), (None, None));
     }

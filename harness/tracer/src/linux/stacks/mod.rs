@@ -36,7 +36,7 @@ const NAME_CHARS_MAX: usize = 80;
 /// The chunk size for reading stack memory.
 const PIECE_BYTES: u64 = 1_024;
 /// The number of stack traces after which a process's mappings are reread, in case it has loaded more libraries.
-const STACKS_PER_LOOK: u64 = 512;
+const STACKS_PER_REFRESH: u64 = 512;
 /// File name prefixes that identify the C library.
 const C_LIBRARY: [&str; 4] = ["libc.so", "libc-", "libpthread", "ld-"];
 
@@ -82,7 +82,7 @@ impl Stacks {
     pub(crate) fn of(&mut self, thread: &Thread) -> Stack {
         let code = self.processes.entry(thread.process).or_insert_with(|| Code::read(thread.id));
         code.stacks += 1;
-        if code.stacks > STACKS_PER_LOOK {
+        if code.stacks > STACKS_PER_REFRESH {
             *code = Code::read(thread.id);
         }
         let mut pieces = BTreeMap::new();

@@ -28,10 +28,10 @@ use super::thread::{Handled, Handling, State, Thread};
 
 /// The kernel's internal return values for an interrupted syscall. They determine whether it restarts after a signal
 /// handler.
-const RESTART_IF_ASKED: i64 = -512;
-const RESTART_ALWAYS: i64 = -513;
-const RESTART_WITHOUT_HANDLER: i64 = -514;
-const RESTART_WITH_DEADLINE: i64 = -516;
+const ERESTARTSYS: i64 = -512;
+const ERESTARTNOINTR: i64 = -513;
+const ERESTARTNOHAND: i64 = -514;
+const ERESTART_RESTARTBLOCK: i64 = -516;
 
 /// The state of a blocked syscall.
 #[derive(Debug)]
@@ -131,7 +131,7 @@ impl<'a> Attempts<'a> {
             Cause::Descriptors(watched) => Watched::is_any_ready(watched),
             Cause::Signal => false,
         };
-        if !has_cause && blocked.deadline_ns > self.clock.conductor_ns() {
+        if !has_cause && blocked.deadline_ns > self.clock.tracer_ns() {
             return false;
         }
         // Most waits need no attempt.
@@ -162,7 +162,7 @@ impl<'a> Attempts<'a> {
             };
             if let Some(code) = restart_code(result) {
                 blocked.restart = Some(code);
-                if blocked.deadline_ns > self.clock.conductor_ns() {
+                if blocked.deadline_ns > self.clock.tracer_ns() {
                     return None;
                 }
                 break (call.time_out(memory), 0);
@@ -173,10 +173,10 @@ impl<'a> Attempts<'a> {
                 break (result, 0);
             }
             blocked.done += result as u64;
-            blocked.restart = Some(RESTART_IF_ASKED);
+            blocked.restart = Some(ERESTARTSYS);
             // The transfer may unblock the other end, even though this thread was not scheduled.
             self.progress.note_event();
-            self.progress.note_turn();
+            self.progress.note_slice();
             self.progress.note_write();
         };
         let result = if blocked.done > 0 { blocked.done as i64 + result.max(0) } else { result };
@@ -305,8 +305,8 @@ impl Blocked {
     /// restarted.
     fn result_for_handler(&self) -> i64 {
         match self.restart {
-            Some(RESTART_IF_ASKED) if self.deadline_ns != u64::MAX => RESTART_WITHOUT_HANDLER,
-            restart => restart.unwrap_or(RESTART_WITHOUT_HANDLER),
+            Some(ERESTARTSYS) if self.deadline_ns != u64::MAX => ERESTARTNOHAND,
+            restart => restart.unwrap_or(ERESTARTNOHAND),
         }
     }
 }
@@ -315,11 +315,7 @@ impl Blocked {
 /// thread is stopped after an earlier attempt. Returns `Err` with the stop if a non-ignored signal or the thread's exit
 /// intervenes.
 fn run_interrupted(id: pid_t, call: &Call, restart: Option<i64>) -> Result<i64, Stop> {
-    assert_eq!(
-        restart,
-        restart.and_then(restart_code),
-        "a parked syscall has a valid restart code"
-    );
+    assert_eq!(restart, restart.and_then(restart_code), "a parked syscall has a valid restart code");
     call.prepare_attempt(id, restart);
     if restart.is_some() {
         loop {
@@ -349,9 +345,9 @@ fn run_interrupted(id: pid_t, call: &Call, restart: Option<i64>) -> Result<i64, 
 /// real-time deadline.
 fn restart_code(result: i64) -> Option<i64> {
     match result {
-        RESTART_IF_ASKED | RESTART_ALWAYS => Some(result),
-        RESTART_WITHOUT_HANDLER | RESTART_WITH_DEADLINE => Some(RESTART_WITHOUT_HANDLER),
-        _ => (result == -i64::from(libc::EINTR)).then_some(RESTART_WITHOUT_HANDLER),
+        ERESTARTSYS | ERESTARTNOINTR => Some(result),
+        ERESTARTNOHAND | ERESTART_RESTARTBLOCK => Some(ERESTARTNOHAND),
+        _ => (result == -i64::from(libc::EINTR)).then_some(ERESTARTNOHAND),
     }
 }
 

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 /// The window after a stall ends in which an fsync counts as following it. Any fsyncs that the stall delayed have
 /// finished by then.
-const AFTERMATH_NS: Range<u64> = 10_000_000..80_000_000;
+const POST_STALL_WINDOW_NS: Range<u64> = 10_000_000..80_000_000;
 /// The number of recent fsyncs used to infer which file is the write-ahead log.
 const RECENT_MAX: usize = 64;
 
@@ -39,13 +39,13 @@ impl Checkpoints {
         let Some(after_ns) = self.stall_end_ns.map(|end_ns| now_ns.saturating_sub(end_ns)) else {
             return false;
         };
-        if after_ns < AFTERMATH_NS.start {
+        if after_ns < POST_STALL_WINDOW_NS.start {
             let own = self.recent.iter().filter(|other| **other == file).count();
             self.has_met_checkpoint |= own * 2 <= self.recent.len() || own == self.recent.len();
             return false;
         }
         self.stall_end_ns = None;
-        self.has_met_checkpoint && AFTERMATH_NS.contains(&after_ns)
+        self.has_met_checkpoint && POST_STALL_WINDOW_NS.contains(&after_ns)
     }
 }
 

@@ -14,7 +14,7 @@ use super::scheduler::Scheduler;
 use super::thread::{Event, Handled, Handling, State, Thread, Wait};
 
 /// The bitset that matches every waiter.
-const ANY_BITS: u32 = u32::MAX;
+const FUTEX_BITSET_MATCH_ANY: u32 = u32::MAX;
 
 /// Identifies a futex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,28 +46,30 @@ pub(crate) fn handle(
             let deadline_ns = attempts.clock().deadline_ns(timeout, memory)?;
             return Ok(Event::Wake { key: key(word), word, expected, bits }.until(deadline_ns));
         }
-        FutexOperation::Wake { count, bits } => wake(scheduler, key(word), count, bits.unwrap_or(ANY_BITS)),
+        FutexOperation::Wake { count, bits } => {
+            wake(scheduler, key(word), count, bits.unwrap_or(FUTEX_BITSET_MATCH_ANY))
+        }
         FutexOperation::Requeue { woken_max, moved_max, target, expected } => {
             if let Some(expected) = expected
                 && memory.read_u32(word)? != expected
             {
                 return Ok(thread.fail(libc::EAGAIN));
             }
-            let woken = wake(scheduler, key(word), woken_max, ANY_BITS);
+            let woken = wake(scheduler, key(word), woken_max, FUTEX_BITSET_MATCH_ANY);
             woken + requeue(scheduler, key(word), key(target), moved_max)
         }
-        FutexOperation::ChangeAndWake { count, second, second_count, encoded } => {
+        FutexOperation::WakeOp { count, second, second_count, encoded } => {
             let old = memory.read_u32(second)?;
             memory.write(second, &operate(encoded, old).to_ne_bytes())?;
-            let mut woken = wake(scheduler, key(word), count, ANY_BITS);
+            let mut woken = wake(scheduler, key(word), count, FUTEX_BITSET_MATCH_ANY);
             if compare(encoded, old) {
-                woken += wake(scheduler, key(second), second_count, ANY_BITS);
+                woken += wake(scheduler, key(second), second_count, FUTEX_BITSET_MATCH_ANY);
             }
             woken
         }
         // The kernel tracks the owners of priority-inheritance futexes.
-        FutexOperation::LockWithPriority => return attempts.wait_in_call(thread, Awaited::Other),
-        FutexOperation::WaitRequeueWithPriority => {
+        FutexOperation::LockPi => return attempts.wait_in_call(thread, Awaited::Other),
+        FutexOperation::WaitRequeuePi => {
             return Ok(Handled::Unsupported("the futex operation FUTEX_WAIT_REQUEUE_PI".into()));
         }
         FutexOperation::Other => return Ok(Handled::Continues),

@@ -40,9 +40,9 @@ impl Processes {
     /// Promotes the oldest other process to be the main process. Returns false if there is none.
     pub(crate) fn pass_on(&mut self) -> bool {
         let others = self.all.iter().filter(|(id, _)| **id != self.first);
-        let heir = others.min_by_key(|(_, process)| process.own_id).map(|(id, _)| *id);
-        self.first = heir.unwrap_or(self.first);
-        heir.is_some()
+        let successor = others.min_by_key(|(_, process)| process.own_id).map(|(id, _)| *id);
+        self.first = successor.unwrap_or(self.first);
+        successor.is_some()
     }
 
     /// Returns the main process: the initial one or its successor. The program terminates when this process exits.

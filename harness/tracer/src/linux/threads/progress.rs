@@ -25,7 +25,7 @@ impl Progress {
         self.events += 1;
     }
 
-    pub(crate) fn note_turn(&mut self) {
+    pub(crate) fn note_slice(&mut self) {
         self.turns += 1;
     }
 

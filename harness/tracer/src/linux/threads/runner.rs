@@ -34,7 +34,7 @@ const ENDLESS_NS: u64 = 60_000_000_000;
 const PAUSE_NS: u64 = 20_000_000;
 /// The number of ticks between memory checks while a thread runs without stopping. This is 100 ms, too short to fill
 /// much memory.
-const TICKS_PER_LOOK: u64 = 20;
+const TICKS_PER_MEMORY_CHECK: u64 = 20;
 /// The maximum real time that a thread may spend in uninterruptible sleep.
 const UNINTERRUPTIBLE_NS_MAX: u64 = 60_000_000_000;
 
@@ -115,7 +115,7 @@ impl<'a> Runner<'a> {
                     self.pass_breakpoint(thread)
                 }
                 Some(stop) => return stopped(stop),
-                None => match self.look(thread, &mut watch, is_executing) {
+                None => match self.check_thread(thread, &mut watch, is_executing) {
                     Ok(()) => continue,
                     Err(ended) => return ended,
                 },
@@ -141,7 +141,7 @@ impl<'a> Runner<'a> {
             Ok(Seen::Idling) => Err(Event::Pause.until(self.clock.after_ns(thread.spin.pause_ns()))),
             Ok(Seen::Computing(_)) if !watch.has_computed => Ok(()),
             Ok(Seen::Computing(place)) => {
-                let now_ns = self.clock.conductor_ns();
+                let now_ns = self.clock.tracer_ns();
                 let may_try = !thread.spin.is_on_trial();
                 if may_try && place.is_some_and(|place| thread.spin.begin_trial(thread.id, place, now_ns)) {
                     thread.interruptions += 1;
@@ -168,7 +168,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Runs the watchdog check on a thread that has not stopped since the last tick. `Err` terminates the program.
-    fn look(&mut self, thread: &Thread, watch: &mut Watch, is_executing: bool) -> Handling<()> {
+    fn check_thread(&mut self, thread: &Thread, watch: &mut Watch, is_executing: bool) -> Handling<()> {
         if are_programs_interrupted() {
             return Err(Handled::CutOff(Cutoff::Interrupt));
         }
@@ -189,12 +189,12 @@ impl<'a> Runner<'a> {
                 "a system call ({name}) that has blocked for a minute"
             )));
         }
-        if watch.ticks.is_multiple_of(TICKS_PER_LOOK)
+        if watch.ticks.is_multiple_of(TICKS_PER_MEMORY_CHECK)
             && let Some(reason) = self.processes.runaway()
         {
             return Err(Handled::Stuck(reason));
         }
-        let now_ns = ptrace::processor_time_ns(thread.id);
+        let now_ns = ptrace::cpu_time_ns(thread.id);
         let used_ns = now_ns.saturating_sub(*watch.used_ns.get_or_insert(now_ns));
         if used_ns + thread.interruptions * COMPUTING_NS_MAX > ENDLESS_NS {
             return Err(Handled::Stuck("it has computed for a minute without waiting".into()));

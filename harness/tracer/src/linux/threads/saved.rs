@@ -17,8 +17,8 @@ use crate::linux::tracing::mappings::{FilePlace, shared_place};
 /// The saved scheduler state between two time slices. `D` represents a file descriptor.
 pub(crate) struct SavedThreads<D> {
     queue: Vec<SavedThread<D>>,
-    busy_turns: u32,
-    restless_turns: u64,
+    busy_slices: u32,
+    slices_since_idle: u64,
     first: pid_t,
     memory_bytes_max: u64,
 }
@@ -43,8 +43,8 @@ impl<D> SavedThreads<D> {
         };
         Ok(Self {
             queue: scheduler.threads().map(save).collect::<io::Result<_>>()?,
-            busy_turns: scheduler.busy_turns,
-            restless_turns: scheduler.restless_turns,
+            busy_slices: scheduler.busy_slices,
+            slices_since_idle: scheduler.slices_since_idle,
             first: processes.first(),
             memory_bytes_max: processes.memory_bytes_max,
         })
@@ -53,7 +53,7 @@ impl<D> SavedThreads<D> {
     pub(crate) fn restore(&self, by: &Translation<'_, D, File>) -> io::Result<(Scheduler, Processes)> {
         let mut processes = Processes::new((by.thread)(self.first), Vec::new(), self.memory_bytes_max);
         let mut scheduler = Scheduler::default();
-        (scheduler.busy_turns, scheduler.restless_turns) = (self.busy_turns, self.restless_turns);
+        (scheduler.busy_slices, scheduler.slices_since_idle) = (self.busy_slices, self.slices_since_idle);
         for &SavedThread { id, call, ref state, may_have_signal, interruptions, spin } in &self.queue {
             let mut thread = processes.adopt((by.thread)(id));
             (thread.call, thread.state, thread.spin) = (call, state.translate(by)?, spin);

@@ -7,7 +7,7 @@
 //! rules prevent that:
 //!
 //! 1. Time advances during a slice that has many syscall stops, and the slice ends after [`STOPS_MAX`] of them.
-//! 2. Time advances with every slice once the program has run [`FREE_TURNS_MAX`] slices without going idle.
+//! 2. Time advances with every slice once the program has run [`FREE_SLICES_MAX`] slices without going idle.
 //! 3. Blocked threads are polled once per round, even if other threads are runnable.
 
 use std::collections::VecDeque;
@@ -26,18 +26,18 @@ use super::thread::{Event, State, Thread, Wait};
 /// The number of syscall stops after which a thread's time slice ends even if it has not blocked.
 const STOPS_MAX: u32 = 512;
 /// The number of syscall stops between clock advances for a thread that does not block.
-const STOPS_PER_MOMENT: u32 = 64;
+const STOPS_PER_ADVANCE: u32 = 64;
 /// The amount by which a busy thread's clock advances. It doubles with each time slice that ends without blocking, up
 /// to 12.8 ms, so that polling for seconds takes thousands of stops rather than millions.
-const MOMENT_NS: u64 = 50_000;
+const BUSY_ADVANCE_NS: u64 = 50_000;
 const DOUBLINGS_MAX: u32 = 8;
-/// The number of time slices without going idle after which each further slice costs `TURN_NS`. Time thus advances for
+/// The number of time slices without going idle after which each further slice costs `SLICE_NS`. Time thus advances for
 /// threads that keep each other busy, but not for threads that hand off a single request.
-const FREE_TURNS_MAX: u64 = 256;
-const TURN_NS: u64 = 50_000;
+const FREE_SLICES_MAX: u64 = 256;
+const SLICE_NS: u64 = 50_000;
 /// The number of time slices between polls of blocked threads while others are runnable. Polling costs one syscall per
 /// blocked thread, which is too expensive to do on every slice.
-const TURNS_PER_ROUND: u64 = 32;
+const SLICES_PER_ROUND: u64 = 32;
 
 /// The round-robin scheduler for a program's threads.
 #[derive(Debug, Default)]
@@ -45,16 +45,16 @@ pub(crate) struct Scheduler {
     /// All threads except the running one, in scheduling order.
     queue: VecDeque<Thread>,
     /// The current time slice, or `None` between slices.
-    turn: Option<Turn>,
+    time_slice: Option<TimeSlice>,
     /// The number of consecutive time slices that ended without blocking.
-    pub(super) busy_turns: u32,
+    pub(super) busy_slices: u32,
     /// The number of time slices since the program was last idle.
-    pub(super) restless_turns: u64,
+    pub(super) slices_since_idle: u64,
 }
 
 /// The running thread's time slice.
 #[derive(Debug)]
-struct Turn {
+struct TimeSlice {
     thread: pid_t,
     stops: u32,
 }
@@ -96,7 +96,7 @@ impl Scheduler {
 
     /// Returns true if blocked threads must be polled before the next time slice.
     pub(crate) fn is_round_over(&self) -> bool {
-        self.busy_turns > 0 || (self.restless_turns + 1).is_multiple_of(TURNS_PER_ROUND)
+        self.busy_slices > 0 || (self.slices_since_idle + 1).is_multiple_of(SLICES_PER_ROUND)
     }
 
     /// Wakes the first thread whose wait has finished, and returns its index. `finish_sync` completes an fsync and
@@ -106,14 +106,14 @@ impl Scheduler {
         attempts: &mut Attempts<'_>,
         finish_sync: impl Fn(PendingSync) -> bool,
     ) -> Option<usize> {
-        let now_ns = attempts.clock().conductor_ns();
+        let now_ns = attempts.clock().tracer_ns();
         self.queue.iter_mut().position(|thread| {
             let State::Waiting(wait) = &thread.state else { return attempts.retry(thread) };
             if wait.deadline_ns > now_ns {
                 return false;
             }
             thread.state = match wait.event {
-                Event::Time | Event::Nap => State::Returning(0),
+                Event::Time | Event::SysmonSleep => State::Returning(0),
                 Event::Sync(sync) if finish_sync(sync) => State::Ready(0),
                 Event::Sync(_) => State::failing(libc::EIO),
                 Event::Stall => State::AtCall,
@@ -125,30 +125,30 @@ impl Scheduler {
     }
 
     /// Records that the program is idle, with no runnable threads.
-    pub(crate) fn note_rest(&mut self) {
+    pub(crate) fn note_idle(&mut self) {
         assert!(self.first_ready().is_none(), "an idle program has no runnable thread");
-        self.restless_turns = 0;
+        self.slices_since_idle = 0;
     }
 
     /// Moves the thread at `index` to the front of the queue, so that it runs next.
-    pub(crate) fn postpone_turn(&mut self, index: usize) {
+    pub(crate) fn postpone_slice(&mut self, index: usize) {
         let thread = self.take_ready(index);
         self.queue.push_front(thread);
     }
 
     /// Dequeues the thread at `index` and starts its time slice.
-    pub(crate) fn begin_turn(&mut self, index: usize, clock: &Clock) -> Thread {
+    pub(crate) fn begin_slice(&mut self, index: usize, clock: &Clock) -> Thread {
         let thread = self.take_ready(index);
-        self.turn = Some(Turn { thread: thread.id, stops: 0 });
-        self.restless_turns += 1;
-        if self.restless_turns > FREE_TURNS_MAX {
-            clock.pass(TURN_NS);
+        self.time_slice = Some(TimeSlice { thread: thread.id, stops: 0 });
+        self.slices_since_idle += 1;
+        if self.slices_since_idle > FREE_SLICES_MAX {
+            clock.pass(SLICE_NS);
         }
         thread
     }
 
     fn take_ready(&mut self, index: usize) -> Thread {
-        assert!(self.turn.is_none(), "only one thread runs at a time");
+        assert!(self.time_slice.is_none(), "only one thread runs at a time");
         let thread = &self.queue[index];
         assert!(thread.can_run(), "cannot schedule a blocked thread: {:?}", thread.state);
         self.queue.remove(index).expect("the index of a thread")
@@ -156,44 +156,44 @@ impl Scheduler {
 
     /// Counts a syscall stop of the running thread. Returns false if its time slice is used up.
     pub(crate) fn count_stop(&mut self, clock: &Clock) -> bool {
-        let Turn { stops, .. } = self.turn.as_mut().expect("only the running thread can stop");
+        let TimeSlice { stops, .. } = self.time_slice.as_mut().expect("only the running thread can stop");
         assert!(*stops < STOPS_MAX, "a time slice ends at the stop limit");
         *stops += 1;
-        if stops.is_multiple_of(STOPS_PER_MOMENT) {
-            clock.pass(MOMENT_NS << self.busy_turns.min(DOUBLINGS_MAX));
+        if stops.is_multiple_of(STOPS_PER_ADVANCE) {
+            clock.pass(BUSY_ADVANCE_NS << self.busy_slices.min(DOUBLINGS_MAX));
         }
         if *stops == STOPS_MAX {
-            self.busy_turns += 1;
+            self.busy_slices += 1;
             return false;
         }
         true
     }
 
     /// Ends the current time slice and moves the thread to the back of the queue, unless it has exited.
-    pub(crate) fn end_turn(&mut self, thread: Option<Thread>, clock: &Clock) {
-        assert!(self.turn.is_some(), "a time slice is in progress");
-        self.turn = None;
+    pub(crate) fn end_slice(&mut self, thread: Option<Thread>, clock: &Clock) {
+        assert!(self.time_slice.is_some(), "a time slice is in progress");
+        self.time_slice = None;
         let Some(thread) = thread else { return };
         if !matches!(thread.state, State::AtCall) {
-            self.busy_turns = 0;
+            self.busy_slices = 0;
         }
-        if thread.holds_processor() {
-            self.end_naps(clock);
+        if thread.holds_cpu() {
+            self.shorten_sysmon_sleeps(clock);
         }
         self.queue.push_back(thread);
     }
 
     /// Clears a time slice that a panic aborted. Returns its thread ID, unless that thread is already back in the
     /// queue.
-    pub(crate) fn abandon_turn(&mut self) -> Option<pid_t> {
-        let Turn { thread: id, .. } = self.turn.take()?;
+    pub(crate) fn abandon_slice(&mut self) -> Option<pid_t> {
+        let TimeSlice { thread: id, .. } = self.time_slice.take()?;
         self.queue.iter().all(|thread| thread.id != id).then_some(id)
     }
 
     /// Cuts the extended sleeps of Go's sysmon threads down to the minimum sleep duration.
-    fn end_naps(&mut self, clock: &Clock) {
+    fn shorten_sysmon_sleeps(&mut self, clock: &Clock) {
         for thread in &mut self.queue {
-            if let State::Waiting(Wait { event: Event::Nap, deadline_ns }) = &mut thread.state {
+            if let State::Waiting(Wait { event: Event::SysmonSleep, deadline_ns }) = &mut thread.state {
                 *deadline_ns = (*deadline_ns).min(clock.after_ns(SLEEP_NS_MIN));
             }
         }

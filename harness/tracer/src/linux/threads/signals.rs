@@ -80,7 +80,7 @@ fn interrupt(thread: &mut Thread, attempts: &mut Attempts<'_>) -> bool {
         // Let the kernel decide whether a wait without a timeout restarts after the handler.
         (Event::Wake { .. }, Request::Futex(_)) if wait.deadline_ns == u64::MAX => State::Ready(0),
         (Event::Wake { .. }, Request::Futex(_)) => State::failing(libc::EINTR),
-        (Event::Time | Event::Nap, Request::Sleep(sleep)) => {
+        (Event::Time | Event::SysmonSleep, Request::Sleep(sleep)) => {
             let rest_ns = wait.deadline_ns.saturating_sub(attempts.clock().now_ns());
             let is_reported = sleep.rest.is_null()
                 || thread.memory().write_time(sleep.rest, rest_ns, TimeUnit::Nanoseconds).is_ok();

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 use libc::pid_t;
 
-use crate::WaitingLoop;
+use crate::SpinLoop;
 use crate::linux::random::mix;
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace::{self, BREAKPOINTS_MAX, REGISTERS, Stop};
@@ -41,7 +41,7 @@ const RESULT_FLAGS: u64 = 0x8d5;
 
 /// A thread's CPU state before it executes an instruction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Moment {
+struct CpuState {
     instruction: u64,
     stack: u64,
     /// A hash of the general-purpose registers.
@@ -66,32 +66,33 @@ pub(super) fn examine(thread: pid_t, spin: &Spin, steps: usize) -> Result<Seen, 
     ptrace::block_signals(thread, blocked & !(1 << (libc::SIGTRAP - 1)));
     // Do not step over a breakpoint, which would swallow its `SIGTRAP`.
     let can_step = spin.addresses().map(|address| (address, false)).collect();
-    let seen = Follower { thread, can_step }.examine(steps);
+    let seen = SingleStepper { thread, can_step }.examine(steps);
     ptrace::block_signals(thread, blocked);
     seen
 }
 
-struct Follower {
+struct SingleStepper {
     thread: pid_t,
     /// Caches whether the instruction at each address is safe to single-step.
     can_step: BTreeMap<u64, bool>,
 }
 
-impl Follower {
+impl SingleStepper {
     fn examine(mut self, steps: usize) -> Result<Seen, Stop> {
         let registers = ptrace::registers(self.thread);
         if registers.orig_rax.cast_signed() >= 0 {
             // The thread is in an untrapped syscall. The `syscall` instruction is two bytes long.
             return Ok(Seen::Computing(Some(registers.rip.wrapping_sub(2))));
         }
-        let mut trace = vec![self.moment()];
+        let mut trace = vec![self.cpu_state()];
         while let Some(&last) = trace.last().filter(|_| trace.len() < steps) {
             let Some(next) = self.step(last)? else { return Ok(Seen::Computing(Some(last.instruction))) };
             trace.push(next);
         }
         let length = period(&trace);
         // With a counter in memory, the flags also repeat, but only after many iterations.
-        let without_flags: Vec<_> = trace.iter().map(|moment| Moment { flags: 0, ..*moment }).collect();
+        let without_flags: Vec<_> =
+            trace.iter().map(|cpu_state| CpuState { flags: 0, ..*cpu_state }).collect();
         let repeats = length * ROUNDS_MIN <= trace.len() && period(&without_flags) == length;
         if repeats && self.go_to_first(&trace[trace.len() - length..])? {
             return Ok(Seen::Idling);
@@ -101,7 +102,7 @@ impl Follower {
 
     /// Steps through one more loop iteration, then on to the iteration's smallest state, which is the canonical one.
     /// Returns false if the thread deviates or its vector registers change.
-    fn go_to_first(&mut self, round: &[Moment]) -> Result<bool, Stop> {
+    fn go_to_first(&mut self, round: &[CpuState]) -> Result<bool, Stop> {
         let least = (0..round.len()).min_by_key(|index| round[*index]).expect("an iteration is not empty");
         let vectors = ptrace::vector_registers(self.thread);
         Ok(self.follow(round, round.len())?
@@ -111,7 +112,7 @@ impl Follower {
 
     /// Single-steps `steps` instructions from the end of a loop iteration. Returns false if the states differ from
     /// `round`.
-    fn follow(&mut self, round: &[Moment], steps: usize) -> Result<bool, Stop> {
+    fn follow(&mut self, round: &[CpuState], steps: usize) -> Result<bool, Stop> {
         let mut last = *round.last().expect("an iteration is not empty");
         for expected in &round[..steps] {
             if self.step(last)? != Some(*expected) {
@@ -124,7 +125,7 @@ impl Follower {
 
     /// Single-steps the next instruction. Returns `None` instead if it could observe the trap flag or would enter the
     /// kernel.
-    fn step(&mut self, Moment { instruction, .. }: Moment) -> Result<Option<Moment>, Stop> {
+    fn step(&mut self, CpuState { instruction, .. }: CpuState) -> Result<Option<CpuState>, Stop> {
         let code = || Memory::of(self.thread).read_available(Address(instruction), 2);
         // syscall, pushf, int3, int
         let is_plain = || !matches!(code()[..], [0x0f, 0x05] | [0x9c | 0xcc | 0xcd, ..]);
@@ -132,15 +133,15 @@ impl Follower {
             return Ok(None);
         }
         ptrace::try_step(self.thread)?;
-        Ok(Some(self.moment()))
+        Ok(Some(self.cpu_state()))
     }
 
-    fn moment(&self) -> Moment {
+    fn cpu_state(&self) -> CpuState {
         let mut all = ptrace::registers(self.thread);
         let flags = all.eflags & RESULT_FLAGS;
         let registers =
             (0..REGISTERS).fold(0, |hash, number| mix(!hash ^ *ptrace::register(&mut all, number)));
-        Moment { instruction: all.rip, stack: all.rsp, registers, flags }
+        CpuState { instruction: all.rip, stack: all.rsp, registers, flags }
     }
 }
 
@@ -159,10 +160,10 @@ fn period<T: PartialEq>(trace: &[T]) -> usize {
 }
 
 /// Returns the first repeated instruction in the outermost function of a trace. Unrelated code rarely executes it.
-fn outermost_instruction(trace: &[Moment]) -> Option<u64> {
+fn outermost_instruction(trace: &[CpuState]) -> Option<u64> {
     let mut counts = BTreeMap::new();
-    for moment in trace {
-        *counts.entry((std::cmp::Reverse(moment.stack), moment.instruction)).or_insert(0) += 1;
+    for cpu_state in trace {
+        *counts.entry((std::cmp::Reverse(cpu_state.stack), cpu_state.instruction)).or_insert(0) += 1;
     }
     counts.into_iter().find(|(_, count)| *count >= ROUNDS_MIN).map(|((_, instruction), _)| instruction)
 }
@@ -183,7 +184,7 @@ pub(crate) struct Spin {
 
 impl Spin {
     /// Sets breakpoints for the known spin loops that are in the thread's executable.
-    pub(crate) fn expect(&mut self, thread: pid_t, loops: &[WaitingLoop]) {
+    pub(crate) fn expect(&mut self, thread: pid_t, loops: &[SpinLoop]) {
         if std::mem::replace(&mut self.considered, loops.len()) == loops.len() {
             return;
         }
@@ -247,12 +248,12 @@ impl Spin {
     }
 
     /// Records that the thread reached a system call. Returns the suspected loop if it turned out to be a spin loop.
-    pub(crate) fn note_call(&mut self, thread: pid_t) -> Option<WaitingLoop> {
+    pub(crate) fn note_call(&mut self, thread: pid_t) -> Option<SpinLoop> {
         let has_waited = std::mem::take(&mut self.pauses) > 0 && self.hits <= LAST_HITS_MAX;
         self.hits = 0;
         let (address, from_ns) = self.trial?;
         self.end_trial(thread);
-        has_waited.then(|| WaitingLoop { executable: executable(thread), address, from_ns })
+        has_waited.then(|| SpinLoop { executable: executable(thread), address, from_ns })
     }
 
     pub(super) fn has_breakpoints(&self) -> bool {

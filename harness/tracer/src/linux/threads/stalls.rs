@@ -26,9 +26,9 @@ const USUAL_ONE_IN: u64 = 128;
 const OCTAVES: u64 = 3;
 /// One in this many syscalls and clock reads is checked against the targeted call sites, because each check unwinds the
 /// stack.
-const CALLS_PER_LOOK: u64 = 4;
+const CALLS_PER_CHECK: u64 = 4;
 /// The cooldown after a stall, as a multiple of its duration. This limits stalls to a third of the time.
-const REST_PER_STALL: u64 = 2;
+const COOLDOWN_FACTOR: u64 = 2;
 /// The maximum number of bytes of pending output that are quoted in a stall's description.
 const SHOWN_BYTES_MAX: u64 = 40;
 
@@ -42,9 +42,9 @@ pub(crate) struct Staller {
     fault: Option<Stalls>,
     random: Random,
     /// True if the time page's limit is set to trap a clock read at which a thread may stall.
-    awaits_reading: bool,
+    awaits_clock_read: bool,
     /// The end of the cooldown after the most recent fault-induced stall.
-    rest_end_ns: u64,
+    cooldown_end_ns: u64,
     checkpoints: Checkpoints,
     /// True if stalls are sampled as usual but not injected.
     pub(crate) skips: bool,
@@ -58,8 +58,8 @@ impl Staller {
             is_anywhere,
             fault: None,
             random: Random::new(mix(seed)),
-            awaits_reading: false,
-            rest_end_ns: 0,
+            awaits_clock_read: false,
+            cooldown_end_ns: 0,
             checkpoints: Checkpoints::default(),
             skips: false,
         }
@@ -69,16 +69,16 @@ impl Staller {
     pub(crate) fn plan(&mut self, fault: Option<Stalls>, clock: &Clock) {
         if fault != self.fault {
             // Reseed, so that one fault's stalls are independent of other faults.
-            self.random = Random::new(fault.map_or(clock.conductor_ns(), |fault| fault.key) ^ self.seed);
+            self.random = Random::new(fault.map_or(clock.tracer_ns(), |fault| fault.key) ^ self.seed);
             self.fault = fault;
         }
-        self.awaits_reading = self.one_in(clock.conductor_ns()).is_some_and(|one_in| {
+        self.awaits_clock_read = self.one_in(clock.tracer_ns()).is_some_and(|one_in| {
             // The geometric distribution is memoryless, so it does not matter how often the program goes idle.
             let mut readings = 1;
             while self.random.below(one_in) != 0 {
                 readings += 1;
             }
-            clock.page().stop_at_reading(readings)
+            clock.page().stop_at_clock_read(readings)
         });
     }
 
@@ -91,22 +91,23 @@ impl Staller {
         waits: &mut WaitReporter,
     ) -> Option<Handled> {
         let Some(fault) = self.fault else {
-            assert!(!self.awaits_reading, "only a fault can stall a clock read");
+            assert!(!self.awaits_clock_read, "only a fault can stall a clock read");
             let may_stall = has_others && is_stalling_place(&thread.call);
             return if may_stall { self.stall_as_usual(thread, clock, waits) } else { None };
         };
         if fault.choice == StallChoice::Messages {
             let is_message = matches!(thread.call.request(), Request::Write(_)) && is_sending(thread);
             let stalls = is_message && self.random.below(3) > 0;
-            return stalls.then(|| Event::Stall.until(clock.after_ns(self.draw_length_ns(fault.longest_ns))));
+            return stalls
+                .then(|| Event::Stall.until(clock.after_ns(self.sample_length_ns(fault.longest_ns))));
         }
-        if !TimePage::is_reading_stop(&thread.call) {
+        if !TimePage::is_clock_read_stop(&thread.call) {
             let may_stall = (is_stalling_place(&thread.call)
                 || self.is_anywhere && !is_waiting(&thread.call))
                 && !is_receiving(&thread.call);
             return if may_stall { self.stall_by_fault(thread, fault, clock, waits) } else { None };
         }
-        if !self.awaits_reading {
+        if !self.awaits_clock_read {
             return None;
         }
         let stalled = self.stall_by_fault(thread, fault, clock, waits);
@@ -131,7 +132,7 @@ impl Staller {
         if self.random.below(USUAL_ONE_IN) != 0 {
             return None;
         }
-        let length_ns = self.draw_length_ns(USUAL_NS_MAX);
+        let length_ns = self.sample_length_ns(USUAL_NS_MAX);
         if self.skips {
             return None;
         }
@@ -154,16 +155,16 @@ impl Staller {
     ) -> Option<Handled> {
         let one_in = self.one_in(clock.now_ns())?;
         // Clock reads were already sampled in `plan`.
-        if !TimePage::is_reading_stop(&thread.call) && self.random.below(one_in) != 0 {
+        if !TimePage::is_clock_read_stop(&thread.call) && self.random.below(one_in) != 0 {
             return None;
         }
         let place = mix(waits.place_of(thread)? ^ fault.key) ^ thread.call.number().cast_unsigned();
         if matches!(fault.choice, StallChoice::Places(one_in) if !mix(place).is_multiple_of(one_in)) {
             return None;
         }
-        let length_ns = self.draw_length_ns(fault.longest_ns);
+        let length_ns = self.sample_length_ns(fault.longest_ns);
         let end_ns = clock.after_ns(length_ns);
-        self.rest_end_ns = end_ns.saturating_add(REST_PER_STALL * length_ns);
+        self.cooldown_end_ns = end_ns.saturating_add(COOLDOWN_FACTOR * length_ns);
         // A crash after a stalled send would be equivalent to losing the message.
         if !is_sending(thread) {
             self.checkpoints.note_stall(end_ns);
@@ -178,14 +179,14 @@ impl Staller {
     /// Returns N such that the fault considers one in N syscalls for a stall. Returns `None` if none are sampled, as
     /// during the cooldown.
     fn one_in(&self, now_ns: u64) -> Option<u64> {
-        match self.fault.filter(|_| now_ns >= self.rest_end_ns)?.choice {
+        match self.fault.filter(|_| now_ns >= self.cooldown_end_ns)?.choice {
             StallChoice::Calls(one_in) => Some(one_in),
-            StallChoice::Places(_) => Some(CALLS_PER_LOOK),
+            StallChoice::Places(_) => Some(CALLS_PER_CHECK),
             StallChoice::Messages => None,
         }
     }
 
-    fn draw_length_ns(&mut self, longest_ns: u64) -> u64 {
+    fn sample_length_ns(&mut self, longest_ns: u64) -> u64 {
         let least_ns = (longest_ns >> (1 + self.random.below(OCTAVES))).max(1);
         let length_ns = least_ns + self.random.below(least_ns);
         assert!(length_ns <= longest_ns.max(1), "a stall of {length_ns} ns is longer than its bound");
@@ -200,7 +201,7 @@ impl Staller {
 /// Describes the operation that a thread is about to perform.
 fn next_step(thread: &Thread) -> StallPlace {
     match thread.call.request() {
-        _ if TimePage::is_reading_stop(&thread.call) => StallPlace::ClockReading,
+        _ if TimePage::is_clock_read_stop(&thread.call) => StallPlace::ClockReading,
         Request::Futex(_) => StallPlace::Waking,
         Request::Write(Transfer { descriptor: 0..=2, data: Data::Buffer(buffer), .. })
             if thread.call.number() == libc::SYS_write =>

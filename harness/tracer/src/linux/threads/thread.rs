@@ -72,7 +72,7 @@ pub(crate) enum Event {
     Time,
     /// The end of an extended sleep of Go's sysmon thread. The sleep is cut short if another thread blocks while
     /// holding the CPU.
-    Nap,
+    SysmonSleep,
     /// The end of a pause imposed on a CPU-bound thread.
     Pause,
     /// The end of a stall injected before a syscall that has not been handled yet.
@@ -86,7 +86,7 @@ pub(crate) enum Event {
 impl Event {
     /// Returns true if a signal can interrupt the wait.
     pub(crate) fn is_interruptible(&self) -> bool {
-        matches!(self, Self::Time | Self::Nap | Self::Wake { .. })
+        matches!(self, Self::Time | Self::SysmonSleep | Self::Wake { .. })
     }
 
     /// Ends the thread's time slice and makes it wait for this event until `deadline_ns`.
@@ -191,7 +191,7 @@ impl Thread {
 
     /// Returns true if the thread is blocked where the Go scheduler does not expect it, so that sysmon must start
     /// another thread.
-    pub(crate) fn holds_processor(&self) -> bool {
+    pub(crate) fn holds_cpu(&self) -> bool {
         match &self.state {
             State::Waiting(wait) => matches!(wait.event, Event::Pause | Event::Stall | Event::Sync(_)),
             State::Blocked(_) => !matches!(self.call.number(), libc::SYS_epoll_wait | libc::SYS_epoll_pwait),

@@ -2,7 +2,7 @@
 
 use libc::pid_t;
 
-use crate::linux::machine::sealed::SealedMachine;
+use crate::linux::machine::sandbox::Sandbox;
 use crate::linux::stacks::Stacks;
 use crate::{Wait, WaitReason};
 
@@ -11,7 +11,7 @@ use super::thread::Thread;
 /// Reports a program's stalls and fsyncs, and unwinds stacks to find where they occur.
 #[derive(Debug)]
 pub(crate) struct WaitReporter {
-    machine: Option<SealedMachine>,
+    machine: Option<Sandbox>,
     /// Separate unwinder caches for call site hashes and for function names. Each refreshes its mappings after a fixed
     /// number of uses. Call sites determine stalls, so they must not depend on how many stacks were symbolized.
     places: Stacks,
@@ -23,7 +23,7 @@ pub(crate) struct WaitReporter {
 }
 
 impl WaitReporter {
-    pub(crate) fn new(machine: Option<SealedMachine>) -> Self {
+    pub(crate) fn new(machine: Option<Sandbox>) -> Self {
         Self { machine, places: Stacks::default(), names: Stacks::default(), describes_all: false }
     }
 
@@ -59,7 +59,7 @@ impl WaitReporter {
     }
 
     /// Copies the reporter and its caches for another machine, translating PIDs with `process`.
-    pub(crate) fn copy(&self, machine: Option<SealedMachine>, process: &dyn Fn(pid_t) -> pid_t) -> Self {
+    pub(crate) fn copy(&self, machine: Option<Sandbox>, process: &dyn Fn(pid_t) -> pid_t) -> Self {
         Self { machine, places: self.places.copy(process), names: self.names.copy(process), ..*self }
     }
 }

@@ -22,7 +22,7 @@ const TICKS_PER_NS: u64 = 3;
 #[derive(Debug)]
 pub(crate) struct Clock {
     page: TimePage,
-    conductor_ns: u64,
+    tracer_ns: u64,
     /// The program's time when it last stopped running.
     stopped_ns: u64,
 }
@@ -31,7 +31,7 @@ impl Clock {
     pub(crate) fn new(now_ns: u64, monotonic_start_ns: i64) -> io::Result<Self> {
         let page = TimePage::new(monotonic_start_ns)?;
         page.set_ns(now_ns);
-        Ok(Self { page, conductor_ns: now_ns, stopped_ns: now_ns })
+        Ok(Self { page, tracer_ns: now_ns, stopped_ns: now_ns })
     }
 
     pub(crate) fn page(&self) -> &TimePage {
@@ -40,16 +40,16 @@ impl Clock {
 
     /// Advances tracer time and program time to at least `now_ns`. Neither ever goes backward.
     pub(crate) fn begin_run(&mut self, now_ns: u64) {
-        self.conductor_ns = self.conductor_ns.max(now_ns);
-        self.page.set_ns(self.stopped_ns.max(self.conductor_ns));
+        self.tracer_ns = self.tracer_ns.max(now_ns);
+        self.page.set_ns(self.stopped_ns.max(self.tracer_ns));
     }
 
     pub(crate) fn end_run(&mut self) {
         self.stopped_ns = self.page.now_ns();
     }
 
-    pub(crate) fn conductor_ns(&self) -> u64 {
-        self.conductor_ns
+    pub(crate) fn tracer_ns(&self) -> u64 {
+        self.tracer_ns
     }
 
     /// Returns the program's current time.
@@ -64,7 +64,7 @@ impl Clock {
 
     /// Returns true if `program_ns` is so far ahead that the program must wait for tracer time to catch up.
     pub(crate) fn is_ahead(&self, program_ns: u64) -> bool {
-        program_ns > self.conductor_ns + AHEAD_NS_MAX
+        program_ns > self.tracer_ns + AHEAD_NS_MAX
     }
 
     /// Returns the time `length_ns` from now.
@@ -79,7 +79,7 @@ impl Clock {
 
     /// Advances the program's time far enough that it cannot run again in this simulation step.
     pub(crate) fn pass_step(&self) {
-        self.page.set_ns(self.now_ns().max(self.conductor_ns + 2 * AHEAD_NS_MAX));
+        self.page.set_ns(self.now_ns().max(self.tracer_ns + 2 * AHEAD_NS_MAX));
     }
 
     /// Returns the current value of `clock` as seen by the program.
@@ -152,16 +152,16 @@ impl Clock {
 /// The saved clock of a stopped program. The time page is not saved, because it is rewritten whenever the program runs.
 #[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
 pub(crate) struct SavedClock {
-    conductor_ns: u64,
+    tracer_ns: u64,
     stopped_ns: u64,
     wall_offset_ns: i64,
     monotonic_start_ns: i64,
 }
 
 impl SavedClock {
-    pub(crate) fn of(&Clock { ref page, conductor_ns, stopped_ns }: &Clock) -> Self {
+    pub(crate) fn of(&Clock { ref page, tracer_ns, stopped_ns }: &Clock) -> Self {
         Self {
-            conductor_ns,
+            tracer_ns,
             stopped_ns,
             wall_offset_ns: page.wall_offset_ns,
             monotonic_start_ns: page.monotonic_start_ns,
@@ -171,6 +171,6 @@ impl SavedClock {
     pub(crate) fn restore(&self) -> io::Result<Clock> {
         let mut clock = Clock::new(self.stopped_ns, self.monotonic_start_ns)?;
         clock.set_wall_offset_ns(self.wall_offset_ns);
-        Ok(Clock { conductor_ns: self.conductor_ns, ..clock })
+        Ok(Clock { tracer_ns: self.tracer_ns, ..clock })
     }
 }

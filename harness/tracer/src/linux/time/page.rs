@@ -1,7 +1,7 @@
 //! The time page: shared memory from which a program reads its clocks, and the code that replaces the vDSO's clock
 //! functions.
 //!
-//! A clock read takes a few nanoseconds and needs no ptrace stop. Each read advances program time by [`READING_NS`], so
+//! A clock read takes a few nanoseconds and needs no ptrace stop. Each read advances program time by [`CLOCK_READ_NS`], so
 //! that loops that poll the clock terminate. Past a limit set by the tracer, a read also yields to other threads.
 
 use std::arch::global_asm;
@@ -33,7 +33,7 @@ pub(crate) const MONOTONIC_START_NS: i64 = 1_000 * NS_PER_S as i64;
 /// How far program time may run ahead of tracer time before clock reads start yielding to other threads.
 pub(super) const LIMIT_NS: u64 = 1_100_000;
 /// The simulated cost of one clock read. Must match the constant in the assembly below.
-pub(crate) const READING_NS: u64 = 200;
+pub(crate) const CLOCK_READ_NS: u64 = 200;
 
 // The page holds four words: the time since the start of the run, the initial wall clock, the initial monotonic clock,
 // and the yield limit. The three functions are at offsets 0, 0x100 and 0x180, and clobber no callee-saved registers.
@@ -171,7 +171,7 @@ impl TimePage {
 
     /// Advances the program's time by the cost of one clock read and returns the new time.
     pub(crate) fn read_ns(&self) -> u64 {
-        self.words[0].fetch_add(READING_NS, Ordering::Relaxed).wrapping_add(READING_NS)
+        self.words[0].fetch_add(CLOCK_READ_NS, Ordering::Relaxed).wrapping_add(CLOCK_READ_NS)
     }
 
     /// Sets the program's time.
@@ -186,20 +186,20 @@ impl TimePage {
 
     /// Lowers the yield limit so that the Nth clock read from now traps, counting from 1. Returns false if the default
     /// limit comes first. Setting the time restores the default.
-    pub(crate) fn stop_at_reading(&self, readings: u64) -> bool {
+    pub(crate) fn stop_at_clock_read(&self, readings: u64) -> bool {
         assert!(readings > 0, "clock reads are counted from 1");
-        let limit_ns = self.now_ns().saturating_add(readings * READING_NS);
+        let limit_ns = self.now_ns().saturating_add(readings * CLOCK_READ_NS);
         self.words[3].fetch_min(limit_ns, Ordering::Relaxed) > limit_ns
     }
 
     /// Returns true if the thread stopped in a clock read that passed the yield limit.
-    pub(crate) fn is_reading_stop(call: &Call) -> bool {
+    pub(crate) fn is_clock_read_stop(call: &Call) -> bool {
         (CODE..ADDRESS + LENGTH as u64).contains(&call.frame().instruction)
     }
 
     /// Returns the caller's frame if the thread is stopped in a clock read, and `None` otherwise.
     pub(crate) fn caller(call: &Call, memory: Memory) -> Option<Frame> {
-        if !Self::is_reading_stop(call) {
+        if !Self::is_clock_read_stop(call) {
             return None;
         }
         // The code has pushed four registers.

@@ -12,16 +12,16 @@ use super::clock::Clock;
 pub(crate) const SLEEP_NS_MIN: u64 = 1_000_000;
 /// The sleep that Go's sysmon thread requests, and the longer sleep that it gets while idle. Otherwise it would cause a
 /// third of all stops.
-const MONITOR_NS: u64 = 20_000;
-const NAP_NS: u64 = 10_000_000;
+const SYSMON_REQUEST_NS: u64 = 20_000;
+const SYSMON_SLEEP_NS: u64 = 10_000_000;
 
 /// Handles a relative or absolute sleep.
 pub(crate) fn handle(thread: &Thread, sleep: Sleep, clock: &Clock, scheduler: &Scheduler) -> Handling {
     let time_ns = thread.memory().read_time(sleep.time, TimeUnit::Nanoseconds)?;
     // libc uses `clock_nanosleep`, so a raw `nanosleep` identifies Go.
-    let is_monitor = thread.call.number() == libc::SYS_nanosleep && time_ns == MONITOR_NS;
-    if is_monitor && !scheduler.threads().any(Thread::holds_processor) {
-        return Ok(Event::Nap.until(clock.after_ns(NAP_NS)));
+    let is_monitor = thread.call.number() == libc::SYS_nanosleep && time_ns == SYSMON_REQUEST_NS;
+    if is_monitor && !scheduler.threads().any(Thread::holds_cpu) {
+        return Ok(Event::SysmonSleep.until(clock.after_ns(SYSMON_SLEEP_NS)));
     }
     let end_ns = match sleep.until {
         Some(shown_by) => clock.page().since_start_ns(shown_by, time_ns),

@@ -25,7 +25,7 @@ use super::clock::Clock;
 const WALL_CLOCK_NS_MIN: u64 = 1_000_000_000_000_000_000;
 const NS_PER_S: u64 = 1_000_000_000;
 /// The ioctl that sets a timerfd's expiration count.
-pub(crate) const SET_EXPIRATIONS: libc::Ioctl = 0x4008_5400;
+pub(crate) const TFD_IOC_SET_TICKS: libc::Ioctl = 0x4008_5400;
 
 /// The timers of a program.
 #[derive(Debug)]
@@ -393,7 +393,7 @@ fn expire(timer: &mut Watched, count: u64) {
     }
     let count = count.saturating_add(u64::from_ne_bytes(unread));
     // SAFETY: the ioctl reads one integer.
-    if unsafe { libc::ioctl(timer.descriptor.as_raw_fd(), SET_EXPIRATIONS, &raw const count) } == 0 {
+    if unsafe { libc::ioctl(timer.descriptor.as_raw_fd(), TFD_IOC_SET_TICKS, &raw const count) } == 0 {
         return;
     }
     // On kernels without that ioctl, fall back to a single expiration after 1 ns.

@@ -5,12 +5,12 @@
 //! [`mappings`] come from `/proc`.
 //!
 //! A CPU-bound thread never stops by itself, so a [`ticker`] interrupts the tracer's wait. Stops are cheapest when
-//! tracer and tracee share a [`processor`].
+//! tracer and tracee share a [`cpu`].
 
 pub(crate) mod copies;
+pub(crate) mod cpu;
 pub(crate) mod mappings;
 pub(crate) mod memory;
-pub(crate) mod processor;
 pub(crate) mod ptrace;
 pub(crate) mod status;
 pub(crate) mod ticker;

@@ -30,7 +30,7 @@ pub(crate) enum Stop {
     /// The thread forked a new process.
     NewProcess(pid_t),
     /// The thread called `vfork`, and blocks until the child calls `execve` or exits.
-    NewProcessAwaited(pid_t),
+    Vfork(pid_t),
     /// The thread completed an `execve`.
     Executed,
     /// A signal is about to be delivered.
@@ -61,12 +61,12 @@ thread_local! {
 }
 
 /// Returns and resets the total CPU time of this thread's terminated programs.
-pub fn take_processor_time() -> Duration {
+pub fn take_cpu_time() -> Duration {
     Duration::from_nanos(USED_NS.take())
 }
 
 /// Returns the CPU time that a thread has used, which is unaffected by other load on the host.
-pub(crate) fn processor_time_ns(thread: pid_t) -> u64 {
+pub(crate) fn cpu_time_ns(thread: pid_t) -> u64 {
     let statistics = std::fs::read_to_string(format!("/proc/{thread}/schedstat")).unwrap_or_default();
     statistics.split(' ').next().and_then(|time| time.parse().ok()).unwrap_or_default()
 }
@@ -168,7 +168,7 @@ pub(crate) const BREAKPOINTS_MAX: usize = 4;
 /// Replaces a stopped thread's hardware breakpoints. Each raises `SIGTRAP` before its instruction executes.
 pub(crate) fn set_breakpoints(thread: pid_t, addresses: &[u64]) -> io::Result<()> {
     /// The debug control register, DR7, which has two enable bits for each of DR0 to DR3.
-    const SWITCHES: usize = 7;
+    const DR7: usize = 7;
     assert!(addresses.len() <= BREAKPOINTS_MAX, "too many hardware breakpoints");
     let set = |register: usize, value: u64| {
         let place = std::mem::offset_of!(libc::user, u_debugreg) + 8 * register;
@@ -176,7 +176,7 @@ pub(crate) fn set_breakpoints(thread: pid_t, addresses: &[u64]) -> io::Result<()
         unsafe { request(libc::PTRACE_POKEUSER, thread, place, value as usize) }
     };
     addresses.iter().enumerate().try_for_each(|(register, address)| set(register, *address))?;
-    set(SWITCHES, (0..addresses.len()).map(|register| 1 << (2 * register)).sum())
+    set(DR7, (0..addresses.len()).map(|register| 1 << (2 * register)).sum())
 }
 
 /// Returns a stopped thread's XMM registers, or zeros if the thread is gone.
@@ -225,10 +225,10 @@ fn is_at_event(thread: pid_t, event: c_int) -> io::Result<bool> {
 }
 
 /// A raw `siginfo_t`. The first byte is the signal number.
-pub(crate) type SignalDetails = [u8; 128];
+pub(crate) type SigInfo = [u8; 128];
 
 /// Returns a stopped thread's pending signals, or the process-wide ones if `of_process` is true.
-pub(crate) fn pending_signals(thread: pid_t, of_process: bool) -> Vec<SignalDetails> {
+pub(crate) fn pending_signals(thread: pid_t, of_process: bool) -> Vec<SigInfo> {
     let peek = |off| {
         let (wanted, mut details) =
             (libc::ptrace_peeksiginfo_args { off, flags: of_process.into(), nr: 1 }, [0; 128]);
@@ -337,10 +337,10 @@ fn decode(thread: pid_t, status: c_int) -> Stop {
         libc::PTRACE_EVENT_SECCOMP => Stop::Call,
         libc::PTRACE_EVENT_CLONE => Stop::NewThread(message()),
         libc::PTRACE_EVENT_FORK => Stop::NewProcess(message()),
-        libc::PTRACE_EVENT_VFORK => Stop::NewProcessAwaited(message()),
+        libc::PTRACE_EVENT_VFORK => Stop::Vfork(message()),
         libc::PTRACE_EVENT_EXEC => Stop::Executed,
         libc::PTRACE_EVENT_EXIT => {
-            USED_NS.set(USED_NS.get() + processor_time_ns(thread));
+            USED_NS.set(USED_NS.get() + cpu_time_ns(thread));
             match libc::WTERMSIG(message()) {
                 0 => Stop::Passing,
                 signal => Stop::Dying(signal),

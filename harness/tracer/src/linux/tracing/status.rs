@@ -8,7 +8,8 @@ use libc::{c_int, pid_t};
 /// The initial buffer size, large enough to read a typical status file in one call.
 const TEXT_BYTES: usize = 4_096;
 /// The signals that are ignored by default.
-const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGCONT) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
+const IGNORED_BY_DEFAULT: u64 =
+    bit(libc::SIGCHLD) | bit(libc::SIGCONT) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
 
 /// The contents of a thread's `/proc/PID/status`. Empty if the thread is gone.
 #[derive(Debug)]
@@ -48,7 +49,7 @@ impl Status {
     }
 
     fn ignored(&self) -> u64 {
-        self.signals("\nSigIgn:") | HARMLESS & !self.signals("\nSigCgt:")
+        self.signals("\nSigIgn:") | IGNORED_BY_DEFAULT & !self.signals("\nSigCgt:")
     }
 
     /// Returns true if the process ignores `signal`, explicitly or by default.

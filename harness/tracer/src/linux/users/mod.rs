@@ -25,7 +25,7 @@ use credentials::Credentials;
 use owners::Owners;
 
 /// The maximum number of supplementary groups (Linux's `NGROUPS_MAX`).
-const GROUPS_MAX: u32 = 1 << 16;
+const NGROUPS_MAX: u32 = 1 << 16;
 
 /// The thread credentials and file owners for all programs in a container.
 #[derive(Clone, Debug)]
@@ -101,7 +101,7 @@ impl Users {
                 write_ids(thread, place, &own.groups)?;
                 thread.skip(own.groups.len() as i64)
             }
-            UserRequest::SetGroups { count, .. } if count > GROUPS_MAX => thread.fail(libc::EINVAL),
+            UserRequest::SetGroups { count, .. } if count > NGROUPS_MAX => thread.fail(libc::EINVAL),
             UserRequest::SetGroups { count, place } => {
                 let group = |index| thread.memory().read_u32(place.plus(4 * u64::from(index)));
                 own.groups = (0..count).map(group).collect::<Result<_, _>>()?;

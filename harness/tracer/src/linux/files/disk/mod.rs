@@ -4,8 +4,8 @@
 //! Programs use real files on tmpfs, while a separate [image](super::image) holds the durable state. After a power
 //! loss, the files are recreated from the image in the next boot's file system.
 
-mod damage;
-mod room;
+mod corruption;
+mod space;
 mod sparing;
 
 use std::collections::VecDeque;
@@ -18,16 +18,16 @@ use std::path::{Path, PathBuf};
 
 use squall_durability::{Journal, Rules, SyncTicket, Tearing};
 
-use crate::linux::machine::layout::{FOLLOWED, NURSERY};
+use crate::linux::machine::layout::{SCRATCH_DIRECTORY, TRACKED};
 use crate::linux::random::Random;
-use crate::{DiskConditions, DiskError, FailingSyncs, Loss, MachineActivity, RareCall, Spared, Wait};
+use crate::{CrashPoint, DiskConditions, DiskError, FailingSyncs, Loss, MachineActivity, Spared, Wait};
 
-use super::disk_files::{DiskFiles, Unnoted};
+use super::crash_points::CallCounts;
+use super::disk_files::{DiskFiles, Untracked};
 use super::image::{Image, Name};
 use super::losses;
 use super::paths::path_of;
 use super::places::{self, Places};
-use super::rare_calls::CallCounts;
 
 /// The maximum number of recent writes that a corruption fault can erase.
 const RECENT_WRITES_MAX: usize = 1_000;
@@ -42,7 +42,7 @@ pub(crate) struct Disk {
     pub(crate) conditions: DiskConditions,
     pub(crate) activity: MachineActivity,
     pub(crate) waits: Vec<Wait>,
-    pub(crate) rare_calls: Vec<RareCall>,
+    pub(crate) crash_points: Vec<CrashPoint>,
     pub(super) call_counts: CallCounts,
     /// Unsynced changes that are exempt from power losses.
     pub(crate) spared: Option<Spared>,
@@ -57,7 +57,7 @@ pub(crate) struct Disk {
     /// True if a program has a shared mapping of a file that it could make writable.
     pub(super) has_protected_mapping: bool,
     /// The tracer's path to the volatile file system, whose files never survive a power loss.
-    stage: PathBuf,
+    volatile_fs: PathBuf,
     /// The number of bytes written since free space was last checked.
     unmeasured_bytes: u64,
     /// The changes lost in the most recent power loss.
@@ -91,8 +91,8 @@ impl PendingSync {
 
 impl Disk {
     /// Starts tracking a machine's files at first boot, given the paths of its persistent and volatile file systems.
-    pub(crate) fn new((disk, stage): (PathBuf, PathBuf), places: Places) -> io::Result<Self> {
-        let path = disk.join(FOLLOWED);
+    pub(crate) fn new((disk, volatile_fs): (PathBuf, PathBuf), places: Places) -> io::Result<Self> {
+        let path = disk.join(TRACKED);
         let (root, image) = (fs::metadata(&path)?, Image::read(&path)?);
         Ok(Self {
             device: root.dev(),
@@ -102,7 +102,7 @@ impl Disk {
             conditions: DiskConditions::default(),
             activity: MachineActivity::default(),
             waits: Vec::new(),
-            rare_calls: Vec::new(),
+            crash_points: Vec::new(),
             call_counts: CallCounts::default(),
             spared: None,
             error: None,
@@ -110,7 +110,7 @@ impl Disk {
             last_synced: 0,
             spent_failure: None,
             has_protected_mapping: false,
-            stage,
+            volatile_fs,
             unmeasured_bytes: 0,
             losses: Vec::new(),
         })
@@ -157,9 +157,9 @@ impl Disk {
     }
 
     /// Returns the flags that mark a file's pages as possibly changing without [`note_write`](Self::note_write).
-    pub(super) fn unnoted(&mut self, file: u64) -> &mut Unnoted {
+    pub(super) fn untracked(&mut self, file: u64) -> &mut Untracked {
         self.journal.note_write(file, &(0..0));
-        self.files.unnoted.entry(file).or_default()
+        self.files.untracked.entry(file).or_default()
     }
 
     pub(crate) fn close_files(&mut self) {
@@ -214,7 +214,7 @@ impl Disk {
     }
 
     fn note_error(&mut self, error: DiskError) {
-        self.activity.is_disk_disturbed = true;
+        self.activity.is_disk_fault_hit = true;
         self.error.get_or_insert(error);
     }
 
@@ -255,7 +255,7 @@ impl Disk {
             return false;
         }
         if self.conditions.syncs_lie {
-            self.activity.is_disk_disturbed = true;
+            self.activity.is_disk_fault_hit = true;
             return true;
         }
         let is_durable = self.journal.finish_sync(&mut self.files, ticket);
@@ -264,7 +264,7 @@ impl Disk {
                 self.files.unlinked.push(file);
             } else if self.files.image.free(file) {
                 self.journal.forget(file);
-                self.files.unnoted.remove(&file);
+                self.files.untracked.remove(&file);
             }
         }
         is_durable
@@ -292,22 +292,22 @@ impl Disk {
         let name_of = |path: &Path| places::name_of(&files.shown(path));
         let mut losses = losses::find(&files.image, Some(self.root), &files.path, &name_of)?;
         for (directory, shown) in &files.places.volatile {
-            let directory = self.stage.join(directory);
+            let directory = self.volatile_fs.join(directory);
             let name_of =
                 |path: &Path| places::name_of(&shown.join(path.strip_prefix(&directory).unwrap_or(path)));
             losses.extend(losses::find(&files.image, None, &directory, &name_of)?);
         }
-        self.losses = losses::most_telling(losses);
+        self.losses = losses::most_relevant(losses);
         self.close_files();
         Ok(())
     }
 
     /// Recreates the durable files after a reboot, given the paths of the new persistent and volatile file systems.
-    pub(crate) fn restore(&mut self, (disk, stage): (PathBuf, PathBuf)) -> io::Result<()> {
+    pub(crate) fn restore(&mut self, (disk, volatile_fs): (PathBuf, PathBuf)) -> io::Result<()> {
         let DiskFiles { mut image, places, .. } = std::mem::take(&mut self.files);
-        let path = disk.join(FOLLOWED);
-        let written = image.write_out(self.root, &path, &disk.join(NURSERY));
-        (self.device, self.stage) = (fs::metadata(&path)?.dev(), stage);
+        let path = disk.join(TRACKED);
+        let written = image.write_out(self.root, &path, &disk.join(SCRATCH_DIRECTORY));
+        (self.device, self.volatile_fs) = (fs::metadata(&path)?.dev(), volatile_fs);
         // A wiped disk contains only the initial directory layout.
         if image.find(self.root).is_none() {
             image = Image::read(&path)?;
@@ -320,9 +320,9 @@ impl Disk {
     }
 
     /// Clones the disk state for another boot, which will be populated with the same files.
-    pub(crate) fn moved_to(&self, (disk, stage): (PathBuf, PathBuf)) -> io::Result<Self> {
-        let mut moved = Self { device: fs::metadata(&disk)?.dev(), stage, ..self.clone() };
-        moved.files.path = disk.join(FOLLOWED);
+    pub(crate) fn moved_to(&self, (disk, volatile_fs): (PathBuf, PathBuf)) -> io::Result<Self> {
+        let mut moved = Self { device: fs::metadata(&disk)?.dev(), volatile_fs, ..self.clone() };
+        moved.files.path = disk.join(TRACKED);
         Ok(moved)
     }
 

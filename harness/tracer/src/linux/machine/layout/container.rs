@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::linux::machine::steps::{Step, text};
 use crate::{ContainerFiles, Mount};
 
-use super::{DATA_DIRECTORY, DISK, FOLLOWED, Layout, STAGE, configuration, overlay_steps, staged};
+use super::{DATA_DIRECTORY, DISK, Layout, TRACKED, VOLATILE_FS, configuration, overlay_steps, staged};
 
 /// overlayfs mount options. With `xino`, all files report the same device, and directory inode numbers do not depend on
 /// kernel caches.
@@ -62,7 +62,7 @@ impl Layout {
             Mount::Directory => {}
             Mount::Memory => self.add_in_memory(&directory, path),
             Mount::Text(content) => {
-                let own = text(format!("{STAGE}/{directory}"));
+                let own = text(format!("{VOLATILE_FS}/{directory}"));
                 self.steps.extend([Step::Write(own.clone(), content.clone().into()), Step::Bind(own, place)]);
             }
             Mount::Host { source, is_read_only: true } if source.is_file() => {
@@ -89,14 +89,14 @@ impl Layout {
     fn add_writable(&mut self, source: &Path, path: &Path) {
         let number = self.steps.len();
         let directory = format!("changes{number}");
-        let (changes, work) = (format!("{DISK}/{FOLLOWED}/{directory}"), format!("{DISK}/work{number}"));
+        let (changes, work) = (format!("{DISK}/{TRACKED}/{directory}"), format!("{DISK}/work{number}"));
         let Some((parent, name)) = source.parent().zip(source.file_name()).filter(|_| source.is_file())
         else {
             self.places.add_overlay(&directory, path);
             return self.steps.extend(overlay_steps(source, &staged(path), (&changes, &work), OPTIONS));
         };
         // overlayfs works only on directories, so overlay the parent and expose just this file.
-        let hidden = PathBuf::from(format!("{STAGE}/{directory}"));
+        let hidden = PathBuf::from(format!("{VOLATILE_FS}/{directory}"));
         self.places.add_overlay(Path::new(&directory).join(name), path);
         self.steps.push(Step::Directory(text(&hidden)));
         self.steps.extend(overlay_steps(parent, &hidden, (&changes, &work), OPTIONS));

@@ -22,17 +22,17 @@ pub(crate) const USER: u32 = 1_000;
 
 /// The mount point of the volatile file system, where the root is assembled. It covers a host directory that the
 /// sandbox does not use.
-const STAGE: &str = "/sys";
+const VOLATILE_FS: &str = "/sys";
 const ROOT: &str = "/sys/root";
 const DISK: &str = "/sys/disk";
 
 /// The directory that the simulated disk tracks, and a sibling in which files are recreated after a power loss.
-pub(crate) const FOLLOWED: &str = "files";
-pub(crate) const NURSERY: &str = "new";
+pub(crate) const TRACKED: &str = "files";
+pub(crate) const SCRATCH_DIRECTORY: &str = "new";
 
 /// The descriptors through which the init process holds the persistent and volatile file systems open.
 pub(super) const DISK_DESCRIPTOR: libc::c_int = 100;
-pub(super) const STAGE_DESCRIPTOR: libc::c_int = 101;
+pub(super) const VOLATILE_FS_DESCRIPTOR: libc::c_int = 101;
 
 /// The directories cleared on every boot, as (name on the volatile file system, path in the sandbox).
 const VOLATILE: [(&str, &str); 2] = [("run", "/run"), ("shm", "/dev/shm")];
@@ -87,12 +87,12 @@ impl Layout {
         let options = text(format!("mode=755,size={disk_bytes},nr_inodes={FILES_MAX}"));
         let steps = vec![
             Step::Detach,
-            Step::Mount(c"tmpfs", text(STAGE), options.clone()),
-            Step::Keep(text(STAGE), STAGE_DESCRIPTOR),
+            Step::Mount(c"tmpfs", text(VOLATILE_FS), options.clone()),
+            Step::Keep(text(VOLATILE_FS), VOLATILE_FS_DESCRIPTOR),
             Step::Directory(text(DISK)),
             Step::Mount(c"tmpfs", text(DISK), options),
             Step::Keep(text(DISK), DISK_DESCRIPTOR),
-            Step::Directory(text(format!("{DISK}/{FOLLOWED}"))),
+            Step::Directory(text(format!("{DISK}/{TRACKED}"))),
         ];
         Self { steps, places: Places::default() }
     }
@@ -100,7 +100,7 @@ impl Layout {
     /// Adds the steps that finish setting up the disk and switch to the new root.
     fn enter(&mut self, name: &str) {
         self.steps.extend([
-            Step::Directory(text(format!("{DISK}/{NURSERY}"))),
+            Step::Directory(text(format!("{DISK}/{SCRATCH_DIRECTORY}"))),
             Step::Enter(text(ROOT)),
             Step::HostName(text(name)),
         ]);
@@ -108,7 +108,7 @@ impl Layout {
 
     fn add_own_directories(&mut self, volatile: &[(&str, &str)]) {
         for directory in ["dev", "sys", "squall"] {
-            self.add_directory(format!("{STAGE}/{directory}"), format!("/{directory}"));
+            self.add_directory(format!("{VOLATILE_FS}/{directory}"), format!("/{directory}"));
         }
         for (directory, path) in volatile {
             self.add_in_memory(directory, Path::new(path));
@@ -117,12 +117,12 @@ impl Layout {
 
     fn add_in_memory(&mut self, directory: &str, path: &Path) {
         self.places.volatile.push((directory.into(), path.into()));
-        self.add_directory(format!("{STAGE}/{directory}"), path);
+        self.add_directory(format!("{VOLATILE_FS}/{directory}"), path);
     }
 
     fn add_on_disk(&mut self, directory: &str, path: &str) {
         self.places.add(directory, Path::new(path));
-        self.add_directory(format!("{DISK}/{FOLLOWED}/{directory}"), path);
+        self.add_directory(format!("{DISK}/{TRACKED}/{directory}"), path);
     }
 
     /// Creates a directory and bind-mounts it at `path` in the sandbox.
@@ -183,10 +183,10 @@ impl Layout {
         let number = self.steps.len();
         let directory = format!("changes{number}");
         let (changes, work) = if VOLATILE.iter().any(|(_, volatile)| path.starts_with(volatile)) {
-            (format!("{STAGE}/{directory}"), format!("{STAGE}/work{number}"))
+            (format!("{VOLATILE_FS}/{directory}"), format!("{VOLATILE_FS}/work{number}"))
         } else {
             self.places.add_overlay(&directory, path);
-            (format!("{DISK}/{FOLLOWED}/{directory}"), format!("{DISK}/work{number}"))
+            (format!("{DISK}/{TRACKED}/{directory}"), format!("{DISK}/work{number}"))
         };
         overlay_steps(path, &staged(path), (&changes, &work), "userxattr")
     }

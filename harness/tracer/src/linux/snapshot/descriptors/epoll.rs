@@ -25,7 +25,7 @@ pub(super) struct Entry {
     events: c_int,
     data: u64,
     /// The entry's position in the ready list, if it is ready.
-    turn: Option<usize>,
+    ready_index: Option<usize>,
 }
 
 /// Parses the epoll entries in a descriptor's `fdinfo`. Returns an empty list for other kinds of descriptor.
@@ -37,7 +37,7 @@ pub(super) fn entries(details: &str) -> io::Result<Vec<Entry>> {
             inode: number(after("ino:"), 16)?,
             events: number(after("events:"), 16)? as c_int,
             data: number(after("data:"), 16)?,
-            turn: None,
+            ready_index: None,
         })
     };
     let mut entries = fields(details, "tfd:").map(entry).collect::<io::Result<Vec<_>>>()?;
@@ -66,12 +66,12 @@ pub(super) fn find_ready(remote: &mut Remote, number: c_int, entries: &mut [Entr
         remote.ask(libc::SYS_epoll_wait, |place| [number as u64, place, EVENTS_MAX as u64, 0])?;
     let bytes = bytes_of(&words);
     let events = bytes.chunks(EVENT_BYTES).map(|event| event.split_at(size_of::<c_int>()));
-    for (turn, (_, data)) in events.take_while(|(kinds, _)| *kinds != [0; 4]).enumerate() {
+    for (ready_index, (_, data)) in events.take_while(|(kinds, _)| *kinds != [0; 4]).enumerate() {
         let entry = entries
             .iter_mut()
             .find(|entry| entry.data.to_ne_bytes() == data)
             .ok_or(io::ErrorKind::NotFound)?;
-        entry.turn = Some(turn);
+        entry.ready_index = Some(ready_index);
         entry.apply(remote, number, libc::EPOLL_CTL_DEL)?;
         entry.apply(remote, number, libc::EPOLL_CTL_ADD)?;
     }
@@ -84,7 +84,8 @@ pub(super) fn restore(
     (number, epoll): (c_int, &File),
     saved: &[Entry],
 ) -> io::Result<()> {
-    let (mut ready, idle): (Vec<Entry>, Vec<Entry>) = saved.iter().partition(|entry| entry.turn.is_some());
+    let (mut ready, idle): (Vec<Entry>, Vec<Entry>) =
+        saved.iter().partition(|entry| entry.ready_index.is_some());
     // A disarmed one-shot entry cannot be created directly, so make it fire once more.
     for entry in &idle {
         let any = if entry.is_spent() { libc::EPOLLIN | libc::EPOLLOUT } else { 0 };
@@ -100,7 +101,7 @@ pub(super) fn restore(
             }
         }
     }
-    ready.sort_by_key(|entry| entry.turn);
+    ready.sort_by_key(|entry| entry.ready_index);
     ready.iter().try_for_each(|entry| entry.apply(remote, number, libc::EPOLL_CTL_ADD))
 }
 

@@ -18,15 +18,15 @@ use self::pipe::Pipe;
 use self::table::Table;
 use super::kernel::{checked, control, field, read_text};
 use super::sockets::Sockets;
-use super::sources::{FileId, Files, NamelessFiles, Source, id_of};
+use super::sources::{FileId, Files, Source, UnlinkedFiles, id_of};
 use super::store::Store;
-use super::{Equipment, Seat, refuse};
+use super::{MachineConfig, Placement, refuse};
 use crate::linux::files::paths::path_of;
-use crate::linux::time::timers::SET_EXPIRATIONS;
+use crate::linux::time::timers::TFD_IOC_SET_TICKS;
 use crate::linux::tracing::copies::{open_flags, own};
 
 /// The major device number of stateless devices such as `/dev/null` and `/dev/urandom`.
-const MEMORY_DEVICES: u32 = 1;
+const MEM_MAJOR: u32 = 1;
 
 /// The index of an open file description in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,22 +47,27 @@ pub(super) struct Collector {
 /// An open file, with the first program and process found to hold it. `process` is `None` if only the tracer holds it.
 pub(super) struct Found {
     pub(super) file: File,
-    pub(super) seat: Seat,
+    pub(super) placement: Placement,
     pub(super) process: Option<pid_t>,
 }
 
 impl Collector {
     /// Collects the descriptor tables of a program's processes.
-    pub(super) fn add_processes(&mut self, processes: &[pid_t], seat: Seat) -> io::Result<Vec<Table>> {
-        let mut read = |id: pid_t| Table::read(id, |file| self.add(Found { file, seat, process: Some(id) }));
+    pub(super) fn add_processes(
+        &mut self,
+        processes: &[pid_t],
+        placement: Placement,
+    ) -> io::Result<Vec<Table>> {
+        let mut read =
+            |id: pid_t| Table::read(id, |file| self.add(Found { file, placement, process: Some(id) }));
         let mut tables = processes.iter().map(|id| read(*id)).collect::<io::Result<Vec<_>>>()?;
         table::assign_epolls(&mut tables)?;
         Ok(tables)
     }
 
     /// Collects a descriptor that the tracer holds on a program's behalf.
-    pub(super) fn add_own(&mut self, file: &File, seat: Seat) -> io::Result<FileIndex> {
-        self.add(Found { file: file.try_clone()?, seat, process: None })
+    pub(super) fn add_own(&mut self, file: &File, placement: Placement) -> io::Result<FileIndex> {
+        self.add(Found { file: file.try_clone()?, placement, process: None })
             .inspect(|index| self.watched.push(*index))
     }
 
@@ -92,20 +97,20 @@ impl Collector {
 
     pub(super) fn save(
         self,
-        equipment: &Equipment,
-        nameless: &mut NamelessFiles,
+        machine_config: &MachineConfig,
+        unlinked: &mut UnlinkedFiles,
         store: &mut Store,
     ) -> io::Result<OpenFiles> {
         let mut saved = OpenFiles::default();
         for (index, found) in self.found.iter().enumerate() {
-            let Found { file, seat, .. } = found;
+            let Found { file, placement, .. } = found;
             let (metadata, path, flags) = (file.metadata()?, fs::read_link(path_of(file))?, open_flags(file));
             let form = metadata.file_type();
-            let is_plain_device = form.is_char_device() && libc::major(metadata.rdev()) == MEMORY_DEVICES;
+            let is_plain_device = form.is_char_device() && libc::major(metadata.rdev()) == MEM_MAJOR;
             let kind = if flags & libc::O_ASYNC != 0 {
                 return refuse("a descriptor that sends signals");
             } else if form.is_socket() {
-                saved.sockets.add(FileIndex(index), found, &equipment.cards[seat.card])?;
+                saved.sockets.add(FileIndex(index), found, &machine_config.nics[placement.nic])?;
                 Kind::Socket
             } else if form.is_fifo() && path.is_relative() {
                 saved.pipes.entry(metadata.ino()).or_default().read(file, flags)?;
@@ -115,13 +120,13 @@ impl Collector {
             } else {
                 let source = Source::new(&path, id_of(&metadata));
                 match source {
-                    Source::Nameless(_) if form.is_file() => nameless.keep_open(file, &metadata, store)?,
+                    Source::Unlinked(_) if form.is_file() => unlinked.keep_open(file, &metadata, store)?,
                     Source::Named(_) if form.is_file() || form.is_dir() || is_plain_device => {}
                     _ => return refuse(format!("opened {}", path.display())),
                 }
                 // An `O_PATH` descriptor has no offset.
                 Kind::File {
-                    machine: seat.machine,
+                    machine: placement.machine,
                     source,
                     position: (&mut &*file).stream_position().unwrap_or(0),
                 }
@@ -157,7 +162,7 @@ impl OpenFiles {
     pub(super) fn open(
         &self,
         mut sockets: Opened,
-        equipment: &Equipment,
+        machine_config: &MachineConfig,
         files: &Files<'_>,
     ) -> io::Result<Opened> {
         let pipes = self.pipes.iter().map(|(inode, pipe)| Ok((*inode, pipe.create()?)));
@@ -166,7 +171,7 @@ impl OpenFiles {
         for (index, (kind, flags)) in (0..).map(FileIndex).zip(&self.all) {
             let file = match kind {
                 Kind::File { machine, source, position } => {
-                    let mut file = files.open(source, &equipment.machines[*machine], *flags)?;
+                    let mut file = files.open(source, &machine_config.machines[*machine], *flags)?;
                     if *position > 0 {
                         file.seek(SeekFrom::Start(*position))?;
                     }
@@ -237,7 +242,7 @@ impl Counter {
             Self::Events { count, .. } => file.write_all(&count.to_ne_bytes())?,
             Self::Timer { expirations: count @ 1.., .. } => {
                 // SAFETY: the ioctl reads one integer.
-                checked("ioctl", unsafe { libc::ioctl(file.as_raw_fd(), SET_EXPIRATIONS, count) })?;
+                checked("ioctl", unsafe { libc::ioctl(file.as_raw_fd(), TFD_IOC_SET_TICKS, count) })?;
             }
             _ => {}
         }

@@ -76,7 +76,7 @@ impl Table {
 
     /// Closes a new process's standard streams and creates a descriptor-passing socket at a number that this table does
     /// not use.
-    pub(in crate::linux::snapshot) fn open_chute(&self, remote: &mut Remote) -> io::Result<Chute> {
+    pub(in crate::linux::snapshot) fn open_fd_channel(&self, remote: &mut Remote) -> io::Result<FdChannel> {
         let is_free = |number: &c_int| *number != DESCRIPTOR && !self.descriptors.contains_key(number);
         let number = (2..c_int::MAX).find(is_free).expect("a free number") as u64;
         remote.queue(libc::SYS_close_range, &[0, 2])?;
@@ -85,29 +85,29 @@ impl Table {
         let socket = DescriptorTable::of(remote.id).copy(0).ok_or_else(io::Error::last_os_error)?;
         remote.queue(libc::SYS_dup2, &[1, number])?;
         remote.queue(libc::SYS_close, &[1])?;
-        Ok(Chute { socket, number })
+        Ok(FdChannel { socket, number })
     }
 
     pub(in crate::linux::snapshot) fn restore(
         &self,
         remote: &mut Remote,
-        chute: Chute,
+        fd_channel: FdChannel,
         opened: &Opened,
     ) -> io::Result<()> {
         // Restore descriptor 0 last, because passed files arrive there.
         for (number, Descriptor { file, flags, .. }) in self.descriptors.iter().rev() {
-            chute.pass(remote, &opened[file])?;
+            fd_channel.pass(remote, &opened[file])?;
             match *number as u64 {
-                Chute::ARRIVAL => {
+                FdChannel::ARRIVAL => {
                     remote.queue(
                         libc::SYS_fcntl,
-                        &[Chute::ARRIVAL, libc::F_SETFD as u64, (*flags != 0).into()],
+                        &[FdChannel::ARRIVAL, libc::F_SETFD as u64, (*flags != 0).into()],
                     )?;
                 }
-                number => remote.queue(libc::SYS_dup3, &[Chute::ARRIVAL, number, *flags])?,
+                number => remote.queue(libc::SYS_dup3, &[FdChannel::ARRIVAL, number, *flags])?,
             }
         }
-        for number in [chute.number, Chute::ARRIVAL] {
+        for number in [fd_channel.number, FdChannel::ARRIVAL] {
             if !self.descriptors.contains_key(&(number as c_int)) {
                 remote.queue(libc::SYS_close, &[number])?;
             }
@@ -173,12 +173,12 @@ impl Lock {
 }
 
 /// A socket pair for passing descriptors to a tracee: the tracer's end, and the tracee's descriptor for the other end.
-pub(in crate::linux::snapshot) struct Chute {
+pub(in crate::linux::snapshot) struct FdChannel {
     socket: File,
     number: u64,
 }
 
-impl Chute {
+impl FdChannel {
     /// The tracee descriptor at which each passed file arrives, replacing the previous one.
     pub(in crate::linux::snapshot) const ARRIVAL: u64 = 0;
 

@@ -10,10 +10,10 @@ use std::path::Path;
 
 use libc::{c_int, pid_t};
 
-use super::{Family, Process, statistics};
+use super::{Process, ProcessTree, statistics};
 use crate::linux::machine::launch;
 use crate::linux::snapshot::kernel::{field, number, read_text};
-use crate::linux::snapshot::numbers::{Numbers, SPARE};
+use crate::linux::snapshot::numbers::{PidAllocator, SPARE};
 use crate::linux::snapshot::refuse;
 use crate::linux::snapshot::remote::Remote;
 use crate::linux::time::page::TimePage;
@@ -34,14 +34,14 @@ const THREAD: c_int = libc::CLONE_VM
 
 /// A process's PID, parent PID, process group and session, as seen inside its sandbox.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Kin {
+pub(super) struct ProcessIds {
     pub(super) number: pid_t,
     parent: pid_t,
     group: pid_t,
     session: pid_t,
 }
 
-impl Kin {
+impl ProcessIds {
     pub(super) fn read(process: pid_t) -> io::Result<Self> {
         let status = read_text(format!("/proc/{process}/status"))?;
         let id = |name| field(&status, name, 10).map(|id| id as pid_t);
@@ -69,7 +69,7 @@ impl Zombie {
                     if !libc::WIFEXITED(status) {
                         return refuse("an unreaped child that was killed by a signal");
                     }
-                    let Kin { number, session, .. } = Kin::read(child)?;
+                    let ProcessIds { number, session, .. } = ProcessIds::read(child)?;
                     zombies.push(Self {
                         number,
                         leads_session: session == number,
@@ -84,13 +84,13 @@ impl Zombie {
 
 /// The threads created by a restore. They are killed on drop unless ownership has passed to a program.
 #[derive(Default)]
-pub(in crate::linux::snapshot) struct Newborn {
+pub(in crate::linux::snapshot) struct RestoredThreads {
     /// The live threads, in creation order.
     alive: Vec<pid_t>,
     by_old_id: BTreeMap<pid_t, pid_t>,
 }
 
-impl Newborn {
+impl RestoredThreads {
     /// Maps a saved thread ID to the restored thread's ID. A thread that had already exited maps to an unused ID.
     pub(in crate::linux::snapshot) fn id_of(&self, old: pid_t) -> pid_t {
         self.by_old_id.get(&old).copied().unwrap_or(pid_t::MAX)
@@ -106,7 +106,7 @@ impl Newborn {
     }
 }
 
-impl Drop for Newborn {
+impl Drop for RestoredThreads {
     fn drop(&mut self) {
         self.alive.iter().for_each(|id| ptrace::send_signal(*id, libc::SIGKILL));
         // The kernel reports a thread group leader's exit last.
@@ -121,70 +121,80 @@ struct Creator<'a> {
     executable: &'a Path,
 }
 
-struct Nursery<'a> {
+struct ProcessTreeBuilder<'a> {
     family: &'a [Process],
     time: &'a TimePage,
-    numbers: &'a Numbers,
-    newborn: Newborn,
+    numbers: &'a PidAllocator,
+    restored_threads: RestoredThreads,
     /// The highest helper PID in use. Launching the first helper consumes two.
     spare: pid_t,
 }
 
-impl Family {
+impl ProcessTree {
     /// Creates all processes and threads. `launch` starts a program, and stops it before its first instruction.
     pub(in crate::linux::snapshot) fn create(
         &self,
         launch: impl FnOnce(&Path) -> io::Result<pid_t>,
         time: &TimePage,
-        numbers: &Numbers,
-    ) -> io::Result<Newborn> {
-        let mut nursery =
-            Nursery { family: &self.0, time, numbers, newborn: Newborn::default(), spare: SPARE + 2 };
+        numbers: &PidAllocator,
+    ) -> io::Result<RestoredThreads> {
+        let mut builder = ProcessTreeBuilder {
+            family: &self.0,
+            time,
+            numbers,
+            restored_threads: RestoredThreads::default(),
+            spare: SPARE + 2,
+        };
         let executable = &self.0[0].executable;
         numbers.set_last(SPARE)?;
         let helper = Creator { id: launch(executable)?, executable };
-        nursery.newborn.alive.push(helper.id);
+        builder.restored_threads.alive.push(helper.id);
         time.install(helper.id)?;
 
         let mut helpers = vec![helper.id];
-        for leader in self.0.iter().filter(|one| one.kin.parent == INIT && one.kin.session == one.kin.number)
+        for leader in self
+            .0
+            .iter()
+            .filter(|one| one.process_ids.parent == INIT && one.process_ids.session == one.process_ids.number)
         {
-            nursery.create(leader, helper, SIBLING)?;
+            builder.create(leader, helper, SIBLING)?;
         }
         // A daemon's session leader has exited, so a helper must take its place.
-        let mut sessions: BTreeSet<pid_t> = self.0.iter().map(|process| process.kin.session).collect();
-        for Process { kin, zombies, .. } in &self.0 {
+        let mut sessions: BTreeSet<pid_t> =
+            self.0.iter().map(|process| process.process_ids.session).collect();
+        for Process { process_ids, zombies, .. } in &self.0 {
             sessions.retain(|leader| {
-                *leader != kin.number && zombies.iter().all(|zombie| zombie.number != *leader)
+                *leader != process_ids.number && zombies.iter().all(|zombie| zombie.number != *leader)
             });
         }
         for session in sessions {
-            let id = nursery.spawn(helper.id, SIBLING, session)?;
+            let id = builder.spawn(helper.id, SIBLING, session)?;
             helpers.push(id);
-            nursery.begin_session(Creator { id, ..helper }, session)?;
+            builder.begin_session(Creator { id, ..helper }, session)?;
         }
-        nursery.join_groups()?;
-        helpers.into_iter().for_each(|id| nursery.newborn.end(id));
-        Ok(nursery.newborn)
+        builder.join_groups()?;
+        helpers.into_iter().for_each(|id| builder.restored_threads.end(id));
+        Ok(builder.restored_threads)
     }
 }
 
-impl<'a> Nursery<'a> {
+impl<'a> ProcessTreeBuilder<'a> {
     /// Creates a process with its threads and all its descendants.
     fn create(&mut self, process: &'a Process, creator: Creator<'a>, flags: c_int) -> io::Result<()> {
-        let Process { kin, executable, .. } = process;
-        let own = Creator { id: self.spawn(creator.id, flags, kin.number)?, executable };
-        self.newborn.by_old_id.insert(process.table.process, own.id);
+        let Process { process_ids, executable, .. } = process;
+        let own = Creator { id: self.spawn(creator.id, flags, process_ids.number)?, executable };
+        self.restored_threads.by_old_id.insert(process.table.process, own.id);
         if executable != creator.executable {
             self.load(own)?;
         }
-        let children = self.family.iter().filter(|child| child.kin.parent == kin.number);
-        let (later, earlier): (Vec<_>, Vec<_>) =
-            children.partition(|child| [kin.session, child.kin.number].contains(&child.kin.session));
+        let children = self.family.iter().filter(|child| child.process_ids.parent == process_ids.number);
+        let (later, earlier): (Vec<_>, Vec<_>) = children.partition(|child| {
+            [process_ids.session, child.process_ids.number].contains(&child.process_ids.session)
+        });
         earlier.into_iter().try_for_each(|child| self.create(child, own, CHILD))?;
-        if kin.session == kin.number {
-            self.begin_session(own, kin.session)?;
-        } else if kin.group == kin.number {
+        if process_ids.session == process_ids.number {
+            self.begin_session(own, process_ids.session)?;
+        } else if process_ids.group == process_ids.number {
             Remote::new(own.id).call(libc::SYS_setpgid, &[0, 0])?;
         }
         later.into_iter().try_for_each(|child| self.create(child, own, CHILD))?;
@@ -194,11 +204,11 @@ impl<'a> Nursery<'a> {
                 self.begin_session(Creator { id, ..own }, *number)?;
             }
             Remote::new(id).leave(libc::SYS_exit_group, &[*code as u64])?;
-            self.newborn.alive.retain(|other| *other != id);
+            self.restored_threads.alive.retain(|other| *other != id);
         }
         for thread in &process.threads[1..] {
             let id = self.spawn(own.id, THREAD, thread.number)?;
-            self.newborn.by_old_id.insert(thread.id, id);
+            self.restored_threads.by_old_id.insert(thread.id, id);
         }
         Ok(())
     }
@@ -207,13 +217,14 @@ impl<'a> Nursery<'a> {
     fn begin_session(&mut self, leader: Creator<'a>, session: pid_t) -> io::Result<()> {
         Remote::new(leader.id).call(libc::SYS_setsid, &[])?;
         let is_orphan = |one: &&Process| {
-            (one.kin.parent, one.kin.session) == (INIT, session) && one.kin.number != session
+            (one.process_ids.parent, one.process_ids.session) == (INIT, session)
+                && one.process_ids.number != session
         };
         for orphan in self.family.iter().filter(is_orphan) {
             self.spare += 1;
             let parent = self.spawn(leader.id, CHILD, self.spare)?;
             self.create(orphan, Creator { id: parent, ..leader }, CHILD)?;
-            self.newborn.end(parent);
+            self.restored_threads.end(parent);
             Remote::new(leader.id).call(libc::SYS_wait4, &[self.spare as u64, 0, libc::WNOHANG as u64])?;
             self.spare -= 1;
         }
@@ -224,7 +235,7 @@ impl<'a> Nursery<'a> {
         self.numbers.set_last(number - 1)?;
         let mut remote = Remote::new(creator);
         let given = remote.call(libc::SYS_clone, &[flags as u64]);
-        self.newborn.alive.extend(remote.born);
+        self.restored_threads.alive.extend(remote.born);
         match (given? as pid_t == number, remote.born) {
             (true, Some(id)) => Ok(id),
             _ => refuse("a process whose PID cannot be restored"),
@@ -242,12 +253,12 @@ impl<'a> Nursery<'a> {
     }
 
     fn join_groups(&self) -> io::Result<()> {
-        for Process { kin, table, .. } in self.family {
-            let id = self.newborn.id_of(table.process);
-            if kin.group != kin.number {
-                Remote::new(id).call(libc::SYS_setpgid, &[0, kin.group as u64])?;
+        for Process { process_ids, table, .. } in self.family {
+            let id = self.restored_threads.id_of(table.process);
+            if process_ids.group != process_ids.number {
+                Remote::new(id).call(libc::SYS_setpgid, &[0, process_ids.group as u64])?;
             }
-            if Kin::read(id)? != *kin {
+            if ProcessIds::read(id)? != *process_ids {
                 return refuse("a process whose session cannot be restored");
             }
         }

@@ -8,12 +8,12 @@ use std::os::unix::fs::FileExt;
 use libc::{c_int, pid_t};
 use squall_durability::PAGE_BYTES;
 
-use super::{Supplies, statistics};
-use crate::linux::snapshot::descriptors::table::Chute;
+use super::{RestoreContext, statistics};
+use crate::linux::snapshot::descriptors::table::FdChannel;
 use crate::linux::snapshot::kernel::{bytes_of, number, read_text};
 use crate::linux::snapshot::refuse;
 use crate::linux::snapshot::remote::Remote;
-use crate::linux::snapshot::sources::{NamelessFiles, Source};
+use crate::linux::snapshot::sources::{Source, UnlinkedFiles};
 use crate::linux::snapshot::store::{Content, Store, joined};
 use crate::linux::time::page::{SPARE_CODE, SPARE_DATA};
 use crate::linux::tracing::memory::{Address, Memory};
@@ -33,16 +33,16 @@ const ADVICE: [(&str, c_int); 5] = [
 const EXISTS: u64 = 1 << 63 | 1 << 62;
 const IS_NOT_OWN: u64 = 1 << 61 | 1 << 58;
 /// The number of pages queried at once.
-const PAGES_PER_LOOK: usize = 2_048;
+const PAGES_PER_BATCH: usize = 2_048;
 /// The `/proc/PID/stat` field numbers, in `prctl_mm_map` order. That file omits the program break, which goes at index
 /// `HEAP_END`.
-const LANDMARKS: [usize; 11] = [26, 27, 45, 46, 47, 47, 28, 48, 49, 50, 51];
+const MM_MAP_FIELDS: [usize; 11] = [26, 27, 45, 46, 47, 47, 28, 48, 49, 50, 51];
 const HEAP_END: usize = 5;
 
 pub(super) struct AddressSpace {
     areas: Vec<Area>,
     /// The bounds of the code, the heap, the stack, the arguments and the environment.
-    landmarks: [u64; LANDMARKS.len()],
+    mm_map: [u64; MM_MAP_FIELDS.len()],
     auxiliary_vector: Vec<u8>,
 }
 
@@ -72,7 +72,7 @@ enum Backing {
 impl AddressSpace {
     pub(super) fn save(
         remote: &mut Remote,
-        nameless: &mut NamelessFiles,
+        unlinked: &mut UnlinkedFiles,
         store: &mut Store,
     ) -> io::Result<Self> {
         let process = remote.id;
@@ -86,9 +86,9 @@ impl AddressSpace {
         for area in &mut areas {
             let (Range { start, end }, offset) = (area.addresses.clone(), area.offset);
             match area.backing {
-                Backing::File(Source::Nameless(id)) if area.is_shared => {
+                Backing::File(Source::Unlinked(id)) if area.is_shared => {
                     let read = |at, room: &mut [u8]| read(at - offset + start, room);
-                    nameless.keep_mapped(
+                    unlinked.keep_mapped(
                         (id, offset + end - start),
                         area.used_pages(remote)?,
                         read,
@@ -104,7 +104,7 @@ impl AddressSpace {
                     area.backing = Backing::Ring(room.into());
                 }
                 // This is usually a library that was extracted, loaded and then deleted.
-                Backing::File(Source::Nameless(_)) => {
+                Backing::File(Source::Unlinked(_)) => {
                     (area.backing, area.offset) = (Backing::Anonymous, 0);
                     area.content = store.keep(area.has("rd").then_some(start..end), read)?;
                 }
@@ -114,17 +114,17 @@ impl AddressSpace {
                 _ => {}
             }
         }
-        let mut landmarks = statistics(process, LANDMARKS)?;
-        landmarks[HEAP_END] = remote.call(libc::SYS_brk, &[0])?;
-        Ok(Self { areas, landmarks, auxiliary_vector: fs::read(format!("/proc/{process}/auxv"))? })
+        let mut mm_map = statistics(process, MM_MAP_FIELDS)?;
+        mm_map[HEAP_END] = remote.call(libc::SYS_brk, &[0])?;
+        Ok(Self { areas, mm_map, auxiliary_vector: fs::read(format!("/proc/{process}/auxv"))? })
     }
 
     /// Replaces the memory of a process that has just loaded the same executable.
     pub(super) fn restore(
         &self,
         remote: &mut Remote,
-        chute: &Chute,
-        supplies: &Supplies<'_>,
+        fd_channel: &FdChannel,
+        context: &RestoreContext<'_>,
     ) -> io::Result<()> {
         for Area { addresses, backing, .. } in areas_of(remote.id, "maps")? {
             if backing != Backing::Given {
@@ -138,7 +138,7 @@ impl AddressSpace {
             if let Backing::File(source) = &area.backing {
                 let access = if area.is_shared && area.has("mw") { libc::O_RDWR } else { libc::O_RDONLY };
                 if arrived.replace((source, access)) != Some((source, access)) {
-                    chute.pass(remote, &supplies.files.open(source, supplies.machine, access)?)?;
+                    fd_channel.pass(remote, &context.files.open(source, context.machine, access)?)?;
                 }
             }
             area.map(remote)?;
@@ -146,7 +146,7 @@ impl AddressSpace {
         let vector = remote.place(&self.auxiliary_vector);
         // Setting `exe_fd`, the high half of the last word, to -1 leaves the executable unchanged.
         let layout =
-            [&self.landmarks[..], &[vector, self.auxiliary_vector.len() as u64 | u64::MAX << 32]].concat();
+            [&self.mm_map[..], &[vector, self.auxiliary_vector.len() as u64 | u64::MAX << 32]].concat();
         let (place, length) = (remote.place_words(&layout), size_of_val(&layout[..]) as u64);
         remote.call(libc::SYS_prctl, &[libc::PR_SET_MM as u64, libc::PR_SET_MM_MAP as u64, place, length])?;
 
@@ -154,7 +154,7 @@ impl AddressSpace {
         let write = |at, bytes: &[u8]| {
             Memory::of(remote.id).write(Address(at), bytes).or_else(|_| forced.write_all_at(bytes, at))
         };
-        self.areas.iter().try_for_each(|area| supplies.store.give(&area.content, write))
+        self.areas.iter().try_for_each(|area| context.store.give(&area.content, write))
     }
 }
 
@@ -176,7 +176,7 @@ impl Area {
             name if name.starts_with("/[aio]") => Backing::Ring(0),
             name if name.starts_with("/SYSV") => Backing::Segment(id.1),
             name if name.starts_with('/') => Backing::File(Source::new(name.as_ref(), id)),
-            _ if is_shared => Backing::File(Source::Nameless(id)),
+            _ if is_shared => Backing::File(Source::Unlinked(id)),
             _ => Backing::Anonymous,
         };
         let (flags, has_own_pages, is_swapped, content) = Default::default();
@@ -203,7 +203,7 @@ impl Area {
     /// Splits the mapping's page numbers into batches.
     fn pieces(&self) -> impl Iterator<Item = Range<u64>> {
         let (first, end) = (self.addresses.start / PAGE_BYTES, self.addresses.end / PAGE_BYTES);
-        (first..end).step_by(PAGES_PER_LOOK).map(move |start| start..end.min(start + PAGES_PER_LOOK as u64))
+        (first..end).step_by(PAGES_PER_BATCH).map(move |start| start..end.min(start + PAGES_PER_BATCH as u64))
     }
 
     /// Returns the pages of a private mapping that the process has written.
@@ -226,7 +226,7 @@ impl Area {
         let mut pages = Vec::new();
         for piece in self.pieces() {
             let (start, length) = (piece.start * PAGE_BYTES, (piece.end - piece.start) * PAGE_BYTES);
-            let marks: [u64; PAGES_PER_LOOK / 8] =
+            let marks: [u64; PAGES_PER_BATCH / 8] =
                 remote.ask(libc::SYS_mincore, |place| [start, length, place])?;
             let used = piece.zip(bytes_of(&marks)).filter(|(_, mark)| mark & 1 == 1 || self.is_swapped);
             pages.extend(
@@ -258,7 +258,7 @@ impl Area {
         };
         let flags = (kind | libc::MAP_FIXED) as u64 | self.arguments(FLAGS).sum::<u64>();
         let protection = self.arguments(PROTECTIONS).sum();
-        remote.queue(libc::SYS_mmap, &[start, length, protection, flags, Chute::ARRIVAL, self.offset])?;
+        remote.queue(libc::SYS_mmap, &[start, length, protection, flags, FdChannel::ARRIVAL, self.offset])?;
         self.arguments(ADVICE)
             .try_for_each(|advice| remote.queue(libc::SYS_madvise, &[start, length, advice]))
     }

@@ -13,24 +13,24 @@ use std::{fs, io};
 
 use libc::pid_t;
 
-use self::family::{Kin, Newborn, Zombie};
+use self::family::{ProcessIds, RestoredThreads, Zombie};
 use self::memory::AddressSpace;
 use self::settings::Settings;
-use self::thread::{Halt, ThreadImage};
+use self::thread::{StopState, ThreadImage};
 use super::descriptors::Opened;
 use super::descriptors::table::Table;
 use super::kernel::{number, read_text};
 use super::refuse;
 use super::remote::Remote;
-use super::sources::{Files, NamelessFiles};
+use super::sources::{Files, UnlinkedFiles};
 use super::store::Store;
-use crate::linux::SealedMachine;
+use crate::linux::Sandbox;
 
 /// A program's saved processes, ordered by their PID in the sandbox.
-pub(super) struct Family(Vec<Process>);
+pub(super) struct ProcessTree(Vec<Process>);
 
 struct Process {
-    kin: Kin,
+    process_ids: ProcessIds,
     zombies: Vec<Zombie>,
     executable: PathBuf,
     table: Table,
@@ -41,19 +41,19 @@ struct Process {
 }
 
 /// The resources needed to restore the state of newly created processes.
-pub(super) struct Supplies<'a> {
-    pub(super) machine: &'a SealedMachine,
+pub(super) struct RestoreContext<'a> {
+    pub(super) machine: &'a Sandbox,
     pub(super) files: &'a Files<'a>,
     pub(super) opened: &'a Opened,
     pub(super) store: &'a Store,
 }
 
-impl Family {
+impl ProcessTree {
     /// Saves the processes that own the given descriptor tables.
     pub(super) fn save(
         tables: Vec<Table>,
-        machine: &SealedMachine,
-        nameless: &mut NamelessFiles,
+        machine: &Sandbox,
+        unlinked: &mut UnlinkedFiles,
         store: &mut Store,
     ) -> io::Result<Self> {
         let mut processes = Vec::new();
@@ -66,12 +66,12 @@ impl Family {
                 }
             }
             let threads = threads_of(id)?;
-            let (settings, memory) = Halt::read(id)?.lend(id, |remote| {
+            let (settings, memory) = StopState::read(id)?.lend(id, |remote| {
                 table.complete(remote)?;
-                Ok((Settings::read(remote)?, AddressSpace::save(remote, nameless, store)?))
+                Ok((Settings::read(remote)?, AddressSpace::save(remote, unlinked, store)?))
             })?;
             processes.push(Process {
-                kin: Kin::read(id)?,
+                process_ids: ProcessIds::read(id)?,
                 zombies: Zombie::children_of(id, &threads)?,
                 executable: fs::read_link(format!("/proc/{id}/exe"))?,
                 threads: threads.into_iter().map(ThreadImage::save).collect::<io::Result<_>>()?,
@@ -80,18 +80,24 @@ impl Family {
                 settings,
             });
         }
-        processes.sort_by_key(|process| process.kin.number);
+        processes.sort_by_key(|process| process.process_ids.number);
         Ok(Self(processes))
     }
 
-    pub(super) fn fill(&self, newborn: &Newborn, supplies: &Supplies<'_>) -> io::Result<()> {
-        for Process { kin, table, memory, settings, threads, .. } in &self.0 {
-            let remote = &mut Remote::new(newborn.id_of(table.process));
-            settings.restore(remote, kin.number)?;
-            let chute = table.open_chute(remote)?;
-            memory.restore(remote, &chute, supplies)?;
-            table.restore(remote, chute, supplies.opened)?;
-            threads.iter().try_for_each(|thread| thread.restore(newborn.id_of(thread.id), kin.number))?;
+    pub(super) fn fill(
+        &self,
+        restored_threads: &RestoredThreads,
+        context: &RestoreContext<'_>,
+    ) -> io::Result<()> {
+        for Process { process_ids, table, memory, settings, threads, .. } in &self.0 {
+            let remote = &mut Remote::new(restored_threads.id_of(table.process));
+            settings.restore(remote, process_ids.number)?;
+            let fd_channel = table.open_fd_channel(remote)?;
+            memory.restore(remote, &fd_channel, context)?;
+            table.restore(remote, fd_channel, context.opened)?;
+            threads.iter().try_for_each(|thread| {
+                thread.restore(restored_threads.id_of(thread.id), process_ids.number)
+            })?;
         }
         Ok(())
     }

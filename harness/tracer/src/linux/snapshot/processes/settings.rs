@@ -8,12 +8,12 @@ use libc::pid_t;
 use crate::linux::snapshot::kernel::{field, read_text};
 use crate::linux::snapshot::refuse;
 use crate::linux::snapshot::remote::Remote;
-use crate::linux::tracing::ptrace::{self, SignalDetails};
+use crate::linux::tracing::ptrace::{self, SigInfo};
 
 const SIGNALS: u64 = 64;
 const LIMITS: u64 = 16;
 /// The `membarrier` commands that query and create a process's registrations.
-const GET_REGISTRATIONS: u64 = 1 << 9;
+const MEMBARRIER_CMD_GET_REGISTRATIONS: u64 = 1 << 9;
 const REGISTRATIONS: [u64; 3] = [1 << 2, 1 << 4, 1 << 6];
 
 pub(super) struct Settings {
@@ -22,8 +22,8 @@ pub(super) struct Settings {
     limits: Vec<[u64; 2]>,
     /// Each signal with its `sigaction`.
     actions: Vec<(u64, [u64; 4])>,
-    pending: Vec<SignalDetails>,
-    adopts_orphans: u64,
+    pending: Vec<SigInfo>,
+    child_subreaper: u64,
     barriers: u64,
 }
 
@@ -49,18 +49,18 @@ impl Settings {
         }
         let limits = (0..LIMITS).map(|limit| remote.ask(libc::SYS_getrlimit, |place| [limit, place]));
         let limits = limits.collect::<io::Result<_>>()?;
-        let [adopts_orphans] =
+        let [child_subreaper] =
             remote.ask(libc::SYS_prctl, |place| [libc::PR_GET_CHILD_SUBREAPER as u64, place])?;
         // Before Linux 6.3, registrations cannot be queried, so register everything the kernel supports.
         let mut barriers = |command| remote.call(libc::SYS_membarrier, &[command]);
         Ok(Self {
-            barriers: barriers(GET_REGISTRATIONS).or_else(|_| barriers(0)).unwrap_or(0),
+            barriers: barriers(MEMBARRIER_CMD_GET_REGISTRATIONS).or_else(|_| barriers(0)).unwrap_or(0),
             directory: fs::read_link(format!("/proc/{}/cwd", remote.id))?,
             umask: field(&status, "Umask:", 8)?,
             pending: ptrace::pending_signals(remote.id, true),
             limits,
             actions,
-            adopts_orphans,
+            child_subreaper,
         })
     }
 
@@ -69,7 +69,7 @@ impl Settings {
         let directory = remote.place_path(&self.directory);
         remote.queue(libc::SYS_chdir, &[directory])?;
         remote.queue(libc::SYS_umask, &[self.umask])?;
-        remote.queue(libc::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, self.adopts_orphans])?;
+        remote.queue(libc::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, self.child_subreaper])?;
         for (limit, values) in (0..).zip(&self.limits) {
             let place = remote.place_words(values);
             remote.queue(libc::SYS_setrlimit, &[limit, place])?;

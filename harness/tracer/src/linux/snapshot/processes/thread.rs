@@ -6,10 +6,10 @@ use libc::{pid_t, user_regs_struct};
 
 use crate::linux::snapshot::kernel::{field, read_text};
 use crate::linux::snapshot::remote::Remote;
-use crate::linux::tracing::ptrace::{self, SignalDetails, Stop};
+use crate::linux::tracing::ptrace::{self, SigInfo, Stop};
 
 /// A stopped thread's registers and signal masks. This is the only state that injecting syscalls clobbers.
-pub(super) struct Halt {
+pub(super) struct StopState {
     registers: user_regs_struct,
     blocked: u64,
     /// The temporary signal mask that applies until the thread resumes, as after `ppoll`. `None` if the thread is
@@ -17,7 +17,7 @@ pub(super) struct Halt {
     blocked_for_now: Option<u64>,
 }
 
-impl Halt {
+impl StopState {
     pub(super) fn read(id: pid_t) -> io::Result<Self> {
         let for_now = || field(&read_text(format!("/proc/{id}/status"))?, "SigBlk:", 16);
         Ok(Self {
@@ -56,41 +56,41 @@ pub(super) struct ThreadImage {
     /// The thread ID as seen by the tracer. `number` is the ID inside the sandbox.
     pub(super) id: pid_t,
     pub(super) number: pid_t,
-    halt: Halt,
+    halt: StopState,
     vector_registers: Vec<u8>,
     name: [u64; 2],
     niceness: i64,
     signal_stack: [u64; 3],
-    pending: Vec<SignalDetails>,
+    pending: Vec<SigInfo>,
     /// The parent-death signal (`PR_SET_PDEATHSIG`).
-    orphan_signal: u64,
+    parent_death_signal: u64,
     /// The address that the kernel clears when the thread exits (`clear_child_tid`).
-    cleared_word: u64,
+    clear_child_tid: u64,
     /// The list of robust futexes that the kernel releases when the thread exits.
     robust_list: [u64; 2],
 }
 
 impl ThreadImage {
     pub(super) fn save(id: pid_t) -> io::Result<Self> {
-        let halt = Halt::read(id)?;
+        let halt = StopState::read(id)?;
         halt.lend(id, |remote| {
             let mut setting =
                 |option: libc::c_int| remote.ask(libc::SYS_prctl, |place| [option as u64, place]);
             let name = setting(libc::PR_GET_NAME)?;
-            let [orphan_signal, _] = setting(libc::PR_GET_PDEATHSIG)?;
-            let [cleared_word, _] = setting(libc::PR_GET_TID_ADDRESS)?;
+            let [parent_death_signal, _] = setting(libc::PR_GET_PDEATHSIG)?;
+            let [clear_child_tid, _] = setting(libc::PR_GET_TID_ADDRESS)?;
             Ok(Self {
                 id,
                 number: remote.call(libc::SYS_gettid, &[])? as pid_t,
-                halt: Halt { ..halt },
+                halt: StopState { ..halt },
                 vector_registers: ptrace::extended_state(id)?,
                 name,
                 // The raw syscall returns 20 minus the nice value, so that no result looks like an error.
                 niceness: 20 - remote.call(libc::SYS_getpriority, &[0, 0])? as i64,
                 signal_stack: remote.ask(libc::SYS_sigaltstack, |place| [0, place])?,
                 pending: ptrace::pending_signals(id, false),
-                orphan_signal,
-                cleared_word,
+                parent_death_signal,
+                clear_child_tid,
                 robust_list: remote.ask(libc::SYS_get_robust_list, |place| [0, place, place + 8])?,
             })
         })
@@ -101,9 +101,9 @@ impl ThreadImage {
         self.halt.lend(id, |remote| {
             let name = remote.place_words(&self.name);
             remote.queue(libc::SYS_prctl, &[libc::PR_SET_NAME as u64, name])?;
-            remote.queue(libc::SYS_prctl, &[libc::PR_SET_PDEATHSIG as u64, self.orphan_signal])?;
+            remote.queue(libc::SYS_prctl, &[libc::PR_SET_PDEATHSIG as u64, self.parent_death_signal])?;
             remote.queue(libc::SYS_setpriority, &[0, 0, self.niceness as u64])?;
-            remote.queue(libc::SYS_set_tid_address, &[self.cleared_word])?;
+            remote.queue(libc::SYS_set_tid_address, &[self.clear_child_tid])?;
             remote.queue(libc::SYS_set_robust_list, &self.robust_list)?;
             let stack = remote.place_words(&self.signal_stack);
             remote.queue(libc::SYS_sigaltstack, &[stack])?;

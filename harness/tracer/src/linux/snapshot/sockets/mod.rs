@@ -16,7 +16,7 @@ pub(super) use self::unix::Binding;
 use super::descriptors::{FileIndex, Found, Opened};
 use super::kernel::{about, checked, count, read_text, shows};
 use super::refuse;
-use crate::linux::NetworkCard;
+use crate::linux::NetworkInterface;
 use crate::linux::network::addresses;
 use crate::linux::tracing::copies::open_socket;
 
@@ -25,7 +25,7 @@ pub(super) struct Sockets(BTreeMap<FileIndex, Socket>);
 
 struct Socket {
     machine: usize,
-    card: usize,
+    nic: usize,
     family: c_int,
     kind: c_int,
     options: Options,
@@ -44,8 +44,8 @@ enum State {
 }
 
 impl Sockets {
-    pub(super) fn add(&mut self, index: FileIndex, found: &Found, card: &NetworkCard) -> io::Result<()> {
-        let Found { file, seat, .. } = found;
+    pub(super) fn add(&mut self, index: FileIndex, found: &Found, nic: &NetworkInterface) -> io::Result<()> {
+        let Found { file, placement, .. } = found;
         let property = |name| options::number(file, libc::SOL_SOCKET, name);
         let (family, kind) = (property(libc::SO_DOMAIN)?, property(libc::SO_TYPE)?);
         let is_listening = property(libc::SO_ACCEPTCONN)? == 1;
@@ -57,14 +57,12 @@ impl Sockets {
         }
         let (options, local) = (Options::read(file), addresses::query(libc::getsockname, file));
         let state = match (family, property(libc::SO_PROTOCOL)?) {
-            (libc::AF_UNIX, _) => {
-                State::Unix(card.enter(|| unix::Socket::read(found, &local, is_listening))?)
-            }
+            (libc::AF_UNIX, _) => State::Unix(nic.enter(|| unix::Socket::read(found, &local, is_listening))?),
             (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_TCP) if is_listening => State::Listening,
             (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_TCP) => {
                 tcp::Connection::read(file)?.map_or(State::Plain, State::Connection)
             }
-            (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_UDP) if !card.enter(has_joined_group) => {
+            (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_UDP) if !nic.enter(has_joined_group) => {
                 State::Plain
             }
             (_, libc::IPPROTO_UDP) => return refuse("joined a multicast group"),
@@ -72,25 +70,24 @@ impl Sockets {
         };
         // Unlike `getpeername`, this also works while the connection is being established.
         let peer = options::get(file, libc::SOL_SOCKET, libc::SO_PEERNAME, local.len()).unwrap_or_default();
-        let (machine, card) = (seat.machine, seat.card);
-        self.0.insert(index, Socket { machine, card, family, kind, options, local, peer, state });
+        let (machine, nic) = (placement.machine, placement.nic);
+        self.0.insert(index, Socket { machine, nic, family, kind, options, local, peer, state });
         Ok(())
     }
 
     /// Recreates the sockets. Call [`complete`](Self::complete) after applying their [bindings](Self::bindings).
-    pub(super) fn create(&self, cards: &[NetworkCard]) -> io::Result<Opened> {
+    pub(super) fn create(&self, nics: &[NetworkInterface]) -> io::Result<Opened> {
         let (mut opened, mut pairs) = (Opened::new(), unix::Pairs::default());
         // Restore connections last, because only they can bind to a port that is in use.
         let mut in_order: Vec<_> = self.0.iter().collect();
         in_order.sort_by_key(|(_, socket)| matches!(socket.state, State::Connection(_)));
         for (index, socket) in in_order {
-            opened.insert(*index, cards[socket.card].enter(|| socket.create(&mut pairs))?);
+            opened.insert(*index, nics[socket.nic].enter(|| socket.create(&mut pairs))?);
         }
         // A connection within one machine must not send anything until both ends exist.
         for (index, socket) in &self.0 {
             if let State::Connection(connection) = &socket.state {
-                cards[socket.card]
-                    .enter(|| connection.release(&opened[index], &socket.local, &socket.peer))?;
+                nics[socket.nic].enter(|| connection.release(&opened[index], &socket.local, &socket.peer))?;
                 socket.options.apply(&opened[index])?;
             }
         }

@@ -23,15 +23,15 @@ const FIN_WAIT2: u8 = 5;
 const CLOSE: u8 = 7;
 const CLOSE_WAIT: u8 = 8;
 /// The values of `TCP_REPAIR` and of `TCP_REPAIR_QUEUE`.
-const REPAIR_ON: c_int = 1;
-const REPAIR_OFF_SILENTLY: c_int = -1;
-const NO_QUEUE: c_int = 0;
-const RECEIVED: c_int = 1;
-const SENT: c_int = 2;
+const TCP_REPAIR_ON: c_int = 1;
+const TCP_REPAIR_OFF_NO_WP: c_int = -1;
+const TCP_NO_QUEUE: c_int = 0;
+const TCP_RECV_QUEUE: c_int = 1;
+const TCP_SEND_QUEUE: c_int = 2;
 /// The TCP option kinds for MSS and window scaling, and the `TCP_INFO` flag for window scaling.
-const SEGMENT_OPTION: u32 = 2;
-const SCALE_OPTION: u32 = 3;
-const HAS_SCALES: u8 = 4;
+const TCPOPT_MSS: u32 = 2;
+const TCPOPT_WINDOW: u32 = 3;
+const TCPI_OPT_WSCALE: u8 = 4;
 /// TCP header flags.
 const FIN: u8 = 1;
 const RST: u32 = 4;
@@ -69,13 +69,13 @@ impl Connection {
             return refuse("unsent data queued on a connection");
         }
         let reuses = options::get(socket, SOL_SOCKET, libc::SO_REUSEADDR, size_of::<c_int>())?;
-        set(socket, libc::TCP_REPAIR, REPAIR_ON)?;
+        set(socket, libc::TCP_REPAIR, TCP_REPAIR_ON)?;
         let connection = Self::read_in_repair(socket, state);
-        set(socket, libc::TCP_REPAIR_QUEUE, NO_QUEUE)?;
-        set(socket, libc::TCP_REPAIR, REPAIR_OFF_SILENTLY)?;
+        set(socket, libc::TCP_REPAIR_QUEUE, TCP_NO_QUEUE)?;
+        set(socket, libc::TCP_REPAIR, TCP_REPAIR_OFF_NO_WP)?;
         // Repair mode clears this option.
         options::set(socket, SOL_SOCKET, libc::SO_REUSEADDR, &reuses)?;
-        let scales = (features & HAS_SCALES != 0).then_some((scales & 15, scales >> 4));
+        let scales = (features & TCPI_OPT_WSCALE != 0).then_some((scales & 15, scales >> 4));
         Ok(Some(Self { scales, ..connection? }))
     }
 
@@ -87,8 +87,8 @@ impl Connection {
         Ok(Self {
             state,
             // SYN and FIN each consume one sequence number.
-            sent: end_of(SENT)?.wrapping_sub(matches!(state, SYN_SENT | FIN_WAIT2).into()),
-            received: end_of(RECEIVED)?.wrapping_sub((state == CLOSE_WAIT).into()),
+            sent: end_of(TCP_SEND_QUEUE)?.wrapping_sub(matches!(state, SYN_SENT | FIN_WAIT2).into()),
+            received: end_of(TCP_RECV_QUEUE)?.wrapping_sub((state == CLOSE_WAIT).into()),
             unread: unread(socket)?,
             segment_bytes: number(libc::TCP_MAXSEG)?,
             scales: None,
@@ -98,10 +98,11 @@ impl Connection {
 
     /// Restores this connection into a new socket, which stays in repair mode until it is [released](Self::release).
     pub(super) fn restore(&self, mut socket: &File, local: &[u8], peer: &[u8]) -> io::Result<()> {
-        set(socket, libc::TCP_REPAIR, REPAIR_ON)?;
-        for (queue, first) in
-            [(SENT, self.sent), (RECEIVED, self.received.wrapping_sub(self.unread.len() as u32))]
-        {
+        set(socket, libc::TCP_REPAIR, TCP_REPAIR_ON)?;
+        for (queue, first) in [
+            (TCP_SEND_QUEUE, self.sent),
+            (TCP_RECV_QUEUE, self.received.wrapping_sub(self.unread.len() as u32)),
+        ] {
             set(socket, libc::TCP_REPAIR_QUEUE, queue)?;
             set(socket, libc::TCP_QUEUE_SEQ, first as c_int)?;
         }
@@ -110,9 +111,9 @@ impl Connection {
             return Ok(());
         }
         connect(socket, peer)?;
-        let mut agreed = vec![SEGMENT_OPTION, self.segment_bytes];
+        let mut agreed = vec![TCPOPT_MSS, self.segment_bytes];
         if let Some((of_peer, own)) = self.scales {
-            agreed.extend([SCALE_OPTION, u32::from(of_peer) | u32::from(own) << 16]);
+            agreed.extend([TCPOPT_WINDOW, u32::from(of_peer) | u32::from(own) << 16]);
         }
         set_numbers(socket, libc::TCP_REPAIR_OPTIONS, &agreed)?;
         socket.write_all(&self.unread)?;
@@ -123,7 +124,7 @@ impl Connection {
         // The kernel recomputes the MSS only when the header options change.
         options::set(socket, libc::IPPROTO_IP, libc::IP_OPTIONS, &[])?;
         if self.state == FIN_WAIT2 {
-            set(socket, libc::TCP_REPAIR_QUEUE, SENT)?;
+            set(socket, libc::TCP_REPAIR_QUEUE, TCP_SEND_QUEUE)?;
             shut_down(socket, libc::SHUT_WR)?;
         }
         Ok(())
@@ -131,8 +132,8 @@ impl Connection {
 
     /// Leaves repair mode. Must be called in the socket's network namespace.
     pub(super) fn release(&self, socket: &File, local: &[u8], peer: &[u8]) -> io::Result<()> {
-        set(socket, libc::TCP_REPAIR_QUEUE, NO_QUEUE)?;
-        set(socket, libc::TCP_REPAIR, REPAIR_OFF_SILENTLY)?;
+        set(socket, libc::TCP_REPAIR_QUEUE, TCP_NO_QUEUE)?;
+        set(socket, libc::TCP_REPAIR, TCP_REPAIR_OFF_NO_WP)?;
         isolation::note_packet();
         let (flags, confirmed) = match self.state {
             SYN_SENT => return connect(socket, peer),

@@ -15,16 +15,16 @@ use super::{bind, shut_down, unread};
 use crate::linux::files::paths;
 use crate::linux::network::addresses;
 use crate::linux::snapshot::descriptors::Found;
-use crate::linux::snapshot::kernel::{apart, checked};
+use crate::linux::snapshot::kernel::{checked, on_temporary_thread};
 use crate::linux::snapshot::refuse;
 use crate::linux::tracing::copies::open_socket;
 
 /// sock_diag(7) constants: the request type, the fields to request, and the response attributes.
-const BY_FAMILY: u32 = 20;
-const SHOW_PEER_AND_QUEUES: u32 = 0x14;
-const PEER: u32 = 2;
-const QUEUES: u32 = 4;
-const SHUTDOWN: u32 = 6;
+const SOCK_DIAG_BY_FAMILY: u32 = 20;
+const UDIAG_SHOW_PEER_AND_RQLEN: u32 = 0x14;
+const UNIX_DIAG_PEER: u32 = 2;
+const UNIX_DIAG_RQLEN: u32 = 4;
+const UNIX_DIAG_SHUTDOWN: u32 = 6;
 
 pub(super) struct Socket {
     inode: u32,
@@ -49,9 +49,9 @@ impl Socket {
     pub(super) fn read(found: &Found, local: &[u8], is_listening: bool) -> io::Result<Self> {
         let inode = found.file.metadata()?.ino() as u32;
         let facts = diagnose(inode)?;
-        let peer = facts.get(&PEER).copied();
+        let peer = facts.get(&UNIX_DIAG_PEER).copied();
         if let Some(other @ 1..) = peer
-            && diagnose(other)?.get(&PEER) != Some(&inode)
+            && diagnose(other)?.get(&UNIX_DIAG_PEER) != Some(&inode)
         {
             return refuse("a Unix datagram socket that is connected to a named socket");
         }
@@ -68,8 +68,11 @@ impl Socket {
             inode,
             peer,
             unread: if is_listening { Vec::new() } else { unread(&found.file)? },
-            shutdown: facts.get(&SHUTDOWN).and_then(|bits| (*bits as u8).checked_sub(1)).map(c_int::from),
-            backlog: facts.get(&QUEUES).copied().filter(|_| is_listening),
+            shutdown: facts
+                .get(&UNIX_DIAG_SHUTDOWN)
+                .and_then(|bits| (*bits as u8).checked_sub(1))
+                .map(c_int::from),
+            backlog: facts.get(&UNIX_DIAG_RQLEN).copied().filter(|_| is_listening),
             file,
         })
     }
@@ -120,7 +123,7 @@ impl Binding<'_> {
 
     /// Binds the socket, which creates its file in the sandbox at `root`.
     pub(in crate::linux::snapshot) fn bind(&self, root: &Path) -> io::Result<()> {
-        apart(|| {
+        on_temporary_thread(|| {
             // SAFETY: the call takes no pointers. It gives this thread a private root and working directory.
             checked("unshare", unsafe { libc::unshare(libc::CLONE_FS) })?;
             std::os::unix::fs::chroot(root)?;
@@ -150,14 +153,17 @@ fn new_pair(kind: c_int) -> io::Result<[File; 2]> {
 fn diagnose(inode: u32) -> io::Result<BTreeMap<u32, u32>> {
     const HEADER_WORDS: usize = 8;
     let mut kernel = open_socket(libc::AF_NETLINK, libc::SOCK_RAW, libc::NETLINK_SOCK_DIAG)?;
-    let header = [40, BY_FAMILY | (libc::NLM_F_REQUEST as u32) << 16, 0, 0];
-    let request = [libc::AF_UNIX as u32, u32::MAX, inode, SHOW_PEER_AND_QUEUES, u32::MAX, u32::MAX];
+    let header = [40, SOCK_DIAG_BY_FAMILY | (libc::NLM_F_REQUEST as u32) << 16, 0, 0];
+    let request = [libc::AF_UNIX as u32, u32::MAX, inode, UDIAG_SHOW_PEER_AND_RQLEN, u32::MAX, u32::MAX];
     kernel.write_all(&header.into_iter().chain(request).flat_map(u32::to_ne_bytes).collect::<Vec<_>>())?;
     let mut answer = [0; 256];
     let length = kernel.read(&mut answer)?;
     let words: Vec<u32> = answer[..length].as_chunks().0.iter().copied().map(u32::from_ne_bytes).collect();
-    let Some(mut rest) = words.get(HEADER_WORDS..).filter(|_| words[1] & 0xffff == BY_FAMILY) else {
-        return Err(io::Error::other("the kernel does not provide Unix socket diagnostics (module unix_diag)"));
+    let Some(mut rest) = words.get(HEADER_WORDS..).filter(|_| words[1] & 0xffff == SOCK_DIAG_BY_FAMILY)
+    else {
+        return Err(io::Error::other(
+            "the kernel does not provide Unix socket diagnostics (module unix_diag)",
+        ));
     };
     let mut facts = BTreeMap::new();
     while let Some(head) = rest.first()

@@ -1,0 +1,238 @@
+//! Merges a recorded run's operations, faults, messages and server steps into a single timeline.
+//!
+//! Each event has a description and lists the operations that it involves. The report's sequence diagram, run diffs and
+//! exports are all built from this timeline.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use serde::{Deserialize, Serialize};
+use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::trial::{RunResult, RunSettings};
+
+use super::fault_in_words;
+use super::record::{Ending, RecordedRun, is_execution};
+
+/// The type of an event.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum EventType {
+    /// A fault begins.
+    Fault,
+    /// A client invokes an operation.
+    Invoke,
+    /// An operation completes, from the client's point of view.
+    Complete,
+    /// A node sends a message.
+    Send,
+    /// A message arrives.
+    Receive,
+    /// A fault drops an in-flight message.
+    Drop,
+    /// A local event on a server, such as a protocol step or a crash.
+    #[default]
+    Step,
+    /// A server violates an invariant.
+    Breach,
+}
+
+/// An event in a run's timeline.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunEvent {
+    /// The event's index in the timeline.
+    pub id: usize,
+    /// The time of the event, in microseconds.
+    pub at_us: u64,
+    /// The type of the event.
+    #[serde(rename = "type")]
+    pub event_type: EventType,
+    /// The server or client on which the event occurred, such as `n2` or `client 0`. Empty for a fault.
+    pub node: String,
+    /// The node at the other end of a message.
+    pub peer: Option<String>,
+    /// The kind of the message or step, such as `accept` or `crash`.
+    pub kind: String,
+    /// A human-readable description that starts with the node name.
+    pub text: String,
+    /// The full content of a sent message, or a fault in plan syntax.
+    pub content: String,
+    /// The ids of the operations that the event involves.
+    pub operations: Vec<usize>,
+    /// The scheduled delivery times of a sent message, in microseconds. Empty if it was dropped immediately.
+    pub arrivals: Vec<u64>,
+    /// For a received or dropped message, the id of the corresponding send event.
+    pub sent_by: Option<usize>,
+    /// The ids of the faults that dropped, delayed, duplicated or corrupted the message.
+    pub faults: Vec<u32>,
+    /// The name of the server state field that the event changes, and its new value.
+    pub shows: Option<(String, String)>,
+}
+
+/// The maximum length of a data loss description, in characters.
+const LOSS_CHARS_MAX: usize = 180;
+
+/// The name of the server state field that holds the last executed write.
+pub(crate) const LAST_WRITE: &str = "last write";
+
+/// Returns all events of a run in chronological order. Messages are included only if the run was traced.
+pub fn run_events(config: &RunSettings, outcome: &RunResult) -> Vec<RunEvent> {
+    let run = RecordedRun::new(outcome, u64::from(config.clients));
+    // The sort is stable, so events within a millisecond keep the order in which they are added here.
+    let begun = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
+    let mut events: Vec<RunEvent> = begun
+        .map(|fault| RunEvent {
+            at_us: fault.start_us,
+            event_type: EventType::Fault,
+            text: fault_in_words(fault, &outcome.nodes),
+            content: fault.description.clone(),
+            faults: vec![fault.id],
+            ..RunEvent::default()
+        })
+        .collect();
+    let of_nodes = outcome.node_events.iter().map(|event| (event.trace_position, of_node(outcome, event)));
+    let mut placed: Vec<_> =
+        of_nodes.chain(outcome.trace.iter().map(|entry| of_trace(&run, entry)).enumerate()).collect();
+    placed.sort_by_cached_key(|(position, _)| *position);
+    events.extend(placed.into_iter().filter_map(|(_, event)| event));
+    events.extend((0..run.operations.len()).flat_map(|id| of_operation(&run, id)));
+    // A client receives a response, completes its operation, invokes the next one and only then sends. Delivery takes
+    // at least 1 ms.
+    let is_sent_by_client =
+        |event: &RunEvent| event.event_type == EventType::Send && !outcome.nodes.contains(&event.node);
+    events.sort_by_cached_key(|event| (event.at_us, is_sent_by_client(event)));
+    number_and_link(&mut events);
+    events
+}
+
+/// Formats a run's log: one line per event other than a message, prefixed with the simulated time.
+pub fn run_log(config: &RunSettings, outcome: &RunResult) -> String {
+    let line = |RunEvent { at_us, text, .. }| format!("{:>7} ms  {text}\n", at_us / 1_000);
+    run_events(config, outcome).into_iter().filter(|event| event.peer.is_none()).map(line).collect()
+}
+
+/// Assigns event ids, and links each delivery to its send event.
+fn number_and_link(events: &mut [RunEvent]) {
+    let mut in_flight: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
+    for (id, event) in events.iter_mut().enumerate() {
+        event.id = id;
+        let Some(peer) = event.peer.clone() else { continue };
+        if event.event_type == EventType::Send {
+            for at_us in &event.arrivals {
+                let key =
+                    (event.node.clone(), peer.clone(), event.kind.clone(), event.content.clone(), *at_us);
+                in_flight.entry(key).or_default().push_back(id);
+            }
+            continue;
+        }
+        // Match the first copy that is due. On a connection, it may have been queued behind an earlier message.
+        let first = (peer, event.node.clone(), event.kind.clone(), std::mem::take(&mut event.content), 0);
+        let mut exact = first.clone();
+        exact.4 = event.at_us;
+        let due = in_flight.range_mut(first..=exact).rev().map(|(_, ids)| ids).find(|ids| !ids.is_empty());
+        event.sent_by = due.and_then(VecDeque::pop_front);
+    }
+}
+
+/// Returns an event's description. A data loss description includes the lost bytes, so it is truncated.
+pub(crate) fn shown_detail(event: &ServerEvent) -> String {
+    let detail = event.what.detail();
+    match detail.char_indices().nth(LOSS_CHARS_MAX).filter(|_| event.what.is_loss()) {
+        Some((end, _)) => format!("{} ...", &detail[..end]),
+        None => detail,
+    }
+}
+
+/// Converts a server event to a timeline event. Returns `None` if the trace already contains it.
+fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
+    let (node, detail) = (outcome.nodes.get(event.server)?.clone(), shown_detail(event));
+    let text = match &event.what {
+        ServerEventKind::Boot { .. } => format!("{node} is started"),
+        ServerEventKind::Crash { .. } => format!("{node} crashes"),
+        ServerEventKind::Pause => format!("{node} is paused"),
+        ServerEventKind::Resume => format!("{node} resumes"),
+        ServerEventKind::StoppedByDisk { .. } => format!("{node} stops, because its disk failed"),
+        ServerEventKind::RestartAfterFailedSync => format!("{node} is started again {detail}"),
+        ServerEventKind::Lost(_) | ServerEventKind::LostChange { .. } => format!("{node} loses {detail}"),
+        ServerEventKind::LockWait { .. } => format!("on {node}, {detail}"),
+        ServerEventKind::CrashPoint(_) => format!("{node} {detail}"),
+        ServerEventKind::Wait(_) => format!("{node} waits: {detail}"),
+        ServerEventKind::DiskError(_)
+        | ServerEventKind::DiskDamage { .. }
+        | ServerEventKind::Output { .. }
+        | ServerEventKind::Log { .. } => format!("{node} logs: {detail}"),
+        ServerEventKind::Show { .. } => format!("{node} shows: {detail}"),
+        ServerEventKind::Reported { .. } => return None,
+    };
+    let shows = if let ServerEventKind::Show { name, value } = &event.what {
+        Some((name.clone(), value.clone()))
+    } else {
+        None
+    };
+    Some(RunEvent {
+        at_us: event.time_us,
+        text,
+        node,
+        kind: event.what.kind().into(),
+        shows,
+        ..RunEvent::default()
+    })
+}
+
+fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
+    let (node, peer) = (run.name(&entry.node), entry.peer.as_deref().map(|peer| run.name(peer)));
+    let operations: Vec<usize> = entry.requests.iter().filter_map(|request| run.owner_id(*request)).collect();
+    let message = match operations.as_slice() {
+        [] => entry.kind.to_string(),
+        [one] => format!("{} ({})", entry.kind, run.operations[*one].call.trim_matches(['(', ')'])),
+        many => format!("{} ({} operations)", entry.kind, many.len()),
+    };
+    let other = peer.as_deref().unwrap_or_default();
+    let (event_type, text) = match entry.what {
+        TraceStep::Send if entry.arrivals.is_empty() => {
+            (EventType::Send, format!("{node} sends {message} to {other}, which is lost"))
+        }
+        TraceStep::Send => (EventType::Send, format!("{node} sends {message} to {other}")),
+        TraceStep::Receive => (EventType::Receive, format!("{node} receives {message} from {other}")),
+        TraceStep::Drop => (EventType::Drop, format!("{node} does not get {message} from {other}")),
+        TraceStep::Event => (EventType::Step, run.in_words(entry)),
+        TraceStep::Breach => (EventType::Breach, entry.detail.clone()),
+        TraceStep::Answer => return None,
+    };
+    let executed = operations.first().filter(|_| is_execution(entry)).map(|id| &run.operations[*id]);
+    let written = executed.map(|operation| (LAST_WRITE.to_owned(), operation.call.clone()));
+    Some(RunEvent {
+        at_us: entry.time,
+        event_type,
+        kind: entry.kind.to_string(),
+        content: if peer.is_some() { entry.detail.clone() } else { String::new() },
+        arrivals: entry.arrivals.clone(),
+        faults: entry.faults.clone(),
+        shows: written.or_else(|| entry.shows.clone()),
+        node,
+        peer,
+        text,
+        operations,
+        ..RunEvent::default()
+    })
+}
+
+/// Returns the invocation of an operation, and its completion if it has one.
+fn of_operation(run: &RecordedRun<'_>, id: usize) -> Vec<RunEvent> {
+    let operation = &run.operations[id];
+    let (node, call) = (format!("client {}", operation.client), &operation.call);
+    let event = |event_type, at_us, text| RunEvent {
+        at_us,
+        event_type,
+        node: node.clone(),
+        text,
+        operations: vec![id],
+        ..RunEvent::default()
+    };
+    let result = match operation.ending {
+        Ending::Answered => operation.result.as_deref().unwrap_or("done"),
+        Ending::Failed => "failed",
+        Ending::Unknown => "no response",
+    };
+    let invocation = event(EventType::Invoke, operation.invoked_us, format!("{node} begins {call}"));
+    let completion = |at_us| event(EventType::Complete, at_us, format!("{node} ends {call}: {result}"));
+    [invocation].into_iter().chain(operation.ended_us.map(completion)).collect()
+}

@@ -1,0 +1,113 @@
+//! Selects the few log lines that are relevant to a failure: kinds of lines that a passing run does not produce.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+use squall_engine::facts::{line_shape, without_colours};
+
+use squall_engine::facts::ServerEvent;
+use squall_engine::facts::ServerEventKind;
+use squall_engine::trial::RunResult;
+use squall_engine::trial::{Explanation, ExplanationStep};
+
+use super::machines::{LOCAL_CAUSES, has_server_ended};
+
+/// The maximum number of log lines to show, and the maximum length of each in characters.
+const LINES_MAX: usize = 3;
+const LINE_CHARS_MAX: usize = 200;
+/// Keywords that mark a log line as relevant, most significant first.
+const RELEVANT_KEYWORDS: [&str; 14] = [
+    "panic",
+    "fatal",
+    "corrupt",
+    "traceback",
+    "switch",
+    "truncat",
+    "bootstrap",
+    "mismatch",
+    "promot",
+    "leader",
+    "primary",
+    "master",
+    "snapshot",
+    "error",
+];
+
+/// Returns the log line if the event is server output. For a JSON line, returns its message and error fields.
+pub(super) fn line(event: &ServerEvent) -> Option<String> {
+    let ServerEventKind::Output { is_of_server: true, line: text, .. } = &event.what else { return None };
+    let fields: Value = serde_json::from_str(text).unwrap_or_default();
+    let parts: Vec<&str> =
+        ["msg", "message", "error"].iter().filter_map(|key| fields[key].as_str()).collect();
+    Some(if parts.is_empty() { without_colours(text).into() } else { parts.join(": ") })
+}
+
+/// Formats a server's log line as an explanation step.
+pub(super) fn in_words(server: &str, line: &str) -> String {
+    format!("{server} logs: {}", line.chars().take(LINE_CHARS_MAX).collect::<String>())
+}
+
+/// Extracts the log lines from `events`. A Python traceback is collapsed into one line with the exception and the
+/// innermost frame.
+fn lines<'a>(events: impl Iterator<Item = &'a ServerEvent>) -> Vec<(&'a ServerEvent, String)> {
+    let (mut lines, mut places) = (Vec::new(), BTreeMap::new());
+    for (event, text) in events.filter_map(|event| Some((event, line(event)?))) {
+        if text == "Traceback (most recent call last):" {
+            places.insert(event.server, String::new());
+        } else if let Some(place) = places.get_mut(&event.server).filter(|_| text.starts_with(' ')) {
+            if let Some(file) = text.trim().strip_prefix("File \"") {
+                *place = file.rsplit('/').next().unwrap_or(file).replace('"', "");
+            } else if text.contains(char::is_alphanumeric) {
+                *place = format!("{place}: {}", text.trim());
+            }
+        } else if let Some(place) = places.remove(&event.server) {
+            lines.push((event, format!("a traceback of {text}, at {place}")));
+        } else {
+            lines.push((event, text));
+        }
+    }
+    lines
+}
+
+/// Adds relevant log lines to an explanation: kinds of lines that do not occur in the passing run or, without one,
+/// before the first fault.
+pub(super) fn add_relevant_lines(
+    explanation: &mut Explanation,
+    failing: &RunResult,
+    passing: Option<&RunResult>,
+) {
+    let (Some(first), Some(last)) = (explanation.steps.first(), explanation.steps.last()) else { return };
+    // The headline for an exit already includes the server's last log lines. For a hang, the log is the only clue.
+    let kind = failing.first_violation().map(|violation| violation.kind.as_str());
+    if failing.first_violation().is_some_and(has_server_ended)
+        || kind != Some("hang") && LOCAL_CAUSES.contains(&explanation.name.as_str())
+    {
+        return;
+    }
+    let calm_us = failing.faults.iter().map(|fault| fault.start_us).min().unwrap_or(first.at_us);
+    let calm = failing.node_events.iter().filter(|event| event.time_us < calm_us);
+    let usual = calm.chain(passing.iter().flat_map(|run| &run.node_events));
+    let mut known: BTreeSet<String> = lines(usual).iter().map(|(_, text)| line_shape(text)).collect();
+    // The last step is normally the incorrect response. A hang has none, and its reason may be logged at any later
+    // time.
+    let is_hang = kind == Some("hang");
+    let times = first.at_us..=if is_hang { u64::MAX } else { last.at_us };
+    let during = failing.node_events.iter().filter(|event| times.contains(&event.time_us));
+    let rank = |text: &str| RELEVANT_KEYWORDS.iter().position(|word| text.to_lowercase().contains(word));
+    let new = lines(during).into_iter().filter(|(_, text)| known.insert(line_shape(text)));
+    // Without a passing run to compare with, most new lines are just side effects of the faults.
+    let mut ranked: Vec<_> = new
+        .map(|(event, text)| (rank(&text), event, text))
+        .filter(|(rank, ..)| rank.is_some() || passing.is_some())
+        .collect();
+    ranked.sort_by_key(|(rank, ..)| rank.unwrap_or(usize::MAX));
+    for (_, event, text) in ranked.into_iter().take(LINES_MAX) {
+        let text = in_words(&failing.nodes[event.server], &text);
+        if explanation.steps.iter().any(|step| step.text == text) {
+            continue;
+        }
+        let at = explanation.steps.partition_point(|step| step.at_us <= event.time_us);
+        let at = if is_hang { at } else { at.min(explanation.steps.len() - 1) };
+        explanation.steps.insert(at, ExplanationStep { at_us: event.time_us, text });
+    }
+}

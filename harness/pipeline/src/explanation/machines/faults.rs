@@ -1,0 +1,144 @@
+//! Rules that attribute a failure to a fault: a fatal disk error, a precisely timed crash or a hung fsync.
+
+use squall_engine::facts::{ServerEvent, ServerEventKind};
+use squall_engine::nemesis::{DiskFault, Fault, FaultSpec, TriggerEvent};
+use squall_engine::trial::{Counterfactual, FaultEpisode};
+
+use super::Failure;
+use super::crashes::{HANGING_US, STEP_US};
+use super::events::{events, name, spans};
+use crate::explanation::cause::Cause;
+use crate::explanation::record::Ending;
+use crate::explanation::words::duration;
+
+/// How long a counterfactual run delays a crash past its crash point, in milliseconds. Most maintenance and recovery
+/// work has finished by then.
+const LATER_MS: u64 = 300;
+/// The maximum number of crashes and disk errors to test as suspects.
+const FAULT_EVENTS_MAX: usize = 2;
+
+/// A fault that may have caused a failure.
+pub(super) struct FaultSuspect {
+    /// The counterfactual that tests this suspect, and the cause to report if that run passes.
+    pub(super) counterfactual: Counterfactual,
+    pub(super) cause: Cause,
+    /// The time at which the fault began, in milliseconds.
+    pub(super) from_ms: u64,
+}
+
+/// Returns the suspected faults in the order in which to test them. Returns none if the trace already identifies a bug,
+/// which a fault would merely have exposed.
+pub(super) fn suspects(failure: &Failure<'_>) -> Vec<FaultSuspect> {
+    if failure.fact().is_some_and(|fact| !fact.name.is_empty()) {
+        return Vec::new();
+    }
+    let from_us = failure.writes.iter().map(|write| write.invoked_us).min().unwrap_or(0);
+    // Test the latest crash first, because delaying a crash also delays those after it.
+    let from_fault_events = events(failure.run, (from_us, failure.at_us())).rev().filter_map(|event| {
+        let server = failure.server().filter(|server| *server == name(failure.run, event))?;
+        if event.what.is_crash() {
+            crash_at_call(failure, server, event)
+        } else {
+            fatal_error(failure, server, event)
+        }
+    });
+    let mut all: Vec<_> = from_fault_events.collect();
+    all.dedup_by(|one, other| one.counterfactual == other.counterfactual);
+    all.truncate(FAULT_EVENTS_MAX);
+    all.extend(hanging_sync(failure));
+    all
+}
+
+impl FaultSuspect {
+    fn left_out(fault: &FaultEpisode, cause: Cause) -> Self {
+        Self {
+            counterfactual: Counterfactual::Fault { id: fault.id },
+            cause,
+            from_ms: fault.start_us / 1_000,
+        }
+    }
+}
+
+/// Returns the faults injected into a server up to `until_us`, latest first.
+fn faults_of<'a>(
+    failure: &Failure<'a>,
+    server: &str,
+    until_us: u64,
+) -> impl Iterator<Item = &'a FaultEpisode> {
+    failure.run.outcome.faults.iter().rev().filter(move |fault| {
+        fault.withheld.is_none()
+            && fault.start_us <= until_us
+            && fault.targets.iter().any(|own| own == server)
+    })
+}
+
+fn of_disk(fault: &FaultEpisode) -> Option<&DiskFault> {
+    if let Some(FaultSpec::Common(Fault::Disk(fault))) = &fault.fault { Some(fault) } else { None }
+}
+
+/// Suspects a disk error if the server exited after it.
+fn fatal_error(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent) -> Option<FaultSuspect> {
+    let ServerEventKind::DiskError(error) = &fault_event.what else { return None };
+    let fault = faults_of(failure, server, fault_event.time_us)
+        .find(|fault| {
+            matches!(of_disk(fault), Some(DiskFault::FailedSync { .. } | DiskFault::DiskFull { .. }))
+        })
+        .filter(|_| failure.is_exit())?;
+    // The fault ends with a power loss, which may be the true cause of a later exit.
+    if fault.end_us.is_some_and(|end_us| end_us <= failure.at_us()) {
+        return None;
+    }
+    let later = duration((failure.at_us() - fault_event.time_us).max(1_000));
+    let text = format!("{server} exited {later} after a disk error: {error}");
+    Some(FaultSuspect::left_out(fault, Cause::new(server.into(), text, fault_event.time_us)))
+}
+
+/// Suspects the timing of a crash if the failing server crashed at a crash point.
+fn crash_at_call(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent) -> Option<FaultSuspect> {
+    let fault = faults_of(failure, server, fault_event.time_us + STEP_US).next()?;
+    let is_at_call = fault.start_us >= fault_event.time_us
+        && fault.trigger.as_ref().is_some_and(TriggerEvent::is_crash_point);
+    let recent = events(failure.run, (fault_event.time_us.saturating_sub(STEP_US), fault_event.time_us));
+    let call = recent.rev().filter(|event| event.server == fault_event.server).find_map(|event| {
+        if let ServerEventKind::CrashPoint(call) = &event.what { Some(call) } else { None }
+    });
+    let call = call.filter(|_| is_at_call)?;
+    let moment = if call.has_returned { "after" } else { "before" };
+    let file = if call.file.is_empty() { "its directory" } else { &call.file };
+    let text = format!("{server} crashed right {moment} a call to {} {file}", call.act.verb());
+    Some(FaultSuspect {
+        counterfactual: Counterfactual::Moment { id: fault.id, later_ms: LATER_MS },
+        cause: Cause::new(server.into(), text, fault_event.time_us),
+        from_ms: fault.start_us / 1_000,
+    })
+}
+
+/// Suspects an fsync that hung while the violation's operations were running.
+fn hanging_sync(failure: &Failure<'_>) -> Option<FaultSuspect> {
+    let (run, failed_us) = (failure.run, failure.at_us());
+    let from_us = failure.named.iter().map(|one| one.invoked_us).min()?;
+    let sync = run
+        .outcome
+        .nodes
+        .iter()
+        .flat_map(|server| spans(run, server, (0, failed_us)))
+        .find(|span| !span.is_stall() && span.end_us() >= from_us.max(span.start_us + HANGING_US))?;
+    let fault = faults_of(failure, sync.server, sync.start_us)
+        .find(|fault| matches!(of_disk(fault), Some(DiskFault::SlowSync { .. })))?;
+    let served = run.operations.iter().filter(|one| {
+        one.ending == Ending::Answered
+            && one.invoked_us >= sync.start_us
+            && one
+                .answer
+                .as_ref()
+                .is_some_and(|answer| answer.server != sync.server && answer.at_us <= sync.end_us())
+    });
+    let others = if served.count() > 0 { " while other servers kept responding" } else { "" };
+    let moment = match failed_us.checked_sub(sync.end_us()) {
+        Some(later_us) => format!("{} after it completed", duration(later_us.max(1_000))),
+        None => "before it completed".into(),
+    };
+    let (server, length) = (sync.server, duration(sync.end_us() - sync.start_us));
+    let text = format!("an fsync on {server} hung for {length}{others}, and the failure occurred {moment}");
+    Some(FaultSuspect::left_out(fault, sync.shown_in(Cause::new(server.into(), text, failed_us))))
+}

@@ -1,0 +1,86 @@
+//! Rules that attribute a failure to a thread stall, either before a checkpoint and crash or between two racing
+//! operations.
+
+use std::collections::BTreeSet;
+
+use squall_checker::transactions;
+use squall_engine::trial::Counterfactual;
+
+use super::events::{Span, events, name, spans};
+use super::{Failure, SHOWN_MAX};
+use crate::explanation::cause::Cause;
+use crate::explanation::record::{RecordedOperation, RecordedRun};
+
+pub(super) const AFTER_STALL: &str = "crash-after-stall";
+pub(super) const RACE: &str = "race";
+/// The maximum gap between the end of a stall and a crash for the two to count as related, in microseconds.
+const AFTER_STALL_US: u64 = 200_000;
+
+/// Returns the suspected stall, as the counterfactual that tests it and the cause to report if that run passes.
+pub(super) fn suspect(failure: &Failure<'_>) -> Option<(Counterfactual, Cause)> {
+    let Failure { run, writes, reader, named, .. } = failure;
+    // Transactions are meant to overlap, so a stall that lets them do so explains nothing.
+    let may_race = failure.violation.check != transactions::NAME;
+    let mut missing = writes.iter().filter(|_| !failure.is_duplicate());
+    missing
+        .find_map(|write| crash_after_stall(run, write, (*reader)?))
+        .or_else(|| race(run, named).filter(|_| may_race))
+}
+
+/// Returns the counterfactual that removes a stall. `harm_us` is the time by which the stall has had its effect.
+fn counterfactual_plan(run: &RecordedRun<'_>, stall: Span<'_>, harm_us: u64) -> Option<Counterfactual> {
+    let server = run.outcome.nodes.iter().position(|node| node == stall.server)?;
+    Some(Counterfactual::Stall { server, at_ms: stall.start_us / 1_000, last_ms: harm_us / 1_000 })
+}
+
+/// Detects a server that lost a write after it fsynced a file while one of its threads was stalled, and then crashed.
+fn crash_after_stall(
+    run: &RecordedRun<'_>,
+    write: &RecordedOperation,
+    reader: &RecordedOperation,
+) -> Option<(Counterfactual, Cause)> {
+    let answer = reader.answer.as_ref()?;
+    let (server, call) = (&answer.server, &write.call);
+    let crashes = events(run, (write.invoked_us, answer.at_us))
+        .filter(|event| event.what.is_crash() && name(run, event) == server);
+    let (crash, stall) = crashes.take(2).find_map(|crash| {
+        let is_recent_stall =
+            |span: &Span<'_>| span.is_stall() && span.end_us() + AFTER_STALL_US >= crash.time_us;
+        let stalls =
+            spans(run, server, (write.invoked_us, crash.time_us)).into_iter().filter(is_recent_stall);
+        Some((crash, stalls.max_by_key(|stall| stall.wait.length_ns)?))
+    })?;
+    let mut files = BTreeSet::new();
+    let mut syncs = spans(run, server, (stall.start_us + 1, crash.time_us));
+    syncs.retain(|span| span.synced().is_some_and(|file| files.insert(file)));
+    let place = stall.wait.stack.first().map_or(String::new(), |function| format!(" in {function}"));
+    let files = syncs.iter().filter_map(|sync| sync.synced()).collect::<Vec<_>>().join(" and ");
+    let text = format!(
+        "after {call} had begun, a thread of {server} stalled{place}; {server} then synced {files}, crashed, and \
+         started again without that write"
+    );
+    let cause = Cause { name: AFTER_STALL.into(), ..Cause::new(server.clone(), text, crash.time_us) };
+    let shown = [stall].into_iter().chain(syncs.iter().copied().take(SHOWN_MAX));
+    let cause = shown.fold(cause, |cause, span| span.shown_in(cause));
+    (!syncs.is_empty()).then_some((counterfactual_plan(run, stall, crash.time_us)?, cause))
+}
+
+/// Detects a race in which one operation reached a server while a thread was stalled in the middle of another.
+fn race(run: &RecordedRun<'_>, named: &[&RecordedOperation]) -> Option<(Counterfactual, Cause)> {
+    let pairs = named.iter().flat_map(|first| named.iter().map(move |second| (*first, *second)));
+    pairs
+        .filter(|(first, second)| first.client != second.client && first.invoked_us <= second.invoked_us)
+        .find_map(|(first, second)| {
+            let (one, other) = (first.answer.as_ref()?, second.answer.as_ref()?);
+            let during = spans(run, &one.server, (first.invoked_us, one.at_us.min(other.at_us)));
+            let stall = during.into_iter().find(|span| {
+                span.is_stall() && span.end_us() >= second.invoked_us && one.server == other.server
+            })?;
+            let text = format!(
+                "a thread of {} stalled while it had both {} of client {} and {} of client {} in progress",
+                one.server, first.call, first.client, second.call, second.client
+            );
+            let cause = Cause { name: RACE.into(), ..Cause::new(one.server.clone(), text, other.at_us) };
+            Some((counterfactual_plan(run, stall, one.at_us.max(other.at_us))?, stall.shown_in(cause)))
+        })
+}

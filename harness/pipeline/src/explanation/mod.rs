@@ -1,0 +1,242 @@
+//! Builds a failure explanation from a recorded run: what clients observed, which node misbehaved, and the events that
+//! led there.
+//!
+//! Most rules apply to any protocol and rely only on requests, responses, restarts, leaders and faults. Three more
+//! cover view changes, shard moves and two-phase commit. Each sentence states only what the trace shows, and is omitted
+//! if its rule finds nothing.
+
+mod cause;
+mod difference;
+mod events;
+mod fault_words;
+mod logs;
+mod machines;
+mod record;
+mod steps;
+mod words;
+
+use std::collections::BTreeSet;
+
+use squall_checker::{Edge, EdgeKind, Violation};
+use squall_model::breach::breach_name;
+
+use squall_engine::facts::without_colours;
+use squall_engine::trial::Explanation;
+use squall_engine::trial::{BranchResults, ExplanationStep};
+
+use cause::{Cause, find_cause};
+use record::{Ending, RecordedOperation, RecordedRun};
+use squall_engine::trial::{RunResult, RunSettings};
+use steps::find_steps;
+
+pub use difference::difference;
+pub use events::{EventType, RunEvent, run_events, run_log};
+pub(crate) use events::{LAST_WRITE, shown_detail};
+pub use fault_words::fault_in_words;
+#[doc(hidden)]
+pub use machines::{OPEN_CAUSE, PROOF_FILE, counterfactual_plan, prove};
+
+pub use crate::compat::runs::{events, log_text, tell};
+pub use words::{capitalized, duration, own_operation, with_clients, with_clients_named};
+
+/// The maximum number of operations shown in the explanation steps and the sequence diagram.
+const OPERATIONS_MAX: usize = 4;
+
+/// The history indexes of a write and of a later operation that failed to observe it.
+#[derive(Clone, Copy, Debug)]
+struct MissedWrite {
+    write: usize,
+    reader: usize,
+}
+
+impl MissedWrite {
+    /// Returns the missed write if the violation is an operation that did not observe a write completed before it
+    /// started.
+    fn from_violation(violation: &Violation) -> Option<Self> {
+        let misses = |kind| matches!(kind, EdgeKind::MustPrecede | EdgeKind::ReadWrite);
+        let missed = violation.edges.iter().find(|edge| {
+            let is_complete = |real: &Edge| {
+                matches!(real.kind, EdgeKind::RealTime | EdgeKind::Process)
+                    && (real.from, real.to) == (edge.to, edge.from)
+            };
+            misses(edge.kind) && violation.edges.iter().any(is_complete)
+        })?;
+        Some(Self { write: missed.to.index(), reader: missed.from.index() })
+    }
+}
+
+/// Returns the ids of a violation's operations, with the offending operation last.
+fn named_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> {
+    let mut ids: Vec<usize> =
+        violation.operations.iter().map(|id| id.index()).filter(|id| *id < run.operations.len()).collect();
+    // Among the operations missing from the longest legal order, the first to complete is the offending one.
+    let order: BTreeSet<usize> = violation.longest_order.iter().map(|step| step.operation.index()).collect();
+    let left = ids.iter().copied().filter(|id| !order.is_empty() && !order.contains(id));
+    let answered = left.filter(|id| run.operations[*id].ending == Ending::Answered);
+    let misfit = answered.min_by_key(|id| run.operations[*id].ended_us);
+    ids.sort_by_key(|id| (Some(*id) == misfit, *id));
+    ids
+}
+
+/// Returns the ids of the operations to show in the steps and the sequence diagram, with the offending operation last.
+fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> {
+    if let Some(MissedWrite { write, reader }) = MissedWrite::from_violation(violation) {
+        return vec![write, reader];
+    }
+    let mut ids = named_operations(run, violation);
+    // A wrong total references only the read. In a short run, also show the updates that started before the read
+    // completed.
+    if let [read] = ids[..]
+        && ["convergence", "bank"].contains(&violation.check.as_str())
+    {
+        let begun =
+            run.operations.partition_point(|one| Some(one.invoked_us) < run.operations[read].ended_us);
+        let updates: Vec<usize> = (0..begun).filter(|id| run.operations[*id].result.is_none()).collect();
+        if updates.len() < OPERATIONS_MAX {
+            return [updates, ids].concat();
+        }
+    }
+    ids.split_off(ids.len().saturating_sub(OPERATIONS_MAX))
+}
+
+/// Returns the explanation of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
+pub fn find_explanation(config: &RunSettings, outcome: &RunResult) -> Option<Explanation> {
+    find_explanation_against(config, outcome, None)
+}
+
+/// Like [`find_explanation`], but also includes log lines that do not occur in a similar passing run.
+pub(crate) fn find_explanation_against(
+    config: &RunSettings,
+    outcome: &RunResult,
+    passing: Option<&RunResult>,
+) -> Option<Explanation> {
+    let violation = outcome.first_violation()?;
+    if outcome.trace.is_empty() && outcome.node_events.iter().all(|event| !event.what.is_loss()) {
+        return None;
+    }
+    let run = RecordedRun::new(outcome, u64::from(config.clients));
+    let missed = MissedWrite::from_violation(violation);
+    let of_programs = config.mode.nodes().has_programs.then(|| machines::Failure::new(&run, violation));
+    let (cause, certainty) = of_programs.as_ref().map(machines::Failure::cause).unzip();
+    let cause = cause.flatten().or_else(|| find_cause(&run, violation, missed));
+    let cause_us = cause.as_ref().map_or(u64::MAX, |cause| cause.at_us);
+    let steps = find_steps(&run, violation, missed, cause.as_ref());
+    let headline = without_colours(&headline(&run, violation, missed)).into_owned();
+    let Cause { name, party, text, .. } = cause.unwrap_or_default();
+    let name =
+        if name.is_empty() { name_of_violation(&violation.check, &violation.kind) } else { name.into() };
+    let text = words::sentence_about(&outcome.nodes, &text);
+    // An invariant violation is self-explanatory, so do not repeat the headline.
+    let text = Some(text).filter(|text| !text.is_empty() && *text != headline);
+    let text = text.into_iter().chain(certainty).reduce(|text, certainty| format!("{text} {certainty}"));
+    let party = Some(party).filter(|party| !party.is_empty());
+    let mut explanation = Explanation { name, headline, cause: text, party, steps, ..Explanation::default() };
+    if let Some(failure) = &of_programs {
+        machines::add_facts(&mut explanation, failure, cause_us);
+        machines::add_history_evidence(&mut explanation, failure);
+    }
+    logs::add_relevant_lines(&mut explanation, outcome, passing);
+    if let Some(step) = step_of_no_return(&outcome.futures) {
+        explanation.steps.insert(explanation.steps.partition_point(|other| other.at_us < step.at_us), step);
+    }
+    Some(explanation)
+}
+
+/// Returns a step that marks the point of no return: the first checkpoint from which every tried continuation failed.
+fn step_of_no_return(all: &[BranchResults]) -> Option<ExplanationStep> {
+    let first = all.iter().position(|futures| futures.failing == futures.runs)?;
+    let BranchResults { from_ms, runs, .. } = all[first];
+    let before = all[..first]
+        .last()
+        .map(|last| format!("; from {} ms, {} of {}", last.from_ms, last.failing, last.runs));
+    let text = format!(
+        "point of no return: {runs} of {runs} runs fail when resumed from here with new timing and no \
+         further faults"
+    );
+    Some(ExplanationStep { at_us: from_ms.saturating_mul(1_000), text: text + &before.unwrap_or_default() })
+}
+
+/// Returns the fallback cause name for a violation that no rule explains. Anomalies that the same bug can produce,
+/// depending on timing, share a name.
+pub fn name_of_violation(check: &str, kind: &str) -> String {
+    match (check, kind) {
+        ("monitor", _) => breach_name(kind).unwrap_or(kind),
+        ("recovery" | "availability" | "start", _) => "no-answer",
+        (_, "stale" | "lost") => "missed-write",
+        _ => kind,
+    }
+    .into()
+}
+
+/// The servers that a client contacted for one operation.
+#[derive(Clone, Debug)]
+pub(crate) struct Attempts {
+    /// The servers that the client contacted, in order.
+    pub asked: Vec<String>,
+    /// The server whose response the client accepted.
+    pub(crate) answered: Option<String>,
+}
+
+/// Returns the servers contacted for each operation, as far as the trace shows.
+pub(crate) fn attempts(config: &RunSettings, outcome: &RunResult) -> Vec<Attempts> {
+    if outcome.trace.is_empty() {
+        return Vec::new();
+    }
+    let operations = RecordedRun::new(outcome, u64::from(config.clients)).operations.into_iter();
+    operations
+        .map(|one| Attempts { asked: one.asked, answered: one.answer.map(|answer| answer.server) })
+        .collect()
+}
+
+/// Returns the ids of the operations involved in the first violation, with the offending operation last.
+pub(crate) fn main_operations(config: &RunSettings, outcome: &RunResult) -> Vec<usize> {
+    let Some(violation) = outcome.first_violation() else { return Vec::new() };
+    let run = RecordedRun::new(outcome, u64::from(config.clients));
+    let mut ids = shown_operations(&run, violation);
+    if ids.is_empty() {
+        let requests = match run.breach().filter(|_| violation.check == "monitor") {
+            Some((_, breach)) => breach.requests.first(),
+            None => run.unanswered().and_then(|waiting| waiting.requests.first()),
+        };
+        ids.extend(requests.and_then(|request| run.owner_id(*request)));
+    }
+    ids
+}
+
+/// Returns each client's invoked operations as strings, in order.
+pub(crate) fn calls_of_clients(config: &RunSettings, outcome: &RunResult) -> Vec<Vec<String>> {
+    let mut calls = vec![Vec::new(); config.clients as usize];
+    for operation in record::operations(&outcome.lines, u64::from(config.clients.max(1))) {
+        let client = usize::try_from(operation.client).expect("below the number of clients");
+        calls[client].push(operation.call);
+    }
+    calls
+}
+
+/// Summarizes a violation in one sentence.
+fn headline(run: &RecordedRun<'_>, violation: &Violation, missed: Option<MissedWrite>) -> String {
+    if let Some(MissedWrite { write, reader }) = missed
+        && let (Some(write), Some(reader)) = (run.operations.get(write), run.operations.get(reader))
+        && let (Some(acknowledged_us), Some(result)) = (write.ended_us, &reader.result)
+    {
+        let gap = duration(reader.invoked_us.saturating_sub(acknowledged_us));
+        let before = if gap.is_empty() { "before it began".into() } else { format!("{gap} before it began") };
+        return capitalized(&format!(
+            "{} by client {} returned {result}, although {} by client {} had been acknowledged {before}",
+            reader.call, reader.client, write.call, write.client
+        ));
+    }
+    if let Some((_, breach)) = run.breach().filter(|_| violation.check == "monitor") {
+        return words::sentence_about(&run.outcome.nodes, &breach.detail);
+    }
+    match named_operations(run, violation).last().filter(|_| violation.kind == "not-linearizable") {
+        Some(id) => {
+            let RecordedOperation { call, client, result, .. } = &run.operations[*id];
+            let result = result.as_deref().unwrap_or("done");
+            capitalized(&format!(
+                "{call} by client {client} returned \"{result}\", which no order of the operations explains"
+            ))
+        }
+        None => capitalized(&with_clients(&violation.message, run.clients)),
+    }
+}

@@ -1,0 +1,155 @@
+//! Writes a run directory: the plan, run record, history, trace and report.
+
+use std::path::{Path, PathBuf};
+
+use crate::invocation::Invocation;
+use squall_checker::Verdict;
+use squall_engine::facts::compressed_events;
+use squall_engine::facts::{ServerEvent, ServerEventKind};
+use squall_engine::trial::RunResult;
+use squall_engine::trial::record::RunRecord;
+
+use super::below::below;
+use super::error::StoreError;
+use super::files::{sync_directory, write_new};
+use super::host_file::{HOST, HostFacts};
+use super::result_file::{HISTORY, RESULT, TRACE, compressed_result};
+#[cfg(feature = "soaks")]
+use super::soak_directory::{FAILURES, SoakDirectory, read_record};
+use super::{Store, create_named_directory};
+
+/// The contents of the files that are written for one run.
+#[derive(Clone, Copy)]
+pub struct RunFiles<'a> {
+    /// The contents of `run.json`, with the directory and replay command not yet filled in.
+    pub record: &'a RunRecord,
+    /// The text of `plan.json`.
+    pub plan: &'a str,
+    /// The outcome of the run, from which its history and its trace are written.
+    pub outcome: &'a RunResult,
+    /// Returns the text of `report.html`. The argument is the command that replays the run.
+    pub report: &'a dyn Fn(&str) -> String,
+    /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
+    pub rust_test: Option<&'a str>,
+    /// File names and contents of plan variants that show which conditions the failure requires.
+    pub changed_plans: &'a [(String, String)],
+}
+
+impl std::fmt::Debug for RunFiles<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RunFiles").field("record", self.record).finish_non_exhaustive()
+    }
+}
+
+/// Where to store a run.
+#[derive(Clone, Copy, Debug)]
+pub enum RunPlace<'a> {
+    /// A new directory `<workload>/<stamp>-<mode>-<seed>`. The `latest` symlink is updated to point to it.
+    Results(&'a Store),
+    /// The named failure directory within a soak. An existing directory is kept: it holds the same run, from a soak
+    /// that was killed before it could write the seed record.
+    #[cfg(feature = "soaks")]
+    Soak(&'a SoakDirectory, &'a str),
+    /// The `shrunk` subdirectory of the original run's directory.
+    Shrunk(&'a Path),
+}
+
+impl RunPlace<'_> {
+    /// Atomically writes all files of a run that started at `stamp`. Returns the directory and the stored record.
+    pub fn write(
+        self,
+        stamp: &str,
+        run: &RunFiles<'_>,
+        invocation: &Invocation,
+    ) -> Result<(PathBuf, RunRecord), StoreError> {
+        let create = |parent: &Path, name: &str| {
+            create_named_directory(parent, name, &|unfinished, directory| {
+                fill_run_directory(unfinished, directory, run, invocation)
+            })
+        };
+        match self {
+            Self::Results(store) => {
+                let line = &run.record.run;
+                let name = format!("{stamp}-{}-{:#x}", line.mode, line.seed);
+                let (directory, record) = create(&below(&store.root, &line.workload)?, &name)?;
+                store.point_latest_at(&directory)?;
+                Ok((directory, record))
+            }
+            #[cfg(feature = "soaks")]
+            Self::Soak(soak, name) => match soak.failure(name)? {
+                Some(directory) => read_record(&directory).map(|record| (directory, record)),
+                None => create(&soak.path().join(FAILURES), name),
+            },
+            Self::Shrunk(original) => create(original, "shrunk"),
+        }
+    }
+}
+
+fn fill_run_directory(
+    unfinished: &Path,
+    directory: &Path,
+    run: &RunFiles<'_>,
+    invocation: &Invocation,
+) -> Result<RunRecord, StoreError> {
+    let mut record = stored_record(run.record, directory, invocation);
+    if !run.outcome.trace.is_empty() {
+        let (bytes, omitted) = compressed_events(&run.outcome.trace);
+        record.trace_omitted = omitted;
+        write_new(&unfinished.join(TRACE), &bytes)?;
+    }
+    if run.outcome.verdict() == Verdict::Invalid || !run.outcome.trace.is_empty() {
+        write_new(&unfinished.join(RESULT), &compressed_result(run.plan, run.outcome))?;
+    }
+    write_new(&unfinished.join("plan.json"), run.plan.as_bytes())?;
+    write_new(&unfinished.join(HISTORY), run.outcome.history_jsonl().as_bytes())?;
+    write_new(&unfinished.join("history.txt"), run.outcome.history_text().as_bytes())?;
+    write_new(&unfinished.join("report.html"), (run.report)(&record.run.replay).as_bytes())?;
+    if !run.outcome.files_read.is_empty() {
+        write_new(&unfinished.join(HOST), HostFacts::new(&run.outcome.files_read).text().as_bytes())?;
+    }
+    let log = log_text(run.outcome);
+    if !log.is_empty() {
+        write_new(&unfinished.join("log.txt"), log.as_bytes())?;
+    }
+    if let Some(text) = run.rust_test {
+        write_new(&unfinished.join("replay.rs"), text.as_bytes())?;
+    }
+    for (name, text) in run.changed_plans {
+        write_new(&below(unfinished, name)?, text.as_bytes())?;
+    }
+    write_new(&unfinished.join("run.json"), record_text(&record).as_bytes())?;
+    sync_directory(unfinished)?;
+    Ok(record)
+}
+
+/// Formats the nodes' log output, prefixing each line with the simulated time and node name.
+fn log_text(outcome: &RunResult) -> String {
+    let line = |event: &ServerEvent| {
+        let label = match &event.what {
+            ServerEventKind::Wait(_) => format!("INFO {}: ", event.what.kind()),
+            other if other.is_log() => String::new(),
+            _ => return None,
+        };
+        Some(format!(
+            "{:>7} ms {} {label}{}\n",
+            event.time_us / 1_000,
+            outcome.nodes[event.server],
+            event.what.detail()
+        ))
+    };
+    outcome.node_events.iter().filter_map(line).collect()
+}
+
+/// Returns a copy of a run record with its directory and replay command filled in.
+pub(super) fn stored_record(record: &RunRecord, directory: &Path, invocation: &Invocation) -> RunRecord {
+    let mut record = record.clone();
+    let directory = directory.display().to_string();
+    record.run.replay = invocation.replay(&directory);
+    record.run.results = Some(directory);
+    record
+}
+
+/// Formats the record of a run as the text of `run.json`.
+pub(super) fn record_text(record: &RunRecord) -> String {
+    serde_json::to_string_pretty(record).expect("a record is plain data") + "\n"
+}

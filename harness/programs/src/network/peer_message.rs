@@ -1,0 +1,139 @@
+//! The simulated network messages that carry connections and datagrams between machines.
+
+use std::fmt;
+use std::sync::Arc;
+
+use squall_engine::facts::Content;
+
+use crate::cluster::ports::{PortKind, Target};
+use crate::network::packets::Datagram;
+use crate::network::payloads::{excerpt, payload_text};
+
+/// Identifies one end of a connection: the initiating node, its restart count, a serial number, and whether this is the
+/// initiator's end.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ConnectionId(pub(super) [u64; 3], pub(super) bool);
+
+impl ConnectionId {
+    pub(super) fn other_end(self) -> Self {
+        Self(self.0, !self.1)
+    }
+}
+
+impl fmt::Debug for ConnectionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [node, restarts, number] = self.0;
+        write!(f, "connection {node}.{restarts}.{number}")
+    }
+}
+
+/// A keepalive report with the state of one end of an open connection.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Report {
+    pub(super) id: ConnectionId,
+    pub(super) sent: u64,
+    pub(super) has_ended: bool,
+    /// The number of bytes delivered to the program.
+    pub(super) confirmed: u64,
+}
+
+/// A message between two nodes: either a connection event, tagged with the sender's connection ID, or a datagram.
+#[derive(Clone)]
+pub(crate) enum PeerMessage {
+    /// Opens a connection to this endpoint on the receiver.
+    Open(ConnectionId, Target),
+    /// Accepts the connection, because a program is listening on the requested endpoint.
+    Accept(ConnectionId),
+    /// A chunk of data and its byte offset in the stream. Earlier bytes have either arrived or been lost.
+    Bytes(ConnectionId, u64, Arc<[u8]>),
+    /// Signals the end of the stream at this byte offset.
+    End(ConnectionId, u64),
+    /// Requests retransmission from this byte offset.
+    Again(ConnectionId, u64),
+    /// A window update: the sending machine has consumed this many bytes in total.
+    Room(ConnectionId, u64),
+    /// Resets the connection.
+    Reset(ConnectionId),
+    /// A keepalive that lists the sender's open connections.
+    Alive(Arc<[Report]>),
+    Datagram(Datagram),
+}
+
+impl PeerMessage {
+    pub(crate) fn kind(&self) -> &'static str {
+        match self {
+            Self::Open(..) => "connect",
+            Self::Accept(_) => "accept",
+            Self::Bytes(..) => "bytes",
+            Self::End(..) => "end",
+            Self::Again(..) => "again",
+            Self::Room(..) => "room",
+            Self::Reset(_) => "reset",
+            Self::Alive(_) => "alive",
+            Self::Datagram(_) => "datagram",
+        }
+    }
+
+    /// Returns the structured content that failure explanations need from this message.
+    pub(crate) fn content(&self) -> Option<Content> {
+        match self {
+            Self::Open(id, target) if is_of_client(*target) => {
+                Some(Content::ClientConnection { connection: id.0 })
+            }
+            Self::Bytes(id, _, bytes) => Some(Content::Bytes { connection: id.0, excerpt: excerpt(bytes) }),
+            Self::Datagram(Datagram { bytes, is_icmp: false, .. }) => {
+                Some(Content::Datagram { excerpt: excerpt(bytes) })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the resets that a kernel would send if it had no socket for this message.
+    pub(crate) fn refusals(&self) -> Vec<Self> {
+        let reset = |id: &ConnectionId| Self::Reset(id.other_end());
+        match self {
+            Self::Open(id, _) | Self::Accept(id) | Self::Bytes(id, ..) | Self::Again(id, _) => {
+                vec![reset(id)]
+            }
+            Self::Alive(reports) => reports.iter().map(|report| reset(&report.id)).collect(),
+            Self::End(..) | Self::Room(..) | Self::Reset(_) | Self::Datagram(_) => Vec::new(),
+        }
+    }
+
+    /// Returns the application data in this message, which is empty for control messages.
+    pub(crate) fn payload(&self) -> &[u8] {
+        if let Self::Bytes(.., bytes) | Self::Datagram(Datagram { bytes, .. }) = self { bytes } else { &[] }
+    }
+}
+
+impl fmt::Debug for PeerMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bytes = self.payload();
+        let (count, shown) = (bytes.len(), payload_text(bytes));
+        match self {
+            Self::Open(id, Target::Port(PortKind::Peer)) => write!(f, "open {id:?} to the port for servers"),
+            Self::Open(id, Target::Port(PortKind::Client)) => {
+                write!(f, "open {id:?} to the port for clients")
+            }
+            Self::Open(id, Target::Address(address)) => write!(f, "open {id:?} to {address}"),
+            Self::Open(id, target @ Target::Between(_, to, _)) if is_of_client(*target) => {
+                write!(f, "open {id:?} of a client to {to}")
+            }
+            Self::Open(id, Target::Between(from, to, _)) => write!(f, "open {id:?} from {from} to {to}"),
+            Self::Accept(id) => write!(f, "accept {id:?}"),
+            Self::Bytes(id, ..) => write!(f, "{count} bytes on {id:?}: {shown}"),
+            Self::Datagram(Datagram { to, is_icmp: true, .. }) => write!(f, "ICMP to {}", to.ip()),
+            Self::Datagram(Datagram { to, .. }) => write!(f, "{count} bytes of UDP to {to}: {shown}"),
+            Self::End(id, _) => write!(f, "end of {id:?}"),
+            Self::Again(id, from) => write!(f, "repeat {id:?} from byte {from}"),
+            Self::Room(id, taken) => write!(f, "room on {id:?} behind byte {taken}"),
+            Self::Reset(id) => write!(f, "reset of {id:?}"),
+            Self::Alive(reports) => write!(f, "{} open connections", reports.len()),
+        }
+    }
+}
+
+/// Returns true if a connection to this target comes from the client machine.
+pub(super) fn is_of_client(target: Target) -> bool {
+    matches!(target, Target::Between(.., PortKind::Client))
+}

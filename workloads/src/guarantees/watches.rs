@@ -1,0 +1,133 @@
+//! The `watch` workload: a watch must deliver its key's puts in order and without gaps, and must be resumable on any
+//! server.
+//!
+//! ```text
+//! put x 7 -> revision 4      put x 8 -> revision 6      watch x after 3 -> [6, 8]       illegal: revision 4 is left out
+//! ```
+//!
+//! A watch may lag arbitrarily while clients write. By the end of the run, every acknowledged put must have been
+//! delivered by some watch.
+
+use std::collections::BTreeMap;
+
+use squall_checker::{OpId, Value};
+
+use super::rules::{KeyHistory, KeyRules, RuleViolation, broken, first_non_increase};
+use super::{Answer, Request};
+
+/// The time between the last put and the final watches, in milliseconds.
+pub(super) const DELIVERY_MS: u64 = 2_000;
+
+pub(super) const RULES: KeyRules = KeyRules {
+    name: "watch",
+    judge,
+    exercises_guarantee: |answer| matches!(answer, Answer::Events(events) if !events.is_empty()),
+    vacuous_reason: "no watch delivered an event",
+};
+
+/// Maps each revision to its value and the first operation that reported it.
+type Revisions = BTreeMap<i64, (Value, OpId)>;
+
+/// Returns the revision after which the next watch should resume, or `None` if this watch made no progress.
+pub(super) fn resumes_after(answer: &Answer) -> Option<i64> {
+    match answer {
+        Answer::Events(events) => Some(events.last()?.0),
+        Answer::Compacted(revision) => Some(*revision),
+        _ => None,
+    }
+}
+
+fn judge(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
+    let revisions = revisions(history)?;
+    let puts: Vec<_> = history
+        .answered()
+        .filter_map(
+            |(put, answer)| {
+                if let Answer::Version(revision) = answer { Some((put, *revision)) } else { None }
+            },
+        )
+        .collect();
+    if let Some([(earlier, before), (later, revision)]) = first_non_increase(&puts) {
+        let message =
+            format!("a put of {} got revision {revision}, after an earlier put got {before}", history.key);
+        return broken("revision-fell", &[earlier, later], message);
+    }
+    for ((id, watch), answer) in history.answered() {
+        if let (Request::Watch { after }, Answer::Events(events)) = (watch.op.request, answer) {
+            check_events(history.key, id, after, events, &revisions)?;
+        }
+    }
+    check_end(history, &revisions)
+}
+
+/// Collects the revisions reported by puts and watches, and checks that revisions and values map one-to-one.
+fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, RuleViolation> {
+    let (key, mut revisions, mut of_values) = (history.key, Revisions::new(), BTreeMap::new());
+    for ((id, operation), answer) in history.answered() {
+        let events = match (operation.op.request, answer) {
+            (Request::Put { value }, Answer::Version(revision)) => &[(*revision, value.into())][..],
+            (_, Answer::Events(events)) => events,
+            _ => continue,
+        };
+        for (revision, value) in events {
+            history.check_origin((id, operation), value)?;
+            let (known, first) = revisions.entry(*revision).or_insert((value.clone(), id));
+            if known != value {
+                return broken(
+                    "forked",
+                    &[*first, id],
+                    format!("revision {revision} of {key} is both {known} and {value}"),
+                );
+            }
+            let (known, first) = of_values.entry(value.clone()).or_insert((*revision, id));
+            if known != revision {
+                let message =
+                    format!("a single put of {value} to {key} has two revisions, {known} and {revision}");
+                return broken("duplicated", &[*first, id], message);
+            }
+        }
+    }
+    Ok(revisions)
+}
+
+/// Checks that a watch delivered exactly the revisions that follow `after`, in order.
+fn check_events(
+    key: &str,
+    watch: OpId,
+    after: i64,
+    events: &[(i64, Value)],
+    revisions: &Revisions,
+) -> Result<(), RuleViolation> {
+    let delivered = || events.iter().map(|(revision, _)| *revision);
+    let steps = || [after].into_iter().chain(delivered()).zip(delivered());
+    if let Some((last, next)) = steps().find(|(last, next)| next <= last) {
+        let message = format!("a watch of {key} delivered revision {next} when it was already at {last}");
+        return broken("event-out-of-order", &[watch], message);
+    }
+    for (last, next) in steps() {
+        if let Some((skipped, (value, shown))) = revisions.range(last + 1..next).next() {
+            let message = format!(
+                "a watch of {key} went from revision {last} to {next}, and skipped the put of {value} \
+                 at revision {skipped}"
+            );
+            return broken("missed-event", &[*shown, watch], message);
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the final watches reached the latest revision, provided that they all ran to completion.
+fn check_end(history: &KeyHistory<'_>, revisions: &Revisions) -> Result<(), RuleViolation> {
+    let Some(((watch, _), last)) = history.final_reads().last() else { return Ok(()) };
+    if resumes_after(last).is_some() {
+        return Ok(());
+    }
+    let reached = history.final_reads().filter_map(|(_, answer)| resumes_after(answer)).max();
+    let Some((revision, (value, shown))) = revisions.iter().find(|(revision, _)| Some(**revision) > reached)
+    else {
+        return Ok(());
+    };
+    let message =
+        format!("no final watch of {} delivered the put of {value} at revision {revision}", history.key);
+    broken("missed-event", &[*shown, watch], message)
+}
