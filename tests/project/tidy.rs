@@ -135,8 +135,8 @@ fn parsed_sentences(text: &str) -> Vec<String> {
 fn no_fact_is_read_from_a_sentence_or_a_name() {
     // These exceptions only drop a step whose message is redundant.
     let others = [
-        ("harness/pipeline/src/story/steps.rs", ".text.starts_with("),
-        ("harness/pipeline/src/story/steps.rs", ".text.strip_prefix("),
+        ("harness/pipeline/src/explanation/steps.rs", ".text.starts_with("),
+        ("harness/pipeline/src/explanation/steps.rs", ".text.strip_prefix("),
     ];
     let mut found = Vec::new();
     for (name, text) in sources() {

@@ -15,7 +15,7 @@ const POWER_LOSS: &str = "at 200ms: crash n1 losing unsynced for 50ms";
 const REQUESTS: &str =
     "read = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}', failed = 503 }";
 
-/// A directory with the server `machines/habits.py` and its cluster file.
+/// A directory with the server `machines/behaviors.py` and its cluster file.
 struct Server(TempDir);
 
 impl Server {
@@ -23,7 +23,7 @@ impl Server {
     /// test must be skipped.
     fn new(behavior: &str, keys: &str) -> Option<Self> {
         let server = Self(command::directory());
-        server.write("habits.py", include_str!("../machines/habits.py"));
+        server.write("behaviors.py", include_str!("../machines/behaviors.py"));
         server.write("main.py", "import habits");
         let text = format!(
             "nodes = 1\nport = 80\ncommand = 'python3 -S main.py {behavior}'\n{keys}\n[client]\nkind = 'http'\n{REQUESTS}"
@@ -235,14 +235,20 @@ fn a_long_boot_shows_progress_and_a_signal_stores_its_log() {
 fn a_replay_that_differs_names_what_has_changed() {
     let Some(server) = Server::new("home-unsynced", "") else { return };
     assert_eq!(server.run(POWER_LOSS, 0).0, 1);
-    server.replace("habits.py", r#"if habit != "home-unsynced""#, "if True");
+    server.replace("behaviors.py", r#"if habit != "home-unsynced""#, "if True");
     let replay = server.command("replay results/latest");
     let (code, text) =
         server.finish(command::wrapped(&["sh", "-c", r#"ulimit -Sn 1111 && exec "$0" "$@""#], &replay));
     assert_eq!(code, 6, "{text}");
     assert_in_order(
         &text,
-        &["two runs here are equal", "no longer fails", "habits.py has changed", "Max open files", "is 1111"],
+        &[
+            "two runs here are equal",
+            "no longer fails",
+            "behaviors.py has changed",
+            "Max open files",
+            "is 1111",
+        ],
     );
 }
 

@@ -90,7 +90,7 @@ fn the_gallery_has_galera() {
 #[ignore = "slow: .ci/long servers"]
 fn the_gallery_has_each_guarantee() {
     for workload in ["versions", "watch", "lease"] {
-        assert_runs(&format!("etcd-promises.toml --workload {workload}"), "etcd");
+        assert_runs(&format!("etcd-guarantees.toml --workload {workload}"), "etcd");
     }
     assert_nodes_run("redis-queue.toml", "redis-server", 1);
     assert_runs("etcd-local-reads.toml --workload convergence", "etcd");

@@ -3,8 +3,8 @@
 use crate::common::replicas::{Replicas, SAMPLES};
 
 fn servers(nodes: u32, bug: &str) -> Option<Replicas> {
-    let client = format!("kind = 'command'\ncommand = '{SAMPLES}/promising_client.py {{host}}'");
-    Replicas::with_client(nodes, &format!("{SAMPLES}/promising.py {bug}"), "", &client)
+    let client = format!("kind = 'command'\ncommand = '{SAMPLES}/guarantees_client.py {{host}}'");
+    Replicas::with_client(nodes, &format!("{SAMPLES}/guarantees.py {bug}"), "", &client)
 }
 
 /// Asserts that the correct server passes, even when operations time out, and that each bug fails with the expected

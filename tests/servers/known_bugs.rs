@@ -182,7 +182,7 @@ fn known_bug_consul_does_not_sync_its_identity() {
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_etcd_revokes_renewed_leases_after_a_hanging_sync() {
     assert_found(
-        "servers/etcd-promises.toml --workload lease",
+        "servers/etcd-guarantees.toml --workload lease",
         "gallery",
         200,
         "while other servers kept answering",

@@ -38,7 +38,7 @@ fn natively(guarantee: &str, directory: &Path) -> String {
         let mut python = Command::new("python3");
         python.args([
             "-S",
-            &format!("{MACHINES}/promises.py"),
+            &format!("{MACHINES}/linux_parity.py"),
             guarantee,
             role,
             "127.0.0.1",
@@ -62,7 +62,7 @@ fn natively(guarantee: &str, directory: &Path) -> String {
 
 /// Runs a case in simulation and returns the log. The observer is a server's sidecar, and the peer runs on `host`.
 fn simulated(guarantee: &str, host: &str, faults: &str, directory: &Path) -> String {
-    let side = |role| format!("python3 -S {MACHINES}/promises.py {guarantee} {role} {host} 7000");
+    let side = |role| format!("python3 -S {MACHINES}/linux_parity.py {guarantee} {role} {host} 7000");
     let (observer, peer) = (side("observer"), side("peer"));
     let places = match host {
         "n1" => format!("sidecars = ['{observer}', '{peer}']"),
@@ -71,7 +71,7 @@ fn simulated(guarantee: &str, host: &str, faults: &str, directory: &Path) -> Str
     let client =
         "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
     let text = format!(
-        "nodes = 1\nport = 80\ncommand = 'python3 -S {MACHINES}/habits.py correct'\n{places}\n[client]\n{client}"
+        "nodes = 1\nport = 80\ncommand = 'python3 -S {MACHINES}/behaviors.py correct'\n{places}\n[client]\n{client}"
     );
     fs::write(directory.join("cluster.toml"), text).expect("a file");
     fs::write(directory.join("faults"), faults).expect("a file");

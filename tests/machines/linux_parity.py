@@ -1,4 +1,4 @@
-"""Linux inter-process guarantees. `promises.py GUARANTEE ROLE HOST PORT` prints what one side observes, native or simulated.
+"""Linux inter-process guarantees. `linux_parity.py GUARANTEE ROLE HOST PORT` prints what one side observes, native or simulated.
 
 The peer listens on the port, and prints "ready" when it may be killed. The observer connects to it.
 """

@@ -1,4 +1,4 @@
-"""A client for promising.py. Each method calls the server function of the same name."""
+"""A client for guarantees.py. Each method calls the server function of the same name."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""An HTTP register store on port 80. `habits.py HABIT` selects one correct or buggy behavior seen in real servers."""
+"""An HTTP register store on port 80. `behaviors.py HABIT` selects one correct or buggy behavior seen in real servers."""
 
 import ctypes
 import mmap
