@@ -24,7 +24,7 @@ impl Server {
     fn new(behavior: &str, keys: &str) -> Option<Self> {
         let server = Self(command::directory());
         server.write("behaviors.py", include_str!("../machines/behaviors.py"));
-        server.write("main.py", "import habits");
+        server.write("main.py", "import behaviors");
         let text = format!(
             "nodes = 1\nport = 80\ncommand = 'python3 -S main.py {behavior}'\n{keys}\n[client]\nkind = 'http'\n{REQUESTS}"
         );

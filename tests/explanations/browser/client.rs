@@ -99,6 +99,13 @@ impl Browser {
 
     /// Opens a file in a page of this size and waits until the page is ready.
     pub(crate) fn open(&self, file: &Path, width: u32, height: u32, dark: bool) -> Page<'_> {
+        let page = self.navigate(&format!("file://{}", file.display()), width, height, dark);
+        page.wait("document.documentElement?.dataset.ready === 'yes'");
+        page
+    }
+
+    /// Starts loading a URL in a page of this size.
+    pub(crate) fn navigate(&self, url: &str, width: u32, height: u32, dark: bool) -> Page<'_> {
         let target = self.call(None, "Target.createTarget", json!({ "url": "about:blank" }));
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
         let session = self.call(None, "Target.attachToTarget", attach);
@@ -115,8 +122,7 @@ impl Browser {
             { "name": "prefers-reduced-motion", "value": "reduce" },
         ]);
         page.call("Emulation.setEmulatedMedia", json!({ "features": features }));
-        page.call("Page.navigate", json!({ "url": format!("file://{}", file.display()) }));
-        page.wait("document.documentElement?.dataset.ready === 'yes'");
+        page.call("Page.navigate", json!({ "url": url }));
         page
     }
 }

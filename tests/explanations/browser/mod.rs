@@ -4,6 +4,7 @@
 //! These tests need Chromium: `cargo test --features browser-tests --test all browser::`. They save screenshots to
 //! `tmp/report` in the target directory.
 
+mod book;
 mod client;
 mod picture;
 
