@@ -9,36 +9,17 @@ use squall::nemesis::catalogue::KINDS;
 use squall::nemesis::{self, Selection, SystemKind, Topology};
 use squall::trial::RunConfig;
 
+use super::tidy::{files, root};
 use crate::common::command::{directory, done, squall, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
 
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-}
-
-fn page(name: &str) -> String {
+pub(super) fn page(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
 /// Returns the paths of all Markdown files of the project.
 fn documents() -> Vec<PathBuf> {
-    let (mut found, mut directories) = (Vec::new(), vec![root().to_owned()]);
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).expect("a directory") {
-            let entry = entry.expect("an entry");
-            let is_skipped =
-                ["target", "results", "node_modules"].iter().any(|name| entry.file_name() == *name)
-                    || entry.file_name().to_string_lossy().starts_with('.');
-            if entry.file_type().expect("a type").is_dir() && !is_skipped {
-                directories.push(entry.path());
-            } else if entry.path().extension().is_some_and(|extension| extension == "md") {
-                found.push(entry.path());
-            }
-        }
-    }
-    found.sort();
-    assert!(found.len() > 20, "only {} documents found", found.len());
-    found
+    files(&["md"]).into_iter().map(|(name, _)| root().join(name)).collect()
 }
 
 /// Returns the lines outside of code blocks.
@@ -72,7 +53,7 @@ fn links(text: &str) -> Vec<&str> {
 }
 
 /// Returns the cells of the first table under a heading, excluding the header row.
-fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
+pub(super) fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
     let (_, section) =
         text.split_once(&format!("# {heading}\n")).unwrap_or_else(|| panic!("no heading {heading}"));
     let rows =
@@ -127,12 +108,15 @@ fn every_link_leads_to_a_file_and_a_heading() {
 }
 
 #[test]
-fn the_readme_is_short_and_leads_to_every_page() {
+fn the_readme_is_short_and_the_table_of_contents_lists_every_page() {
     let readme = page("README.md");
     assert!(readme.lines().count() <= 120, "{} lines", readme.lines().count());
-    let pages = documents().into_iter().filter(|path| path.parent() == Some(&root().join("docs")));
-    for name in pages.map(|path| format!("docs/{}", path.file_name().expect("a name").display())) {
-        assert!(links(&readme).contains(&name.as_str()), "README.md has no link to {name}");
+    assert!(links(&readme).contains(&"docs/SUMMARY.md"));
+    let summary = page("docs/SUMMARY.md");
+    for (path, _) in files(&["md"]) {
+        if let Some(name) = path.strip_prefix("docs/").filter(|name| *name != "SUMMARY.md") {
+            assert!(links(&summary).contains(&name), "docs/SUMMARY.md has no link to {name}");
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Project rules that the compiler and the linter cannot check: the use of crates, file headers and file lengths.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const LINES_MAX: usize = 600;
 
@@ -9,28 +9,39 @@ pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns the relative path and contents of every source file in the workspace, except copies from releases.
-pub(crate) fn sources() -> Vec<(String, String)> {
+/// Returns the relative path and contents of every file of the project that has one of these extensions.
+pub(crate) fn files(extensions: &[&str]) -> Vec<(String, String)> {
     let mut found = Vec::new();
-    let mut directories: Vec<PathBuf> = ["harness", "checker", "cluster", "workloads", "tests", "examples"]
-        .iter()
-        .map(|name| root().join(name))
-        .collect();
+    let mut directories = vec![root().to_owned()];
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(&directory).expect("a directory of the workspace") {
-            let path = entry.expect("an entry").path();
-            if path.is_dir() && !path.ends_with("target") && !path.ends_with("tests/released/programs") {
-                directories.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
-                let name =
-                    path.strip_prefix(root()).expect("below the root").to_string_lossy().replace('\\', "/");
+            let entry = entry.expect("an entry");
+            let path = entry.path();
+            let name =
+                path.strip_prefix(root()).expect("below the root").to_string_lossy().replace('\\', "/");
+            if entry.file_type().expect("a type").is_dir() {
+                if !is_generated(&name) {
+                    directories.push(path);
+                }
+            } else if extensions.iter().any(|extension| path.extension() == Some(extension.as_ref())) {
                 found.push((name, fs::read_to_string(&path).expect("valid UTF-8")));
             }
         }
     }
     found.sort();
-    assert!(found.len() > 40, "only {} source files found", found.len());
+    assert!(found.len() > 40, "only {} files found", found.len());
     found
+}
+
+/// Returns true for a directory that tools fill, such as build output or the results of runs.
+fn is_generated(directory: &str) -> bool {
+    let name = directory.rsplit('/').next().unwrap_or(directory);
+    name.starts_with('.') || ["corpus", "node_modules", "results", "target"].contains(&name)
+}
+
+/// Returns all Rust files, except copies from releases.
+pub(crate) fn sources() -> Vec<(String, String)> {
+    files(&["rs"]).into_iter().filter(|(name, _)| !name.starts_with("tests/released/programs")).collect()
 }
 
 /// Returns the text before the first test module.

@@ -1,44 +1,101 @@
-//! Checks that Squall uses standard terminology, and the same messages and counts in every command and report.
+//! Documents, comments and messages use the field's terms, and all commands and reports use the same wording.
 
 use std::fs;
+use std::path::Path;
 
+use super::manual::{page, table};
+use super::tidy::{complain, files, root};
 use crate::common::command::{directory, done, stderr};
 use crate::common::page::embedded;
-use crate::project::tidy::{complain, root};
 
-/// Nonstandard terms and their standard replacements.
-const REPLACEMENTS: [(&str, &str); 9] = [
-    ("damaged", "corrupted"),
-    ("folder", "directory"),
-    ("processor time", "CPU time"),
-    ("per processor", "per CPU"),
-    (" packed", "compressed"),
-    ("under way", "in flight"),
-    ("loss of power", "power loss"),
-    ("every order of events", "every interleaving"),
-    ("not repeat", "not be reproducible"),
-];
+/// The extensions of the files that contain prose.
+const EXTENSIONS: [&str; 11] = ["rs", "md", "txt", "html", "js", "py", "go", "sh", "toml", "yaml", "plan"];
+
+/// Files that may use retired terms, because they keep earlier releases working or test this rule.
+const EXCEPTIONS: [&str; 4] =
+    ["/compat/", "docs/compatibility.md", "tests/released/", "tests/project/vocabulary.rs"];
+
+/// Returns the retired terms, each with its replacement.
+fn retired_terms() -> Vec<(String, String)> {
+    let mut terms = Vec::new();
+    for row in table(&page("docs/compatibility.md"), "Retired terms") {
+        terms.extend(row[0].split(", ").map(|term| (term.to_owned(), row[1].to_owned())));
+    }
+    terms
+}
+
+/// Returns the comments and messages in Rust code. A string without a space is a name, such as a JSON key.
+fn comments_and_messages(code: &str) -> String {
+    let code = code.replace("\\\\", " ").replace("\\\"", "`").replace("'\"'", "").replace("\\n", " ");
+    let mut prose = String::new();
+    let mut rest = code.as_str();
+    while let Some(start) = rest.find(['"', '/']) {
+        let (before, token) = rest.split_at(start);
+        rest = &token[1..];
+        let terminator = match token.as_bytes() {
+            [b'/', b'/', ..] => "\n",
+            [b'"', ..] if before.ends_with('#') => "\"#",
+            [b'"', ..] => "\"",
+            _ => continue,
+        };
+        let (text, after) = rest.split_once(terminator).unwrap_or((rest, ""));
+        if text.contains(' ') {
+            prose += text.trim_start_matches(['/', '!']);
+            prose += "\n";
+        }
+        rest = after;
+    }
+    // Examples in doc comments are code.
+    prose.split("```").step_by(2).collect()
+}
+
+/// Returns the retired terms in a file. A word that is quoted or part of a longer name does not count.
+fn find_retired(name: &str, text: &str, terms: &[(String, String)]) -> Vec<String> {
+    let prose = match Path::new(name).extension().and_then(|extension| extension.to_str()) {
+        Some("rs") => comments_and_messages(text),
+        Some("html") => text.replace(['<', '>'], " "),
+        _ => text.replace("](", " "),
+    };
+    let words: Vec<&str> = prose
+        .split_whitespace()
+        .map(|word| word.trim_matches(|character| "()[]*,.:;!?\\".contains(character)))
+        .map(|word| word.trim_end_matches("'s"))
+        .filter(|word| !word.is_empty())
+        .collect();
+    let words = format!(" {} ", words.join(" ").to_lowercase());
+    terms
+        .iter()
+        .filter(|(term, _)| words.contains(&format!(" {term} ")) || words.contains(&format!(" {term}s ")))
+        .map(|(term, replacement)| format!("{name}: write {replacement:?}, not {term:?}"))
+        .collect()
+}
 
 #[test]
-fn the_manual_and_the_help_use_the_words_of_the_field() {
-    let files = |directory: &str| {
-        fs::read_dir(root().join(directory))
-            .expect("a directory")
-            .map(|entry| entry.expect("an entry").path())
-    };
-    let pages = files("docs").filter(|path| path.extension().is_some_and(|extension| extension == "md"));
-    let help = files("tests/snapshots").filter(|path| path.to_string_lossy().contains("cli_texts"));
-    let guides =
-        ["README.md", "examples/README.md", "examples/systems/README.md"].map(|name| root().join(name));
+fn documents_comments_and_messages_use_no_retired_term() {
+    let terms = retired_terms();
+    let exempt = fs::read_to_string(root().join(".ci/exempt")).expect("the list of exempt files");
     let mut found = Vec::new();
-    for path in pages.chain(help).chain(guides) {
-        let text = fs::read_to_string(&path).expect("a text").to_lowercase();
-        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let used = REPLACEMENTS.iter().filter(|(word, _)| text.contains(word));
-        found
-            .extend(used.map(|(word, better)| format!("{}: write {better:?}, not {word:?}", path.display())));
+    for (name, text) in files(&EXTENSIONS) {
+        if !EXCEPTIONS.iter().any(|part| name.contains(part)) && !exempt.lines().any(|line| line == name) {
+            found.extend(find_retired(&name, &text, &terms));
+        }
     }
-    complain("the manual and the help use the words that engineers search for", &found);
+    complain("use the field's terms, which docs/compatibility.md lists", &found);
+}
+
+#[test]
+fn retired_terms_are_found_in_prose_but_not_in_released_names() {
+    let terms = retired_terms();
+    for (name, text, expected) in [
+        ("a.md", "Read the [Story](b.md), and the conductor's log.", 2),
+        ("a.md", "The history is in the field `story`.", 0),
+        ("a.rs", "/// Starts two sealed\n/// machines.", 1),
+        ("a.rs", r#"let quote = '"'; bail!("\"{path}\" is no folder")"#, 1),
+        ("a.rs", r#"let story = json["story"]; format!("in {folder}")"#, 0),
+        ("a.html", r#"<h2 id="story">Remarks</h2>"#, 1),
+    ] {
+        assert_eq!(find_retired(name, text, &terms).len(), expected, "{text}");
+    }
 }
 
 #[test]
@@ -53,8 +110,9 @@ fn run_check_and_the_report_say_and_count_the_same() {
 
     let verdict = "invalid: append is not exactly-once";
     assert!(run.starts_with(verdict), "{run}");
-    assert!(report["heading"].as_str().expect("a text").starts_with(verdict), "{}", report["heading"]);
-    let sentence = run.lines().nth(1).expect("a story").trim_end_matches('.').replace("client", "process");
+    assert!(report["heading"].as_str().expect("a string").starts_with(verdict), "{}", report["heading"]);
+    let sentence =
+        run.lines().nth(1).expect("an explanation").trim_end_matches('.').replace("client", "process");
     assert!(check.starts_with("invalid: append is not ") && check.contains(&sentence), "{run}\n{check}");
 
     let counts = report["meta"]["counts"].as_object().expect("counts").values();
