@@ -120,32 +120,104 @@ fn only_the_simulation_uses_turmoil() {
 const TEXT_FIELDS: [&str; 10] =
     ["call", "check", "description", "detail", "message", "mode", "remark", "text", "words", "workload"];
 
-/// String methods that indicate parsing.
-const PARSERS: [&str; 10] = [
+/// String methods that indicate parsing or rewriting.
+const PARSERS: [&str; 13] = [
     "contains",
     "ends_with",
     "find",
     "parse",
+    "replace",
+    "replacen",
     "rsplit",
     "rsplit_once",
     "split",
     "split_once",
     "starts_with",
     "strip_prefix",
+    "strip_suffix",
 ];
 
-/// Returns the places where a source file parses one of `TEXT_FIELDS`, such as `event.detail.split_once(`.
+/// Local variables that hold a sentence, with the calls that rewrite it.
+const REWRITES: [&str; 5] =
+    ["description.replace(", "message.replace(", "message.split(", "sentence.replace(", "words.replace("];
+
+/// Returns a source file's code on one line, without comments and string conversions.
+fn joined_code(text: &str) -> String {
+    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or(text);
+    let lines = code.lines().map(str::trim).filter(|line| !line.starts_with("//"));
+    lines.collect::<String>().replace(".as_str()", "").replace("()", "")
+}
+
+/// Returns the places where a source file parses or rewrites a sentence, such as `event.detail.split_once(`.
 fn parsed_sentences(text: &str) -> Vec<String> {
-    let lines = code(text).lines().map(str::trim).filter(|line| !line.starts_with("//"));
-    let joined = lines.collect::<String>().replace(".as_str()", "").replace("()", "");
+    let joined = joined_code(text);
     let calls = TEXT_FIELDS.iter().flat_map(|field| PARSERS.map(|parser| format!(".{field}.{parser}(")));
-    calls.filter(|call| joined.contains(call)).collect()
+    calls.chain(REWRITES.map(String::from)).filter(|call| joined.contains(call)).collect()
+}
+
+/// Returns the places where a source file treats a violation's kind or check as a string. Events and messages have a
+/// `kind` too, so other variables count only if they are parsed, or compared with one of `names`.
+fn compared_kinds(text: &str, names: &[&str]) -> Vec<String> {
+    let joined = joined_code(text).replace(['&', '*', ' '], "").replace("!=", "==").replace("Some(", "");
+    let mut patterns =
+        vec!["check==\"".to_owned(), "matchcheck{\"".to_owned(), "match(check,kind)".to_owned()];
+    for field in ["check", "kind"] {
+        patterns.extend(PARSERS.map(|parser| format!("{field}.{parser}(")));
+        for owner in ["violation", "cause"] {
+            patterns.push(format!("{owner}.{field}==\""));
+            patterns.extend(
+                ["\"==", "match", "matches!(", "contains("].map(|start| format!("{start}{owner}.{field}")),
+            );
+        }
+        for name in names {
+            patterns.push(format!("{field}==\"{name}\""));
+            patterns.push(format!("{field}{{\"{name}\""));
+            patterns.push(format!("\"{name}\"].contains({field}"));
+        }
+    }
+    patterns.retain(|pattern| joined.contains(pattern));
+    patterns
+}
+
+#[test]
+fn only_their_table_interprets_the_names_of_violations() {
+    const TABLE: &str = "checker/src/verdict/kinds.rs";
+    // These are kinds of faults in a history that another tool recorded.
+    const OTHER_KINDS: &str = "harness/pipeline/src/report/recorded_faults.rs";
+    let table = fs::read_to_string(root().join(TABLE)).expect("the table");
+    let mut names: Vec<&str> =
+        table.lines().filter_map(|line| line.strip_suffix("\",")?.split('"').nth(1)).collect();
+    // A log line is also a kind of event.
+    names.retain(|name| *name != "log");
+    let mut found = Vec::new();
+    for (name, text) in sources() {
+        let is_exempt = [TABLE, "/compat", "tests", "examples"].iter().any(|part| name.contains(part));
+        if !is_exempt {
+            let mut places = compared_kinds(&text, &names);
+            places.retain(|place| name != OTHER_KINDS || !place.starts_with("kind."));
+            found.extend(places.iter().map(|place| format!("{name}: {place}")));
+        }
+    }
+    complain("use ViolationKind and CheckKind instead of their names", &found);
+    for mistake in [
+        r#"self.violation.kind.contains("twice")"#,
+        r#"first.check != "start""#,
+        r#"one.kind == "exit""#,
+        r#"match violation.kind.as_str() {"#,
+        r#"["stale", "lost"].contains(&kind)"#,
+    ] {
+        assert!(!compared_kinds(mistake, &names).is_empty(), "{mistake}");
+    }
 }
 
 #[test]
 fn no_fact_is_read_from_a_sentence_or_a_name() {
-    // These exceptions only drop a step whose message is redundant.
     let others = [
+        // Names the operation in an event's sentence, which stored traces contain only as a string.
+        ("harness/pipeline/src/explanation/record.rs", "words.replace("),
+        // Turns processes into clients in a violation's message, which is a released string.
+        ("harness/pipeline/src/explanation/words.rs", "message.split("),
+        // These two only drop a step whose message is redundant.
         ("harness/pipeline/src/explanation/steps.rs", ".text.starts_with("),
         ("harness/pipeline/src/explanation/steps.rs", ".text.strip_prefix("),
     ];
@@ -185,6 +257,36 @@ fn only_compatibility_code_knows_the_encodings_of_releases() {
                 .concat(),
         );
     }
+}
+
+#[test]
+fn other_modules_only_reexport_compatibility_code() {
+    let exceptions = [
+        // These read old files.
+        "assertion_notes",
+        "old_recording",
+        // The released `config()` methods return a reference, so their types must own the value.
+        "experiment::ReleasedConfig",
+        // The deprecated `offer_commands_by` still changes the suggested commands.
+        "commands::offered_system",
+        // A user's `SystemUnderTest` implements only the released `run`.
+        "runs::run_spec",
+    ];
+    let mut found = Vec::new();
+    for (name, text) in
+        sources().iter().filter(|(name, _)| !name.contains("/compat") && !name.contains("tests"))
+    {
+        let lines = text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.starts_with("pub use ") && !line.starts_with("//"));
+        for (_, path) in lines.filter_map(|line| line.split_once("::compat::")) {
+            if !exceptions.iter().any(|exception| path.starts_with(exception)) {
+                found.push(format!("{name}: {path}"));
+            }
+        }
+    }
+    complain("current code does not depend on the modules named compat", &found);
 }
 
 #[test]

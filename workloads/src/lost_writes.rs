@@ -9,9 +9,9 @@
 
 use std::collections::BTreeMap;
 
-use squall_checker::{CheckOutcome, History, OpId, Value, Verdict, Violation};
+use squall_checker::{CheckKind, CheckOutcome, History, OpId, Value, Verdict, Violation, ViolationKind};
 
-pub(crate) const NAME: &str = "durable";
+pub(crate) const NAME: &str = CheckKind::Durable.name();
 
 /// Checks that the acknowledged `writes` (each with its key and element) appear in the whole-key `reads` that began
 /// after operation `last` was invoked. If some key has no such read, the run did not reach its final reads, and nothing
@@ -38,7 +38,7 @@ pub(crate) fn check<'h, O, R>(
             Violation {
                 key: Some((*key).into()),
                 operations: vec![*write, *read],
-                ..Violation::new(NAME, "lost", message)
+                ..Violation::new(NAME, ViolationKind::Lost.name(), message)
             }
         })
     });

@@ -12,7 +12,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use squall_checker::{Bounds, Check, CheckOutcome, History, OpId, Spec, Verdict, Violation};
+use squall_checker::{
+    Bounds, Check, CheckKind, CheckOutcome, History, OpId, Spec, Verdict, Violation, ViolationKind,
+};
 
 use crate::decide::Decide;
 use crate::script::{generate_scripts, weighted};
@@ -296,7 +298,11 @@ impl Workload for TestCommands {
 pub fn failed_command(name: &str, end: &CommandEnd) -> Violation {
     let errors =
         if end.errors.is_empty() { String::new() } else { format!("; it wrote last: {}", end.errors) };
-    Violation::new("commands", "exit", format!("the command {name} exited with code {}{errors}", end.code))
+    Violation::of(
+        CheckKind::Commands,
+        ViolationKind::Exit,
+        format!("the command {name} exited with code {}{errors}", end.code),
+    )
 }
 
 /// Checks that every command exits with code zero.

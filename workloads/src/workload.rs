@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use squall_checker::{Check, ProcessId, Spec};
+use squall_checker::{Check, ProcessId, Spec, Violation};
 
 use crate::choice::WorkloadChoice;
 use crate::decide::Decide;
@@ -184,6 +184,12 @@ pub trait Workload: Sync + 'static {
     #[doc(hidden)]
     fn is_in_progress(&self, _process: Option<ProcessId>) -> bool {
         false
+    }
+
+    /// Returns the violation to record when the run times out: the generic `hang`, unless the workload knows the reason.
+    #[doc(hidden)]
+    fn liveness_violation(&self, hang: Violation, _had_faults: bool) -> Violation {
+        hang
     }
 }
 

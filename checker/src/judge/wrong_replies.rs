@@ -17,11 +17,11 @@ use crate::judged_history::JudgedHistory;
 use crate::phrases::{brief, by_process};
 use crate::render::Lane;
 use crate::value::Value;
-use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict, Violation};
+use crate::verdict::{Bounds, CheckKind, CheckOutcome, PartitionOutcome, Verdict, Violation, ViolationKind};
 use crate::verify::NotProven;
 
 /// The check name and the violation kind.
-const NAMES: (&str, &str) = ("protocol", "malformed");
+const NAMES: (&str, &str) = (CheckKind::Protocol.name(), ViolationKind::Malformed.name());
 /// The maximum number of mismatched replies to report.
 const VIOLATIONS_MAX: usize = 16;
 

@@ -18,10 +18,10 @@ use crate::hash::{HashMap, IndexMap};
 use crate::history::{Completion, History, Indexed, OpId};
 use crate::phrases::by;
 use crate::spec::Spec;
-use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict, Violation};
+use crate::verdict::{Bounds, CheckKind, CheckOutcome, PartitionOutcome, Verdict, Violation, ViolationKind};
 
 /// The name of the check.
-const NAME: &str = "convergence";
+const NAME: &str = CheckKind::Convergence.name();
 
 /// Checks that final reads reflect every acknowledged update, and no update that was never requested.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ trait Mergeable: Spec {
         &self,
         updates: &[Numbered<'_, Self>],
         read: Numbered<'_, Self>,
-    ) -> Option<(&'static str, String, Option<OpId>)>;
+    ) -> Option<(ViolationKind, String, Option<OpId>)>;
 }
 
 impl<S: Mergeable> Check<S> for Convergence {
@@ -108,7 +108,7 @@ impl Mergeable for Set {
         &self,
         updates: &[Numbered<'_, Self>],
         (_, read): Numbered<'_, Self>,
-    ) -> Option<(&'static str, String, Option<OpId>)> {
+    ) -> Option<(ViolationKind, String, Option<OpId>)> {
         let Some(SetRet::Elements(elements)) = read.ret() else { return None };
         let mut shown: HashMap<_, usize> = HashMap::default();
         for element in &**elements {
@@ -123,11 +123,11 @@ impl Mergeable for Set {
                         "{reader} does not show {element}, although {} was acknowledged",
                         by(self, update)
                     );
-                    return Some(("lost", message, Some(*id)));
+                    return Some((ViolationKind::Lost, message, Some(*id)));
                 }
                 (Some(2..), _) => {
                     return Some((
-                        "duplicated",
+                        ViolationKind::Duplicated,
                         format!("{reader} shows {element} more than once"),
                         Some(*id),
                     ));
@@ -135,13 +135,13 @@ impl Mergeable for Set {
                 (Some(_), Completion::Fail) => {
                     let message =
                         format!("{reader} shows {element} although {} had failed", by(self, update));
-                    return Some(("phantom", message, Some(*id)));
+                    return Some((ViolationKind::Phantom, message, Some(*id)));
                 }
                 _ => {}
             }
         }
         let phantom = elements.iter().find(|element| shown.contains_key(element))?;
-        Some(("phantom", format!("{reader} shows {phantom}, which no operation added"), None))
+        Some((ViolationKind::Phantom, format!("{reader} shows {phantom}, which no operation added"), None))
     }
 }
 
@@ -154,7 +154,7 @@ impl Mergeable for Counter {
         &self,
         updates: &[Numbered<'_, Self>],
         (_, read): Numbered<'_, Self>,
-    ) -> Option<(&'static str, String, Option<OpId>)> {
+    ) -> Option<(ViolationKind, String, Option<OpId>)> {
         let Some(CounterRet::Sum(sum)) = read.ret() else { return None };
         let (mut acknowledged, mut least, mut most) = (0_i128, 0_i128, 0_i128);
         for (_, update) in updates {
@@ -172,7 +172,11 @@ impl Mergeable for Counter {
         if possible.contains(&i128::from(*sum)) {
             return None;
         }
-        let kind = if i128::from(*sum) < *possible.start() { "lost" } else { "duplicated" };
+        let kind = if i128::from(*sum) < *possible.start() {
+            ViolationKind::Lost
+        } else {
+            ViolationKind::Duplicated
+        };
         let expected = if possible.start() == possible.end() {
             format!("the acknowledged additions sum to {acknowledged}")
         } else {

@@ -11,7 +11,7 @@ use crate::linearizable::Linearizable;
 use crate::phrases::{asked_by, brief, by};
 use crate::sort::sorted;
 use crate::spec::Spec;
-use crate::verdict::{Bounds, CheckOutcome, LegalStep, Violation};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep, Violation, ViolationKind};
 
 /// The number of legal steps that an explanation shows.
 const STEPS_SHOWN: usize = 4;
@@ -62,7 +62,9 @@ struct DescribedHistory<'h> {
 type RejectionReason<'h> = &'h dyn Fn(&[LegalStep], OpId) -> Option<String>;
 
 fn explain_by_last_steps(operations: &DescribedHistory<'_>, outcome: &mut CheckOutcome) {
-    for violation in outcome.violations.iter_mut().filter(|violation| violation.kind == "not-linearizable") {
+    for violation in
+        outcome.violations.iter_mut().filter(|violation| violation.is(ViolationKind::NotLinearizable))
+    {
         // Several operations but no order means that the partition was reported without an explanation.
         let is_explained = violation.steps.len() > 1 || violation.operations.len() == 1;
         let Some(stuck) = stuck(operations, violation).filter(|_| is_explained) else { continue };

@@ -9,7 +9,7 @@ use crate::phrases::{by, edge, real_time, steps};
 use crate::recheck::{MonitorFailure, is_linearization, rechecked_verdict};
 use crate::sort::sorted;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
-use crate::verdict::{Edge, EdgeKind, LINEARIZABLE, Violation};
+use crate::verdict::{Edge, EdgeKind, LINEARIZABLE, Violation, ViolationKind};
 
 /// A proof that a history is not linearizable with respect to `S`. Operations are identified by index.
 pub(super) trait Refutation<S: Spec>: Debug {
@@ -69,7 +69,7 @@ impl<S: Linearize> Monitor<S> for S {
 /// A human-readable explanation of an anomaly.
 pub(super) struct Explanation {
     /// The violation kind, for example `lost-update`.
-    pub(super) kind: &'static str,
+    pub(super) kind: ViolationKind,
     /// A one-sentence summary of the anomaly.
     pub(super) message: String,
     /// The precedence cycle, for ordering anomalies.
@@ -80,12 +80,12 @@ pub(super) struct Explanation {
 
 impl Explanation {
     /// Creates an explanation from a list of proof steps. If there are none, the message serves as the proof.
-    pub(super) fn from_steps(kind: &'static str, message: String, steps: Vec<String>) -> Self {
+    pub(super) fn from_steps(kind: ViolationKind, message: String, steps: Vec<String>) -> Self {
         Self { kind, message, edges: Vec::new(), steps }
     }
 
     /// Creates an explanation whose proof is a precedence cycle.
-    pub(super) fn from_cycle(kind: &'static str, message: String, edges: Vec<Edge>) -> Self {
+    pub(super) fn from_cycle(kind: ViolationKind, message: String, edges: Vec<Edge>) -> Self {
         Self { kind, message, edges, steps: Vec::new() }
     }
 
@@ -98,7 +98,7 @@ impl Explanation {
             None => message.clone(),
         };
         let premise = format!("{writer} failed, so it must never take effect");
-        Self::from_steps("phantom", message, vec![premise, conclusion])
+        Self::from_steps(ViolationKind::Phantom, message, vec![premise, conclusion])
     }
 
     /// Converts this explanation into a violation of `check` on partition `key`, with `operations` as the witness.
@@ -112,7 +112,7 @@ impl Explanation {
             (true, false) => steps(&edges),
             (true, true) => vec![message.clone()],
         };
-        let (check, kind, key) = (check.to_owned(), kind.to_owned(), key.map(str::to_owned));
+        let (check, kind, key) = (check.to_owned(), kind.name().to_owned(), key.map(str::to_owned));
         Violation { check, kind, key, message, operations, edges, steps, longest_order: Vec::new() }
     }
 }
@@ -159,7 +159,7 @@ impl<'h, S: Spec> Explainer<'_, 'h, S> {
         let (inserts, reads) = (self.by(insert), self.by(reader));
         let message = format!("{reads} {verb} {element} although {inserts} began only afterwards");
         let saw = self.reads_from(insert, reader, format!("{reads} {verb} {element} of {inserts}"));
-        Explanation::from_cycle("phantom", message, vec![self.real_time(reader, insert), saw])
+        Explanation::from_cycle(ViolationKind::Phantom, message, vec![self.real_time(reader, insert), saw])
     }
 
     /// Builds the linearizability violation that `witness` proves.

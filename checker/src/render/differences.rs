@@ -3,7 +3,7 @@
 use super::letters::letter;
 use super::{Lane, WIDTH};
 use crate::hash::HashMap;
-use crate::verdict::Violation;
+use crate::verdict::{Violation, ViolationKind};
 
 /// The columns of context shown before the first difference between two long values.
 const COLUMNS_BEFORE: usize = 20;
@@ -49,9 +49,9 @@ fn common_prefix(one: &str, other: &str) -> usize {
 
 /// Draws two diverging values, or one with a duplicate element, with markers under the relevant positions.
 pub(super) fn draw(text: &mut String, violation: &Violation, lanes: &[Lane]) {
-    match violation.kind.as_str() {
-        "forked" => draw_fork(text, lanes),
-        "duplicated" => draw_duplicates(text, lanes),
+    match ViolationKind::named(&violation.kind) {
+        Some(ViolationKind::Forked) => draw_fork(text, lanes),
+        Some(ViolationKind::Duplicated) => draw_duplicates(text, lanes),
         _ => {}
     }
 }

@@ -14,7 +14,7 @@ use crate::hash::HashMap;
 use crate::history::{Completion, History, OpId, Operation, ProcessId};
 use crate::phrases::{IMPOSSIBLE, TOGETHER, step};
 use crate::spec::Spec;
-use crate::verdict::{Edge, EdgeKind, Violation};
+use crate::verdict::{CheckKind, Edge, EdgeKind, Violation, ViolationKind};
 
 use letters::Letters;
 pub use precedence::PrecedenceGraph;
@@ -128,22 +128,22 @@ fn escape(text: &str) -> String {
 /// Formats the title line, for example `x is not linearizable: LOST, what was acknowledged is gone`.
 fn title(violation: &Violation) -> String {
     let place = violation.key.as_deref().filter(|key| !key.is_empty()).unwrap_or("the history");
-    let broken = match violation.check.as_str() {
-        "exactly-once" => "did not see every append exactly once".to_owned(),
-        "transactions" => "has transactions that are not isolated".into(),
-        check => format!("is not {check}"),
+    let broken = match CheckKind::named(&violation.check) {
+        Some(CheckKind::ExactlyOnce) => "did not see every append exactly once".to_owned(),
+        Some(CheckKind::Transactions) => "has transactions that are not isolated".into(),
+        _ => format!("is not {}", violation.check),
     };
-    let kind = match violation.kind.as_str() {
-        "not-linearizable" => "NO ORDER of its operations is possible",
-        "stale" => "STALE, an older state was read after a newer one",
-        "lost" => "LOST, what was acknowledged is gone",
-        "duplicated" => "DUPLICATED, what was done once took effect twice",
-        "reordered" => "REORDERED, effects stand in another order than time allows",
-        "phantom" => "PHANTOM, what was read was not there to be read",
-        "forked" => "FORKED, two reads exclude each other",
-        "false-mismatch" => "FALSE MISMATCH, a cas failed although it saw what it expected",
-        "lost-update" => "LOST UPDATE, one value was replaced twice",
-        kind => &kind.to_uppercase().replace('-', " "),
+    let kind = match ViolationKind::named(&violation.kind) {
+        Some(ViolationKind::NotLinearizable) => "NO ORDER of its operations is possible",
+        Some(ViolationKind::Stale) => "STALE, an older state was read after a newer one",
+        Some(ViolationKind::Lost) => "LOST, what was acknowledged is gone",
+        Some(ViolationKind::Duplicated) => "DUPLICATED, what was done once took effect twice",
+        Some(ViolationKind::Reordered) => "REORDERED, effects stand in another order than time allows",
+        Some(ViolationKind::Phantom) => "PHANTOM, what was read was not there to be read",
+        Some(ViolationKind::Forked) => "FORKED, two reads exclude each other",
+        Some(ViolationKind::FalseMismatch) => "FALSE MISMATCH, a cas failed although it saw what it expected",
+        Some(ViolationKind::LostUpdate) => "LOST UPDATE, one value was replaced twice",
+        _ => &violation.kind_as_title(),
     };
     let words = format!(" {broken}: {kind}\n");
     let room = (WIDTH / 3).min(WIDTH.saturating_sub(words.chars().count()));

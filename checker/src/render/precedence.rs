@@ -11,7 +11,7 @@ use super::{Lane, escape, label, sentence, title};
 use crate::history::OpId;
 use crate::phrases::brief;
 use crate::sort::SharedSort;
-use crate::verdict::{EdgeKind, LINEARIZABLE, Violation};
+use crate::verdict::{CheckKind, EdgeKind, Violation};
 
 /// The maximum number of operations in a graph. Larger graphs are unreadable.
 const OPERATIONS_MAX: usize = 100;
@@ -56,7 +56,7 @@ impl PrecedenceGraph {
             }
         }
         // Other checks may allow an order that contradicts real time.
-        if violation.edges.is_empty() && violation.check == LINEARIZABLE {
+        if violation.edges.is_empty() && violation.is_from(CheckKind::Linearizable) {
             add_real_time(&mut graph, &lanes);
         }
         let mut caption =

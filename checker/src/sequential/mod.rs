@@ -26,13 +26,16 @@ use crate::numbered::{NumberedOperations, StateTable};
 use crate::phrases::{brief, by_process};
 use crate::sort::SharedSort;
 use crate::spec::Spec;
-use crate::verdict::{Bounds, CheckOutcome, LegalStep, PartitionOutcome, StopSignal, Verdict, Violation};
+use crate::verdict::{
+    Bounds, CheckKind, CheckOutcome, LegalStep, PartitionOutcome, StopSignal, Verdict, Violation,
+    ViolationKind,
+};
 
 use search::{SequentialOrder, SequentialSearch};
 use verify::UntypedHistory;
 
 /// The name of this check in a [`CheckOutcome`].
-const NAME: &str = "sequential";
+const NAME: &str = CheckKind::Sequential.name();
 
 /// The maximum number of operations listed in an explanation.
 const LISTED_MAX: usize = 20;
@@ -151,5 +154,10 @@ fn explain(
     );
     let mut operations: Vec<OpId> = longest[hidden..].iter().chain(next).copied().collect();
     operations.sort_shared();
-    Violation { operations, steps, longest_order, ..Violation::new(NAME, "not-sequential", message) }
+    Violation {
+        operations,
+        steps,
+        longest_order,
+        ..Violation::new(NAME, ViolationKind::NotSequential.name(), message)
+    }
 }

@@ -5,12 +5,13 @@
 
 use super::Answer;
 use super::rules::{KeyHistory, KeyRules, RuleViolation, broken};
+use squall_checker::{CheckKind, ViolationKind};
 
 /// The time between the last write and the final reads, in milliseconds.
 pub(super) const QUIET_MS: u64 = 15_000;
 
 pub(super) const RULES: KeyRules = KeyRules {
-    name: "agreement",
+    check: CheckKind::Agreement,
     judge,
     exercises_guarantee: |answer| matches!(answer, Answer::Value(_)),
     vacuous_reason: "no read returned a value",
@@ -31,5 +32,5 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
         history.key,
         QUIET_MS / 1_000
     );
-    broken("diverged", &[first, second], message)
+    broken(ViolationKind::Diverged, &[first, second], message)
 }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_checker::{Completion, Value};
+use squall_checker::{CheckKind, Completion, Value, ViolationKind};
 
 use super::rules::{KeyHistory, KeyRules, Recorded, RuleViolation, broken};
 use super::{Answer, Occasion, Request};
@@ -20,7 +20,7 @@ pub(super) const REDELIVERY_MS: u64 = 10_000;
 const ACKNOWLEDGING: Request = Request::Dequeue { acknowledges: true };
 
 pub(super) const RULES: KeyRules = KeyRules {
-    name: "delivery",
+    check: CheckKind::Delivery,
     judge,
     exercises_guarantee: |answer| matches!(answer, Answer::Delivered { .. }),
     vacuous_reason: "no message was delivered",
@@ -37,7 +37,7 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
                 "{} delivered {message} again, after its acknowledgement had been confirmed",
                 history.key
             );
-            return broken("redelivered", &[*earlier, id], text);
+            return broken(ViolationKind::Redelivered, &[*earlier, id], text);
         }
         if dequeue.op.request == ACKNOWLEDGING {
             acknowledged.insert(message);
@@ -72,5 +72,5 @@ fn check_losses(history: &KeyHistory<'_>, acknowledged: &BTreeSet<&Value>) -> Re
             missing.len()
         ),
     };
-    broken("lost", &[*enqueue, empty], text)
+    broken(ViolationKind::Lost, &[*enqueue, empty], text)
 }

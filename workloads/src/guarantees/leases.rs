@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_checker::OpId;
+use squall_checker::{CheckKind, OpId, ViolationKind};
 
 use super::rules::{KeyHistory, KeyRules, RuleViolation, broken, first_non_increase};
 use super::{Answer, Occasion, Request};
@@ -20,7 +20,7 @@ pub(super) const LEASE_SECONDS: u64 = 2;
 const RELIED_MS: u64 = LEASE_SECONDS * 800;
 
 pub(super) const RULES: KeyRules = KeyRules {
-    name: "lease",
+    check: CheckKind::Lease,
     judge,
     exercises_guarantee: |answer| matches!(answer, Answer::Granted { .. }),
     vacuous_reason: "no lease was granted",
@@ -44,7 +44,7 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
     let Some([(earlier, before), (later, token)]) = first_non_increase(&tokens) else { return Ok(()) };
     let message =
         format!("a new holder of {} got token {token}, after an earlier holder got {before}", history.key);
-    broken("token-fell", &[earlier, later], message)
+    broken(ViolationKind::TokenFell, &[earlier, later], message)
 }
 
 /// Checks the responses in order against the lease that a client is entitled to rely on at each point.
@@ -85,14 +85,14 @@ fn check_holders(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
             };
             if granted.is_some() && holder != held.holder {
                 return broken(
-                    "lease-cut-short",
+                    ViolationKind::LeaseCutShort,
                     &[held.id, id],
                     format!("holder {holder} got the lease {key}, {}", age()),
                 );
             }
             if *answer == Answer::Denied && holder == held.holder {
                 return broken(
-                    "lease-cut-short",
+                    ViolationKind::LeaseCutShort,
                     &[held.id, id],
                     format!("the lease {key} was gone, {}", age()),
                 );

@@ -4,7 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use squall_checker::history::Indexed;
-use squall_checker::{Bounds, Check, CheckOutcome, Completion, History, OpId, Value, Verdict, Violation};
+use squall_checker::{
+    Bounds, Check, CheckKind, CheckOutcome, Completion, History, OpId, Value, Verdict, Violation,
+    ViolationKind,
+};
 
 use super::{Answer, GuaranteeOp, Occasion, VersionedStore};
 
@@ -13,8 +16,8 @@ pub(super) type Recorded<'h> = Indexed<'h, GuaranteeOp, Answer>;
 /// The per-key rules that define a server guarantee.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyRules {
-    /// The name of the check.
-    pub(super) name: &'static str,
+    /// The check that reports the violations.
+    pub(super) check: CheckKind,
     pub(super) judge: fn(&KeyHistory<'_>) -> Result<(), RuleViolation>,
     /// Returns true for a response that exercises the guarantee. A run without any such response is vacuous.
     pub(super) exercises_guarantee: fn(&Answer) -> bool,
@@ -25,14 +28,14 @@ pub(super) struct KeyRules {
 /// A rule violation, with the operations that prove it.
 #[derive(Debug)]
 pub(super) struct RuleViolation {
-    kind: &'static str,
+    kind: ViolationKind,
     message: String,
     operations: Vec<OpId>,
 }
 
 /// Returns an `Err` that describes a rule violation.
 pub(super) fn broken<T>(
-    kind: &'static str,
+    kind: ViolationKind,
     operations: &[OpId],
     message: String,
 ) -> Result<T, RuleViolation> {
@@ -71,9 +74,13 @@ impl<'h> KeyHistory<'h> {
     ) -> Result<(), RuleViolation> {
         let shown = || format!("a {} of {} returned {value}", reader.op.request.function(), self.key);
         match self.writes.get(value).filter(|(_, write)| !reader.precedes(write)) {
-            None => broken("phantom", &[id], format!("{}, which no client had stored there", shown())),
+            None => broken(
+                ViolationKind::Phantom,
+                &[id],
+                format!("{}, which no client had stored there", shown()),
+            ),
             Some((failed, write)) if write.completion == Completion::Fail => broken(
-                "phantom",
+                ViolationKind::Phantom,
                 &[*failed, id],
                 format!("{}, whose {} had failed", shown(), write.op.request.function()),
             ),
@@ -104,7 +111,7 @@ pub(super) fn first_non_increase(numbered: &[(Recorded<'_>, i64)]) -> Option<[(O
 
 impl Check<VersionedStore> for KeyRules {
     fn name(&self) -> Cow<'static, str> {
-        self.name.into()
+        self.check.name().into()
     }
 
     fn check(
@@ -126,7 +133,7 @@ impl Check<VersionedStore> for KeyRules {
             Some(Violation {
                 key: Some(history.key.into()),
                 operations,
-                ..Violation::new(self.name, kind, message)
+                ..Violation::of(self.check, kind, message)
             })
         };
         let violations: Vec<Violation> = keys.values().filter_map(violation).collect();
@@ -141,6 +148,6 @@ impl Check<VersionedStore> for KeyRules {
         } else {
             (Verdict::Vacuous, Some(self.vacuous_reason.into()))
         };
-        CheckOutcome { check: self.name.into(), verdict, violations, reason, partitions: Vec::new() }
+        CheckOutcome { check: self.check.name().into(), verdict, violations, reason, partitions: Vec::new() }
     }
 }

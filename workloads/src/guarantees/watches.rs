@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_checker::{OpId, Value};
+use squall_checker::{CheckKind, OpId, Value, ViolationKind};
 
 use super::rules::{KeyHistory, KeyRules, RuleViolation, broken, first_non_increase};
 use super::{Answer, Request};
@@ -19,7 +19,7 @@ use super::{Answer, Request};
 pub(super) const DELIVERY_MS: u64 = 2_000;
 
 pub(super) const RULES: KeyRules = KeyRules {
-    name: "watch",
+    check: CheckKind::Watch,
     judge,
     exercises_guarantee: |answer| matches!(answer, Answer::Events(events) if !events.is_empty()),
     vacuous_reason: "no watch delivered an event",
@@ -50,7 +50,7 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
     if let Some([(earlier, before), (later, revision)]) = first_non_increase(&puts) {
         let message =
             format!("a put of {} got revision {revision}, after an earlier put got {before}", history.key);
-        return broken("revision-fell", &[earlier, later], message);
+        return broken(ViolationKind::RevisionFell, &[earlier, later], message);
     }
     for ((id, watch), answer) in history.answered() {
         if let (Request::Watch { after }, Answer::Events(events)) = (watch.op.request, answer) {
@@ -74,7 +74,7 @@ fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, RuleViolation> {
             let (known, first) = revisions.entry(*revision).or_insert((value.clone(), id));
             if known != value {
                 return broken(
-                    "forked",
+                    ViolationKind::Forked,
                     &[*first, id],
                     format!("revision {revision} of {key} is both {known} and {value}"),
                 );
@@ -83,7 +83,7 @@ fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, RuleViolation> {
             if known != revision {
                 let message =
                     format!("a single put of {value} to {key} has two revisions, {known} and {revision}");
-                return broken("duplicated", &[*first, id], message);
+                return broken(ViolationKind::Duplicated, &[*first, id], message);
             }
         }
     }
@@ -102,7 +102,7 @@ fn check_events(
     let steps = || [after].into_iter().chain(delivered()).zip(delivered());
     if let Some((last, next)) = steps().find(|(last, next)| next <= last) {
         let message = format!("a watch of {key} delivered revision {next} when it was already at {last}");
-        return broken("event-out-of-order", &[watch], message);
+        return broken(ViolationKind::EventOutOfOrder, &[watch], message);
     }
     for (last, next) in steps() {
         if let Some((skipped, (value, shown))) = revisions.range(last + 1..next).next() {
@@ -110,7 +110,7 @@ fn check_events(
                 "a watch of {key} went from revision {last} to {next}, and skipped the put of {value} \
                  at revision {skipped}"
             );
-            return broken("missed-event", &[*shown, watch], message);
+            return broken(ViolationKind::MissedEvent, &[*shown, watch], message);
         }
     }
     Ok(())
@@ -129,5 +129,5 @@ fn check_end(history: &KeyHistory<'_>, revisions: &Revisions) -> Result<(), Rule
     };
     let message =
         format!("no final watch of {} delivered the put of {value} at revision {revision}", history.key);
-    broken("missed-event", &[*shown, watch], message)
+    broken(ViolationKind::MissedEvent, &[*shown, watch], message)
 }

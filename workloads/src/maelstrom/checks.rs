@@ -10,7 +10,8 @@ use squall_checker::models::KeyedAction;
 use squall_checker::models::counter::{Counter, CounterAction, CounterRet};
 use squall_checker::models::set::{Set, SetAction, SetRet};
 use squall_checker::{
-    Bounds, Check, CheckOutcome, Completion, History, Operation, Value, Verdict, Violation,
+    Bounds, Check, CheckKind, CheckOutcome, Completion, History, Operation, Value, Verdict, Violation,
+    ViolationKind,
 };
 
 use super::test::FINAL;
@@ -84,9 +85,10 @@ impl Check<MaelstromSpec> for MaelstromCheck {
                 match judge("history.jsonl", text.as_bytes(), &options, bounds) {
                     Ok((_, judged)) => judged.outcome,
                     // A node's response is not a valid result for the operation.
-                    Err(error) => {
-                        self.outcome(Some(Violation::new("protocol", "malformed", error.to_string())), None)
-                    }
+                    Err(error) => self.outcome(
+                        Some(Violation::of(CheckKind::Protocol, ViolationKind::Malformed, error.to_string())),
+                        None,
+                    ),
                 }
             }
             Self::Convergence { workload, is_paced } => {
@@ -117,7 +119,10 @@ fn unavailable(history: &MaelstromHistory, least: f64) -> Option<Violation> {
         first.op,
         first.process
     );
-    Some(Violation { operations: vec![id], ..Violation::new("requests", "unavailable", text) })
+    Some(Violation {
+        operations: vec![id],
+        ..Violation::of(CheckKind::Requests, ViolationKind::Unavailable, text)
+    })
 }
 
 /// Reports an operation type that was attempted often but never succeeded. Compare-and-set is exempt, because it may

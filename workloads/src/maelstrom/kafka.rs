@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
-use squall_checker::{Completion, History, OpId, Operation, Violation};
+use squall_checker::{CheckKind, Completion, History, OpId, Operation, Violation, ViolationKind};
 
 use super::{MaelstromOp, MaelstromStep, MaelstromWorkload, Observations};
 use crate::decide::Draw;
@@ -156,7 +156,7 @@ pub(super) fn wrong_committed_offset(history: &History<MaelstromOp, Json>) -> Op
                 "list_committed_offsets returned offset {listed} for key {key}, but {reason}: a consumer that continues \
                  there skips records"
             );
-            let violation = Violation::new("committed-offsets", "beyond-commit", text);
+            let violation = Violation::of(CheckKind::CommittedOffsets, ViolationKind::BeyondCommit, text);
             Some(Violation { key: Some(key.to_string()), operations: vec![proof, id], ..violation })
         })
     })

@@ -18,7 +18,7 @@ use crate::phrases::by;
 use crate::sort::SharedSort;
 use crate::spec::{Pruning, Spec};
 use crate::value::Value;
-use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Violation};
+use crate::verdict::{Bounds, CheckKind, CheckOutcome, PartitionOutcome, Violation, ViolationKind};
 use crate::verify::{NotProven, verify_all};
 
 /// The `bank` check: every read must show the same accounts, the same total and no negative balance. If the total is
@@ -26,7 +26,7 @@ use crate::verify::{NotProven, verify_all};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ConservedTotal;
 
-const NAME: &str = "bank";
+const NAME: &str = CheckKind::Bank.name();
 
 impl Check<Bank> for ConservedTotal {
     fn name(&self) -> Cow<'static, str> {
@@ -160,14 +160,14 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
         reads.iter().find_map(|read| Some((read, read.balances.iter().find(|it| it.1 == NO_BALANCE)?)));
     if let Some((wrong, (account, _))) = vanished.filter(|_| !bank.allows_negative) {
         let message = format!("{} shows no balance for account {account}", words(wrong));
-        add("nil-balance", message, Vec::new(), vec![wrong.id]);
+        add(ViolationKind::NilBalance, message, Vec::new(), vec![wrong.id]);
         return found;
     }
     if let Some(other) = reads.iter().find(|read| !read.accounts().eq(first.accounts())) {
         let message = format!("{} and {} show different accounts", words(first), words(other));
         let steps =
             vec!["accounts are never opened or closed, so all reads must show the same accounts".to_owned()];
-        add("wrong-accounts", message, steps, vec![first.id, other.id]);
+        add(ViolationKind::WrongAccounts, message, steps, vec![first.id, other.id]);
     }
     let expected = bank.total.map_or_else(|| total(first.balances), i128::from);
     if let Some(wrong) = reads.iter().find(|read| total(read.balances) != expected) {
@@ -183,7 +183,7 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
             steps.push(format!("the initial total was {expected}"));
         }
         steps.push(message.clone());
-        add("wrong-total", message, steps, witness);
+        add(ViolationKind::WrongTotal, message, steps, witness);
     }
     let negative = reads.iter().find_map(|read| {
         let (account, balance) = read.balances.iter().find(|(_, balance)| *balance < 0)?;
@@ -192,7 +192,7 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
     if let Some((wrong, account, balance)) = negative.filter(|_| !bank.allows_negative) {
         let message = format!("{} shows {balance} on account {account}", words(wrong));
         let steps = vec![message.clone(), "no transfer may take more than an account holds".to_owned()];
-        add("negative-balance", message, steps, vec![wrong.id]);
+        add(ViolationKind::NegativeBalance, message, steps, vec![wrong.id]);
     }
     found
 }

@@ -6,7 +6,7 @@ use super::{Counter, CounterAction, CounterOperation, CounterRet};
 use crate::history::Completion;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
 use crate::phrases::by_of;
-use crate::verdict::Violation;
+use crate::verdict::{Violation, ViolationKind};
 
 /// The maximum number of additions listed in an explanation. The rest are only counted.
 const NAMED_MAX: usize = 8;
@@ -116,19 +116,19 @@ impl Refutation<Counter> for CounterRefutation {
         let difference = self.sums(&bare).map_or(0, |(before, after)| after - before);
         let (kind, message, conclusion) = match self.anomaly {
             SumAnomaly::TooLow => (
-                "too-low",
+                ViolationKind::TooLow,
                 format!("{after}{since} is too low: at least {least} had been added before it began"),
                 format!("so the sum rose by at least {least} until then, not by {difference}"),
             ),
             SumAnomaly::TooHigh => (
-                "too-high",
+                ViolationKind::TooHigh,
                 format!(
                     "{after}{since} is too high: at most {greatest} can have been added when it finished"
                 ),
                 format!("so the sum rose by at most {greatest} until then, not by {difference}"),
             ),
             SumAnomaly::NoMultiple => (
-                "torn",
+                ViolationKind::Torn,
                 format!("{after} is not a multiple of the amount that every addition adds"),
                 "additions are atomic, so every sum is a multiple of their common amount".to_owned(),
             ),

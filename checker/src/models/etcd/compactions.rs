@@ -10,6 +10,7 @@ use super::{CheckFailure, EtcdHistory, EtcdResponse};
 use crate::hash::HashMap;
 use crate::history::{Completion, OpId};
 use crate::sort::sorted;
+use crate::verdict::ViolationKind;
 
 pub(super) fn check(history: &EtcdHistory) -> Result<(), CheckFailure> {
     let compactions =
@@ -37,7 +38,7 @@ pub(super) fn check(history: &EtcdHistory) -> Result<(), CheckFailure> {
                         "{} was rejected although no compaction had reached that revision",
                         history.by(id)
                     );
-                    return Err(CheckFailure::invalid("phantom", message, [id]));
+                    return Err(CheckFailure::invalid(ViolationKind::Phantom, message, [id]));
                 }
                 None
             }
@@ -46,7 +47,7 @@ pub(super) fn check(history: &EtcdHistory) -> Result<(), CheckFailure> {
         if let Some(other) = other {
             let message =
                 format!("{} succeeds although {} removed that revision", history.by(id), history.by(other));
-            return Err(CheckFailure::invalid("compacted", message, [other, id]));
+            return Err(CheckFailure::invalid(ViolationKind::Compacted, message, [other, id]));
         }
     }
     Ok(())

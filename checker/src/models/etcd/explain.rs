@@ -6,6 +6,7 @@ use super::schedule::{Gap, Schedule, Step};
 use super::store::Contradiction;
 use crate::history::OpId;
 use crate::phrases::brief;
+use crate::verdict::ViolationKind;
 
 /// The maximum number of possible values of a key that a message lists.
 const LISTED_MAX: usize = 2;
@@ -48,7 +49,7 @@ pub(super) fn explain(
         Contradiction::Lease(lease) => format!("the lease {lease} does not exist"),
     };
     let message = format!("{preface}{} is inconsistent with revision {revision}: {state}", history.by(id));
-    CheckFailure::invalid("wrong-response", message, witness)
+    CheckFailure::invalid(ViolationKind::WrongResponse, message, witness)
 }
 
 fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> CheckFailure {
@@ -58,7 +59,7 @@ fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> CheckFa
             "{preface}no write can have created revision {revision}, which {} has passed",
             by(gap.deadline.1)
         );
-        return CheckFailure::invalid("phantom", message, [gap.deadline.1]);
+        return CheckFailure::invalid(ViolationKind::Phantom, message, [gap.deadline.1]);
     };
     let message = format!(
         "{preface}{} shows {} with revision {revision}, but no write can have created it",
@@ -68,7 +69,11 @@ fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> CheckFa
     let suppliers =
         schedule.candidates.iter().filter(|it| it.branches.iter().any(|branch| gap.is_supplied_by(branch)));
     let readers = gap.pins.iter().map(|(.., reader)| *reader);
-    CheckFailure::invalid("phantom", message, readers.chain(suppliers.take(1).map(|candidate| candidate.id)))
+    CheckFailure::invalid(
+        ViolationKind::Phantom,
+        message,
+        readers.chain(suppliers.take(1).map(|candidate| candidate.id)),
+    )
 }
 
 /// Returns the last completed request that wrote `key` before step `before`.

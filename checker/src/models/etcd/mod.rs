@@ -28,7 +28,9 @@ use crate::model::ModelDefinition;
 use crate::models::interpretation::convert;
 use crate::phrases::by_process;
 use crate::render::Lane;
-use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, PartitionOutcome, Verdict, Violation};
+use crate::verdict::{
+    Bounds, CheckOutcome, LINEARIZABLE, PartitionOutcome, Verdict, Violation, ViolationKind,
+};
 use crate::verify::NotProven;
 use facts::{Branch, Fact};
 use schedule::Schedule;
@@ -89,7 +91,7 @@ enum CheckFailure {
 }
 
 impl CheckFailure {
-    fn invalid(kind: &'static str, message: String, operations: impl IntoIterator<Item = OpId>) -> Self {
+    fn invalid(kind: ViolationKind, message: String, operations: impl IntoIterator<Item = OpId>) -> Self {
         let explanation = Explanation::from_steps(kind, message, Vec::new());
         Self::Invalid(explanation.violation(LINEARIZABLE, None, operations.into_iter().collect()).into())
     }

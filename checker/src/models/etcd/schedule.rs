@@ -11,6 +11,7 @@ use super::facts::{Branch, Fact, UNNAMED_REVISION};
 use super::{CheckFailure, EtcdHistory, EtcdResponse};
 use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, OpId};
+use crate::verdict::ViolationKind;
 
 /// The revision of an empty store.
 const FIRST_REVISION: i64 = 1;
@@ -193,7 +194,7 @@ impl<'h> Schedule<'h> {
         }
         let message =
             format!("{by} shows that revision {revision} exists, but too few writes had begun to reach it");
-        CheckFailure::invalid("phantom", message, [witness])
+        CheckFailure::invalid(ViolationKind::Phantom, message, [witness])
     }
 }
 
@@ -220,8 +221,9 @@ fn named_revisions(history: &EtcdHistory) -> HashSet<i64> {
 fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, CheckFailure> {
     let mut levels: BTreeMap<i64, Level<'_>> = BTreeMap::new();
     for (id, operation) in history.0.iter() {
-        let impossible =
-            |what: &str| CheckFailure::invalid("wrong-response", format!("{} {what}", history.by(id)), [id]);
+        let impossible = |what: &str| {
+            CheckFailure::invalid(ViolationKind::WrongResponse, format!("{} {what}", history.by(id)), [id])
+        };
         let shown = match operation.ret() {
             Some(EtcdResponse::Mismatched) => {
                 return Err(impossible("has a response that does not match the request"));
@@ -240,7 +242,7 @@ fn levels(history: &EtcdHistory) -> Result<BTreeMap<i64, Level<'_>>, CheckFailur
                         history.by(other),
                         history.by(id)
                     );
-                    return Err(CheckFailure::invalid("forked", message, [other, id]));
+                    return Err(CheckFailure::invalid(ViolationKind::Forked, message, [other, id]));
                 }
                 Some(revision)
             }
@@ -275,7 +277,7 @@ fn check_real_time(history: &EtcdHistory, levels: &BTreeMap<i64, Level<'_>>) -> 
         if let Some((_, earlier)) = deadline.filter(|(returned, _)| *returned < operation.invoked) {
             let (late, early) = (history.by(id), history.by(earlier));
             let message = format!("the revision goes back: {late} began after {early} had finished");
-            return Err(CheckFailure::invalid("stale", message, [earlier, id]));
+            return Err(CheckFailure::invalid(ViolationKind::Stale, message, [earlier, id]));
         }
     }
     Ok(())

@@ -14,6 +14,7 @@ use crate::model::ModelDefinition;
 use crate::models::counter::recorded::{COUNTER, without_sums};
 use crate::models::{Counter, CounterAction, CounterRet};
 use crate::sort::SharedSort;
+use crate::verdict::{CheckKind, ViolationKind};
 
 /// The maximum number of disjoint ranges used to represent the possible sums.
 const RANGES_MAX: usize = 1 << 16;
@@ -30,7 +31,7 @@ pub(crate) const EVENTUAL_COUNTER: ModelDefinition = ModelDefinition {
 struct FinalSums;
 
 impl Rule<Counter> for FinalSums {
-    const NAME: &'static str = "eventual-counter";
+    const NAME: &'static str = CheckKind::EventualCounter.name();
     const UNOBSERVED: &'static str = "no client ended with a read after the last addition: nothing to check";
 
     fn evaluate(operations: &[ObjectOperation<'_, Counter>]) -> RuleVerdict {
@@ -66,7 +67,7 @@ impl Rule<Counter> for FinalSums {
                     read.process
                 );
                 return RuleVerdict::Broken(
-                    if sum < acknowledged { "lost" } else { "phantom" },
+                    if sum < acknowledged { ViolationKind::Lost } else { ViolationKind::Phantom },
                     message,
                     vec![*id],
                 );

@@ -16,7 +16,7 @@ use crate::history::{History, Indexed, OpId};
 use crate::judged_history::TypedHistory;
 use crate::model::ModelHistory;
 use crate::spec::Spec;
-use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict};
+use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict, ViolationKind};
 use crate::verify::NotProven;
 
 pub(crate) use final_sums::EVENTUAL_COUNTER;
@@ -34,7 +34,7 @@ enum RuleVerdict {
     /// The rule could not be evaluated, for the given reason.
     Undecided(&'static str),
     /// The rule is violated. Holds the anomaly kind, the message and the witness operations.
-    Broken(&'static str, String, Vec<OpId>),
+    Broken(ViolationKind, String, Vec<OpId>),
 }
 
 /// A consistency rule for the operations on one object. `S` formats the operations and partitions them by key.

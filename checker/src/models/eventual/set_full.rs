@@ -17,6 +17,7 @@ use crate::models::interpretation::convert;
 use crate::models::{Set, SetAction, SetRet};
 use crate::phrases::by;
 use crate::value::Value;
+use crate::verdict::{CheckKind, ViolationKind};
 
 pub(crate) const SET_FULL: ModelDefinition = ModelDefinition {
     name: SetFull::NAME,
@@ -53,7 +54,7 @@ impl ElementFate {
 }
 
 impl Rule<Set> for SetFull {
-    const NAME: &'static str = "set-full";
+    const NAME: &'static str = CheckKind::SetFull.name();
     const UNOBSERVED: &'static str =
         "no read returned an element or began after an addition: nothing to check";
 
@@ -78,15 +79,16 @@ impl Rule<Set> for SetFull {
                 let shows = || format!("{} shows {element}", words(read));
                 let is_late = |added: usize| operation.precedes(operations[added].1);
                 let (kind, message) = match fate.added {
-                    None => ("phantom", format!("{}, which no operation added", shows())),
+                    None => (ViolationKind::Phantom, format!("{}, which no operation added", shows())),
                     Some(added) if has_failed(added) => {
-                        ("phantom", format!("{} although {} had failed", shows(), words(added)))
+                        (ViolationKind::Phantom, format!("{} although {} had failed", shows(), words(added)))
                     }
-                    Some(added) if is_late(added) => {
-                        ("phantom", format!("{} although {} began only afterwards", shows(), words(added)))
-                    }
+                    Some(added) if is_late(added) => (
+                        ViolationKind::Phantom,
+                        format!("{} although {} began only afterwards", shows(), words(added)),
+                    ),
                     Some(_) if fate.last_shown.replace(read) == Some(read) => {
-                        ("duplicated", format!("{} more than once", shows()))
+                        (ViolationKind::Duplicated, format!("{} more than once", shows()))
                     }
                     Some(_) => {
                         fate.prove(operation.returned, read);
@@ -104,7 +106,7 @@ impl Rule<Set> for SetFull {
                     words(last),
                     words(proof)
                 );
-                return RuleVerdict::Broken("lost", message, ids(&[proof, last]));
+                return RuleVerdict::Broken(ViolationKind::Lost, message, ids(&[proof, last]));
             }
         }
         let is_observed = fates.values().any(|fate| fate.last_shown == last_read);

@@ -16,6 +16,7 @@ use crate::models::interpretation::convert;
 use crate::models::{Queue, QueueAction, QueueRet};
 use crate::phrases::by;
 use crate::value::Value;
+use crate::verdict::{CheckKind, ViolationKind};
 
 pub(crate) const TOTAL_QUEUE: ModelDefinition = ModelDefinition {
     name: TotalQueue::NAME,
@@ -40,7 +41,7 @@ struct ElementUses {
 }
 
 impl Rule<Queue> for TotalQueue {
-    const NAME: &'static str = "total-queue";
+    const NAME: &'static str = CheckKind::TotalQueue.name();
     const UNOBSERVED: &'static str =
         "no element was acknowledged, or no dequeue or drain completed: nothing to check";
 
@@ -79,7 +80,7 @@ impl Rule<Queue> for TotalQueue {
             };
             let witness = uses.failed.into_iter().chain([*removal]).map(|index| operations[index].0);
             let message = format!("{} took {element}{cause}", words(*removal));
-            return RuleVerdict::Broken("phantom", message, witness.collect());
+            return RuleVerdict::Broken(ViolationKind::Phantom, message, witness.collect());
         }
         let lost = elements
             .iter()
@@ -93,7 +94,7 @@ impl Rule<Queue> for TotalQueue {
                     "{element} is lost: {} was acknowledged, but no dequeue or drain returned it",
                     words(insertion)
                 );
-                RuleVerdict::Broken("lost", message, vec![operations[insertion].0])
+                RuleVerdict::Broken(ViolationKind::Lost, message, vec![operations[insertion].0])
             }
             None if elements.values().any(|uses| !uses.removals.is_empty()) => RuleVerdict::Holds,
             _ => RuleVerdict::Unobserved,

@@ -6,49 +6,52 @@
 //! - `returned` is a read and its whole return value, as in `read x by process 1 returned [1, 2]`.
 
 use crate::models::refutation::Explanation;
-use crate::verdict::Edge;
+use crate::verdict::{Edge, ViolationKind};
 
 /// A write and its value, both formatted for display.
 pub(super) type WriteDescription = (String, String);
 
 impl Explanation {
     /// Creates an explanation for an anomaly of the given kind. Precedence edges can be added later.
-    pub(super) fn new(kind: &'static str, message: String) -> Self {
+    pub(super) fn new(kind: ViolationKind, message: String) -> Self {
         Self::from_steps(kind, message, Vec::new())
     }
 
     /// A read returned a value that no operation writes. `wrote` is the verb: `wrote` or `appended`.
     pub(super) fn unwritten(saw: &str, wrote: &str) -> Self {
-        Self::new("phantom", format!("{saw}, which no operation {wrote}"))
+        Self::new(ViolationKind::Phantom, format!("{saw}, which no operation {wrote}"))
     }
 
     /// A read returned a value before the write of that value began.
     pub(super) fn written_later(saw: &str, writer: &str) -> Self {
-        Self::new("phantom", format!("{saw} although {writer} began only after it"))
+        Self::new(ViolationKind::Phantom, format!("{saw} although {writer} began only after it"))
     }
 
     /// A list contains an element twice. `written` is the participle: `written` or `appended`.
     pub(super) fn duplicated(reader: &str, element: &str, written: &str) -> Self {
         Self::new(
-            "duplicated",
+            ViolationKind::Duplicated,
             format!("{reader} shows {element} twice, though it was {written} once at most"),
         )
     }
 
     /// A read missed a write that had completed before the read began. The kind is `stale` if another read
     /// shows that the value was still there, and `lost` otherwise.
-    pub(super) fn missed_write(kind: &'static str, returned: &str, writer: &str) -> Self {
+    pub(super) fn missed_write(kind: ViolationKind, returned: &str, writer: &str) -> Self {
         Self::new(kind, format!("{returned} although {writer} had been acknowledged before it began"))
     }
 
     /// A read missed a value that another read had returned before.
     pub(super) fn missed_value(returned: &str, earlier_read: &str, value: &str) -> Self {
-        Self::new("stale", format!("{returned} although {earlier_read} had shown {value} before it began"))
+        Self::new(
+            ViolationKind::Stale,
+            format!("{returned} although {earlier_read} had shown {value} before it began"),
+        )
     }
 
     /// A read returned the later of two writes but not the earlier one.
     pub(super) fn overtaken(
-        kind: &'static str,
+        kind: ViolationKind,
         reader: &str,
         (earlier, earlier_value): &WriteDescription,
         (later, later_value): &WriteDescription,
@@ -65,7 +68,7 @@ impl Explanation {
     ) -> Self {
         let shows = format!("{reader} shows {later_value} before {earlier_value}");
         Self::new(
-            "reordered",
+            ViolationKind::Reordered,
             format!("{shows} although {earlier} had been acknowledged before {later} began"),
         )
     }
@@ -73,7 +76,7 @@ impl Explanation {
     /// The precedence edges form a cycle that matches no more specific anomaly.
     pub(super) fn contradiction(edges: &[Edge]) -> Self {
         let reasons: Vec<&str> = edges.iter().map(|edge| edge.reason.as_str()).collect();
-        Self::new("reordered", format!("these contradict each other: {}", reasons.join("; ")))
+        Self::new(ViolationKind::Reordered, format!("these contradict each other: {}", reasons.join("; ")))
     }
 
     /// Two reads returned incompatible lists. `difference` holds the first index at which they differ, and both
@@ -82,7 +85,7 @@ impl Explanation {
         let place = difference.map_or_else(String::new, |(index, [first, second])| {
             format!(" from element {} on: {first} or {second}", index + 1)
         });
-        Self::new("forked", format!("{one} and {other} disagree{place}"))
+        Self::new(ViolationKind::Forked, format!("{one} and {other} disagree{place}"))
     }
 
     /// Extends the message to mention a later read that returned the missing value, if there is one.

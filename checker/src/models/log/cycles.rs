@@ -13,7 +13,7 @@ use crate::history::{OpId, op_id};
 use crate::models::refutation::Explanation;
 use crate::phrases::{brief, by_process, edge};
 use crate::value::Value;
-use crate::verdict::{EdgeKind, Violation};
+use crate::verdict::{EdgeKind, Violation, ViolationKind};
 
 /// The origin of a polled record: the sending transaction, the key and the value.
 type PolledFrom<'h> = (OpId, &'h str, &'h Value);
@@ -76,14 +76,14 @@ fn explain(history: &LogHistory, cycle: &[(OpId, PolledFrom<'_>)]) -> Violation 
     let (first, (_, key, _)) = cycle[0];
     let explanation = if cycle.len() == 1 {
         let message = format!("{} polled its own record of {key} before it had committed", by(first));
-        Explanation::from_steps("precommitted-read", message, Vec::new())
+        Explanation::from_steps(ViolationKind::PrecommittedRead, message, Vec::new())
     } else {
         let message = format!(
             "{} transactions poll each other's records, so one was read before it committed; one is {}",
             cycle.len(),
             by(first)
         );
-        Explanation::from_cycle("G1c", message, cycle.iter().map(link).collect())
+        Explanation::from_cycle(ViolationKind::G1c, message, cycle.iter().map(link).collect())
     };
     explanation.violation(NAME, Some(key), cycle.iter().map(|(reader, _)| *reader).collect())
 }

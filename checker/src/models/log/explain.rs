@@ -8,7 +8,7 @@ use crate::history::OpId;
 use crate::models::refutation::Explanation;
 use crate::phrases::brief;
 use crate::value::Value;
-use crate::verdict::Violation;
+use crate::verdict::{Violation, ViolationKind};
 
 impl KeyLog<'_, '_> {
     /// Describes the steps of an operation on this key, for example `send x 7 -> offset 0 by process 2`.
@@ -68,7 +68,7 @@ impl KeyLog<'_, '_> {
                         "offset {offset} of {key} holds {first} for {by_one}, but {second} for {by_other}"
                     )
                 };
-                ("forked", message, vec![one, other])
+                (ViolationKind::Forked, message, vec![one, other])
             }
             LogAnomaly::Unsent { poll, offset, failed } => {
                 let shows = format!("{} shows {}", self.by(poll), self.shown(poll, offset));
@@ -76,14 +76,14 @@ impl KeyLog<'_, '_> {
                     None => format!("{shows}, which no operation sent"),
                     Some(failed) => format!("{shows} although {} had failed", self.by(failed)),
                 };
-                ("phantom", message, failed.into_iter().chain([poll]).collect())
+                (ViolationKind::Phantom, message, failed.into_iter().chain([poll]).collect())
             }
             LogAnomaly::Duplicated { one, other } => {
                 let message = format!(
                     "{key} has {} twice, at offset {one} and at offset {other}, though it was sent once at most",
                     value_at(records, one)
                 );
-                ("duplicated", message, vec![records[&one].shown_by, records[&other].shown_by])
+                (ViolationKind::Duplicated, message, vec![records[&one].shown_by, records[&other].shown_by])
             }
             LogAnomaly::Lost { offset, polled } => {
                 let sent = records[&offset].shown_by;
@@ -94,7 +94,7 @@ impl KeyLog<'_, '_> {
                     self.by(sent),
                     self.by(poll)
                 );
-                ("lost", message, vec![sent, poll])
+                (ViolationKind::Lost, message, vec![sent, poll])
             }
             LogAnomaly::ProcessedTwice { offset, one, other } => {
                 let message = format!(
@@ -103,7 +103,7 @@ impl KeyLog<'_, '_> {
                     self.by(one),
                     self.by(other)
                 );
-                ("processed-twice", message, vec![one, other])
+                (ViolationKind::ProcessedTwice, message, vec![one, other])
             }
             LogAnomaly::Unseen { offset, poll } => {
                 let (sent, consumer) = (records[&offset].shown_by, self.history.get(poll).process);
@@ -112,7 +112,7 @@ impl KeyLog<'_, '_> {
                     value_at(records, offset),
                     self.by(sent)
                 );
-                ("unseen", message, vec![sent, poll])
+                (ViolationKind::Unseen, message, vec![sent, poll])
             }
             LogAnomaly::Reordered { .. }
             | LogAnomaly::Skipped { .. }
@@ -134,7 +134,7 @@ impl KeyLog<'_, '_> {
                     )
                 };
                 (
-                    "reordered",
+                    ViolationKind::Reordered,
                     message,
                     vec![sent_by, shown_by, records[&offset].shown_by, records[&later].shown_by],
                 )
@@ -150,7 +150,7 @@ impl KeyLog<'_, '_> {
                          begins at {to}"
                     )
                 };
-                ("skipped", message, vec![before, poll, records[&missed].shown_by])
+                (ViolationKind::Skipped, message, vec![before, poll, records[&missed].shown_by])
             }
             LogAnomaly::WentBack { before, poll, from, to } => {
                 let words = self.by(poll);
@@ -161,7 +161,7 @@ impl KeyLog<'_, '_> {
                         "{words} goes back to offset {to}: the consumer's previous poll ended at offset {from}"
                     )
                 };
-                ("went-back", message, vec![before, poll])
+                (ViolationKind::WentBack, message, vec![before, poll])
             }
             LogAnomaly::SentBack { operation, before, offset } => {
                 let message = format!(
@@ -170,7 +170,11 @@ impl KeyLog<'_, '_> {
                     self.by(operation),
                     value_at(records, offset)
                 );
-                ("reordered", message, vec![operation, records[&before].shown_by, records[&offset].shown_by])
+                (
+                    ViolationKind::Reordered,
+                    message,
+                    vec![operation, records[&before].shown_by, records[&offset].shown_by],
+                )
             }
             LogAnomaly::Conflict { .. }
             | LogAnomaly::Unseen { .. }
@@ -183,7 +187,7 @@ impl KeyLog<'_, '_> {
 }
 
 /// An anomaly's kind, message and witness operations.
-type AnomalyDescription = (&'static str, String, Vec<OpId>);
+type AnomalyDescription = (ViolationKind, String, Vec<OpId>);
 
 fn value_at(records: &BTreeMap<u64, Record<'_>>, offset: u64) -> String {
     brief(&records[&offset].value.to_string())

@@ -30,14 +30,14 @@ use crate::ending::Ending;
 use crate::hash::IndexMap;
 use crate::history::{OpId, ProcessId, op_id};
 use crate::value::Value;
-use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, StopSignal, Verdict};
+use crate::verdict::{Bounds, CheckKind, CheckOutcome, PartitionOutcome, StopSignal, Verdict};
 
 use consumers::Position;
 use key_log::{KeyLog, KeyVerdict};
 pub use object::{Log, LogAction, LogOp, LogRet};
 
 /// The name of the check.
-const NAME: &str = "log";
+const NAME: &str = CheckKind::Log.name();
 
 /// A record that a poll returned: its offset and its value.
 type PolledRecord = (u64, Value);

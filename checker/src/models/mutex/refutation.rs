@@ -4,7 +4,7 @@ use super::{Mutex, MutexAction, MutexOperation};
 use crate::history::Completion;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
 use crate::sort::sorted;
-use crate::verdict::Violation;
+use crate::verdict::{Violation, ViolationKind};
 
 /// The maximum number of operations listed in a message. The rest are only counted.
 const NAMED_MAX: usize = 4;
@@ -79,8 +79,8 @@ impl Refutation<Mutex> for MutexRefutation {
             format!("{}{more}", names.join(", "))
         };
         let (kind, did, undid, other) = match action {
-            MutexAction::Acquire => ("double-grant", "acquired", "released", "release"),
-            MutexAction::Release => ("not-held", "released", "acquired", "acquire"),
+            MutexAction::Acquire => (ViolationKind::DoubleGrant, "acquired", "released", "release"),
+            MutexAction::Release => (ViolationKind::NotHeld, "released", "acquired", "acquire"),
         };
         let count = within.len();
         let message = match (within.as_slice(), others.len()) {

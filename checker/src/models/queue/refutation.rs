@@ -8,7 +8,7 @@ use crate::history::Completion;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
 use crate::sort::sorted;
 use crate::value::Value;
-use crate::verdict::Violation;
+use crate::verdict::{Violation, ViolationKind};
 
 /// Sentinel index meaning "no operation".
 pub(super) const NONE: u32 = u32::MAX;
@@ -176,7 +176,7 @@ impl Explainer<'_, '_, Queue> {
             }
             None => {
                 let message = format!("{words} took an element that no operation {inserted}");
-                Explanation::from_steps("phantom", message, Vec::new())
+                Explanation::from_steps(ViolationKind::Phantom, message, Vec::new())
             }
         }
     }
@@ -189,7 +189,7 @@ impl Explainer<'_, '_, Queue> {
             format!("{} is the only operation that {inserted} {element}", self.by(insert)),
             format!("it takes effect at most once, yet {one} and {other} both took {element}"),
         ];
-        Explanation::from_steps("duplicated", message, steps)
+        Explanation::from_steps(ViolationKind::Duplicated, message, steps)
     }
 
     fn out_of_order(&self, first: ElementOperations, second: ElementOperations) -> Explanation {
@@ -224,7 +224,7 @@ impl Explainer<'_, '_, Queue> {
             self.real_time(early.remove, late.remove),
             self.must_precede(late.remove, early.remove, reason, &inserts),
         ];
-        Explanation::from_cycle("out-of-order", message, edges)
+        Explanation::from_cycle(ViolationKind::OutOfOrder, message, edges)
     }
 
     /// Explains a lost element: `lost` had to be removed before `removed`, but no removal returned it.
@@ -239,7 +239,7 @@ impl Explainer<'_, '_, Queue> {
         let verb = self.words().removed;
         steps.push(format!("yet {}", self.never_returned(lost)));
         let message = format!("{removes} took {element} although {position} and was not {verb} first");
-        Explanation::from_steps("lost", message, steps)
+        Explanation::from_steps(ViolationKind::Lost, message, steps)
     }
 
     fn never_empty(&self, removal: u32, chain: &[ElementOperations]) -> Explanation {
@@ -251,7 +251,7 @@ impl Explainer<'_, '_, Queue> {
             steps.push(format!(
                 "so from before {words} began until after it had finished there was always an element to take"
             ));
-            return Explanation::from_steps("false-empty", message, steps);
+            return Explanation::from_steps(ViolationKind::FalseEmpty, message, steps);
         };
         let (element, inserts) = (self.element(only.insert), self.by(only.insert));
         if !self.is_returned(*only) {
@@ -260,7 +260,7 @@ impl Explainer<'_, '_, Queue> {
                 format!("{inserts} finished before {words} began, so {element} was there"),
                 format!("{}, so {element} was still there", self.never_returned(*only)),
             ];
-            return Explanation::from_steps("lost", message, steps);
+            return Explanation::from_steps(ViolationKind::Lost, message, steps);
         }
         let removes = self.by(only.remove);
         let message = format!(
@@ -271,7 +271,7 @@ impl Explainer<'_, '_, Queue> {
             self.real_time(only.insert, removal),
             self.must_precede(removal, only.insert, reason, &[only.remove]),
         ];
-        Explanation::from_cycle("false-empty", message, edges)
+        Explanation::from_cycle(ViolationKind::FalseEmpty, message, edges)
     }
 
     /// Describes when each element in `chain` was definitely present, and how it overlaps with the next.
@@ -327,7 +327,7 @@ impl Explainer<'_, '_, Queue> {
                 format!("not {name}: {} finished before that beginning", self.by(element.remove))
             });
         }
-        Explanation::from_steps("out-of-order", message, steps)
+        Explanation::from_steps(ViolationKind::OutOfOrder, message, steps)
     }
 }
 

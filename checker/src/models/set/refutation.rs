@@ -6,7 +6,7 @@ use super::{Set, SetAction, SetOperation, SetRet, shown};
 use crate::history::Completion;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
 use crate::phrases::{asked_by, brief};
-use crate::verdict::{Edge, Violation};
+use crate::verdict::{Edge, Violation, ViolationKind};
 
 /// A proof that a set history is not linearizable. Operations are identified by history index.
 #[derive(Clone, Copy, Debug)]
@@ -110,7 +110,7 @@ impl Refutation<Set> for SetRefutation {
                 match failed {
                     Some(failed) => Explanation::written_by_failed(&saw, &by(failed), Some("added")),
                     None => Explanation::from_steps(
-                        "phantom",
+                        ViolationKind::Phantom,
                         format!("{saw}, which no operation added"),
                         Vec::new(),
                     ),
@@ -124,7 +124,7 @@ impl Refutation<Set> for SetRefutation {
                     format!("{} is the only operation that added {element}", by(add)),
                     format!("a set holds an element once, yet {words} shows {element} twice"),
                 ];
-                Explanation::from_steps("duplicated", message, steps)
+                Explanation::from_steps(ViolationKind::Duplicated, message, steps)
             }
             Self::Forked { one, only_one, other, only_other } => {
                 let (first, second) = (explainer.element(only_one), explainer.element(only_other));
@@ -138,7 +138,7 @@ impl Refutation<Set> for SetRefutation {
                     explainer.shows(only_other, other),
                     explainer.lacks(other, only_one),
                 ];
-                Explanation::from_cycle("forked", message, edges)
+                Explanation::from_cycle(ViolationKind::Forked, message, edges)
             }
             Self::Missing { add, read, shown_by } => explainer.missing(add, read, shown_by),
             Self::Gone { add, shows, lacks } => {
@@ -148,7 +148,7 @@ impl Refutation<Set> for SetRefutation {
                 );
                 let real_time = explainer.real_time(shows, lacks);
                 let edges = vec![explainer.shows(add, shows), real_time, explainer.lacks(lacks, add)];
-                Explanation::from_cycle("stale", message, edges)
+                Explanation::from_cycle(ViolationKind::Stale, message, edges)
             }
             Self::Overtaken { add, later, read, shown_by } => explainer.overtaken(add, later, read, shown_by),
         };
@@ -179,8 +179,8 @@ impl Explainer<'_, '_, Set> {
 
     fn missing(&self, add: u32, read: u32, shown_by: Option<u32>) -> Explanation {
         let (kind, shown) = match shown_by {
-            Some(other) => ("stale", format!("{} shows it", self.by(other))),
-            None => ("lost", "no read shows it".to_owned()),
+            Some(other) => (ViolationKind::Stale, format!("{} shows it", self.by(other))),
+            None => (ViolationKind::Lost, "no read shows it".to_owned()),
         };
         let message = format!(
             "{} does not show {} although {} had been acknowledged before it began, and {shown}",
@@ -201,7 +201,11 @@ impl Explainer<'_, '_, Set> {
             self.by(later)
         );
         let edges = vec![self.real_time(add, later), self.shows(later, read), self.lacks(read, add)];
-        Explanation::from_cycle(if shown_by.is_some() { "stale" } else { "lost" }, message, edges)
+        Explanation::from_cycle(
+            if shown_by.is_some() { ViolationKind::Stale } else { ViolationKind::Lost },
+            message,
+            edges,
+        )
     }
 }
 

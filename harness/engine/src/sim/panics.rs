@@ -9,16 +9,13 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Once;
 
-use squall_checker::Violation;
+use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_libc_shim::NodeExit;
 use squall_model::node::Micros;
 
 use super::node_log::NodeLog;
 use crate::facts::Finding;
 use crate::facts::GapCause;
-
-/// The violation kind for a node that exits its process.
-const EXIT: &str = "exit";
 
 /// Panic messages that indicate a test setup error, each with a hint for fixing it.
 const HINTS: [(&str, GapCause, &str); 7] = [
@@ -117,9 +114,10 @@ impl Panic {
         if let Some(NodeExit { termination, place }) = exit {
             let message = format!("{node} called {termination} at {ms} ms{}", in_place(&place.to_string()));
             return match server {
-                Some(_) => {
-                    Finding::Violation { violation: Box::new(Violation::new("panic", EXIT, message)), server }
-                }
+                Some(_) => Finding::Violation {
+                    violation: Box::new(Violation::of(CheckKind::Panic, ViolationKind::Exit, message)),
+                    server,
+                },
                 None => Finding::Gap {
                     cause: GapCause::Setup,
                     words: format!("error in the setup: {message}, in a client"),
@@ -130,13 +128,14 @@ impl Panic {
             Some(place) => {
                 (format!("panic-at-{place}"), format!("{node} panicked at {ms} ms, in {place}: {text}"))
             }
-            None => ("error".into(), format!("at {ms} ms, {text}")),
+            None => (ViolationKind::Error.name().into(), format!("at {ms} ms, {text}")),
         };
         match mistake {
             Some(cause) => Finding::Gap { cause, words: format!("error in the setup: {message}") },
-            None => {
-                Finding::Violation { violation: Box::new(Violation::new("panic", &kind, message)), server }
-            }
+            None => Finding::Violation {
+                violation: Box::new(Violation::new(CheckKind::Panic.name(), &kind, message)),
+                server,
+            },
         }
     }
 }

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::future::Future;
 use std::rc::Rc;
 
-use squall_checker::{ProcessId, Violation};
+use squall_checker::{CheckKind, ProcessId, Violation, ViolationKind};
 use squall_model::node::Micros;
 use squall_workloads::OpError;
 
@@ -116,7 +116,7 @@ impl<S: System> HostedSystem for S {
         let Some(difference) = first_difference(&contents) else { return Ok(()) };
         let message = format!("after all faults had ended and all clients had stopped, {difference}");
         let steps = contents.iter().map(|(node, contents)| format!("{node}: {contents}")).collect();
-        Err(Violation { steps, ..Violation::new("settled", "replicas-differ", message) })
+        Err(Violation { steps, ..Violation::of(CheckKind::Settled, ViolationKind::ReplicasDiffer, message) })
     }
 
     fn role(&self, node: &NodeName) -> Option<Cow<'static, str>> {

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use cpu_time::ThreadTime;
-use squall_checker::{Bounds, CheckOutcome, Completion, History, Operation, Verdict, Violation};
+use squall_checker::{
+    Bounds, CheckOutcome, Completion, History, Operation, Verdict, Violation, ViolationKind,
+};
 use squall_workloads::Workload;
 
 use super::plan::Minima;
@@ -94,7 +96,7 @@ fn findings_of(check: &CheckOutcome) -> Vec<Finding> {
     let words = format!("{}: {reason}", check.check);
     match check.verdict {
         Verdict::Invalid if found.is_empty() => {
-            found.push(Violation::new(&check.check, "invalid", words).into())
+            found.push(Violation::new(&check.check, ViolationKind::Invalid.name(), words).into())
         }
         Verdict::Unknown => found.push(Finding::Undecided { words }),
         Verdict::Vacuous => found.push(Finding::TooLittle { words }),

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use squall_checker::{Completion, ProcessId};
+use squall_checker::{Completion, ProcessId, Violation};
 use squall_model::node::Micros;
 use squall_workloads::workload::RunRules;
 use squall_workloads::{ClientScript, IssueContext, Workload};
@@ -74,6 +74,9 @@ pub(super) trait Operations {
     /// Returns true while an operation of `process` (or of any process, if `None`) is known to be in progress. That
     /// time does not count towards timeouts.
     fn is_in_progress(&self, process: Option<ProcessId>) -> bool;
+
+    /// See [`Workload::liveness_violation`].
+    fn liveness_violation(&self, hang: Violation, had_faults: bool) -> Violation;
 
     /// Returns true if the history has reached its size limit, in which case clients stop.
     fn is_full(&self) -> bool;
@@ -145,6 +148,10 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
 
     fn is_in_progress(&self, process: Option<ProcessId>) -> bool {
         self.workload.is_in_progress(process)
+    }
+
+    fn liveness_violation(&self, hang: Violation, had_faults: bool) -> Violation {
+        self.workload.liveness_violation(hang, had_faults)
     }
 
     fn is_full(&self) -> bool {

@@ -4,7 +4,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use squall_checker::Verdict;
+use squall_checker::{CheckKind, Verdict, ViolationKind};
 
 use squall_workloads::choice::WorkloadChoice;
 
@@ -131,22 +131,24 @@ impl ResultSummary<'_> {
 #[doc(hidden)]
 pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Violation) -> String {
     let check: &str = &violation.check;
-    match check {
-        "durable" => " lost an acknowledged write".into(),
-        "linearizable" | "exactly-once" => format!(" is not {check}"),
-        "transactions" if workload.name == check => match workload.settings.level {
+    match CheckKind::named(check) {
+        Some(CheckKind::Durable) => " lost an acknowledged write".into(),
+        Some(CheckKind::Linearizable | CheckKind::ExactlyOnce) => format!(" is not {check}"),
+        Some(CheckKind::Transactions) if workload.name == check => match workload.settings.level {
             Some(level) => format!(" are not {level}"),
             None => " are not strictly serializable".into(),
         },
-        "transactions" => " has transactions that are not isolated".into(),
-        "monitor" if workload.name == "health" => " is lost".into(),
-        "monitor" if violation.kind == "exit" => " makes a program exit".into(),
-        "monitor" => " breaks an invariant".into(),
-        "recovery" | "availability" | "start" => " has a liveness violation".into(),
-        "health" => " does not return".into(),
-        "settled" => " leaves the replicas different".into(),
-        "panic" if violation.kind == "exit" => " makes a node exit".into(),
-        "panic" => " causes a panic".into(),
+        Some(CheckKind::Transactions) => " has transactions that are not isolated".into(),
+        Some(CheckKind::Monitor) if workload.name == "health" => " is lost".into(),
+        Some(CheckKind::Monitor) if violation.is(ViolationKind::Exit) => " makes a program exit".into(),
+        Some(CheckKind::Monitor) => " breaks an invariant".into(),
+        Some(CheckKind::Recovery | CheckKind::Availability | CheckKind::Start) => {
+            " has a liveness violation".into()
+        }
+        Some(CheckKind::Health) => " does not return".into(),
+        Some(CheckKind::Settled) => " leaves the replicas different".into(),
+        Some(CheckKind::Panic) if violation.is(ViolationKind::Exit) => " makes a node exit".into(),
+        Some(CheckKind::Panic) => " causes a panic".into(),
         _ => format!(" fails the check {check}"),
     }
 }

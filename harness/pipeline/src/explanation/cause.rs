@@ -2,7 +2,7 @@
 //!
 //! The rules are tried in order. Each matches a contradiction that is visible in the trace, so none of them guesses.
 
-use squall_checker::Violation;
+use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_model::breach::breach_name;
 use squall_model::ids::TransactionId;
 
@@ -52,10 +52,10 @@ pub(super) fn find_cause(
     violation: &Violation,
     missed: Option<MissedWrite>,
 ) -> Option<Cause> {
-    if violation.check == "panic" {
-        return panicking_server(run, if violation.kind == "exit" { "exits" } else { "panics" });
+    if violation.is_from(CheckKind::Panic) {
+        return panicking_server(run, if violation.is(ViolationKind::Exit) { "exits" } else { "panics" });
     }
-    let names_no_operation = violation.operations.is_empty() && violation.check != "monitor";
+    let names_no_operation = violation.operations.is_empty() && !violation.is_from(CheckKind::Monitor);
     let named = named_operations(run, violation).into_iter().map(|id| &run.operations[id]);
     let concerned: Vec<&RecordedOperation> =
         if names_no_operation { run.operations.iter().collect() } else { named.collect() };
@@ -72,8 +72,10 @@ pub(super) fn find_cause(
                 .find_map(|operation| commit_without_effect(run, operation))
         })
         .or_else(|| missed.and_then(|missed| answer_without_write(run, missed)))
-        .or_else(|| match violation.kind.as_str() {
-            "hang" => elections(run).or_else(|| outdated_view(run)).or_else(|| silent_server(run)),
+        .or_else(|| match ViolationKind::named(&violation.kind) {
+            Some(ViolationKind::Hang) => {
+                elections(run).or_else(|| outdated_view(run)).or_else(|| silent_server(run))
+            }
             _ if names_no_operation => None,
             _ => answered(),
         })

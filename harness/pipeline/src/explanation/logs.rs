@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use squall_checker::ViolationKind;
 use squall_engine::facts::{line_shape, without_colours};
 
 use squall_engine::facts::ServerEvent;
@@ -78,9 +79,9 @@ pub(super) fn add_relevant_lines(
 ) {
     let (Some(first), Some(last)) = (explanation.steps.first(), explanation.steps.last()) else { return };
     // The headline for an exit already includes the server's last log lines. For a hang, the log is the only clue.
-    let kind = failing.first_violation().map(|violation| violation.kind.as_str());
+    let is_hang = failing.first_violation().is_some_and(|violation| violation.is(ViolationKind::Hang));
     if failing.first_violation().is_some_and(has_server_ended)
-        || kind != Some("hang") && LOCAL_CAUSES.contains(&explanation.name.as_str())
+        || !is_hang && LOCAL_CAUSES.contains(&explanation.name.as_str())
     {
         return;
     }
@@ -90,7 +91,6 @@ pub(super) fn add_relevant_lines(
     let mut known: BTreeSet<String> = lines(usual).iter().map(|(_, text)| line_shape(text)).collect();
     // The last step is normally the incorrect response. A hang has none, and its reason may be logged at any later
     // time.
-    let is_hang = kind == Some("hang");
     let times = first.at_us..=if is_hang { u64::MAX } else { last.at_us };
     let during = failing.node_events.iter().filter(|event| times.contains(&event.time_us));
     let rank = |text: &str| RELEVANT_KEYWORDS.iter().position(|word| text.to_lowercase().contains(word));

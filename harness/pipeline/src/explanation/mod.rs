@@ -17,7 +17,7 @@ mod words;
 
 use std::collections::BTreeSet;
 
-use squall_checker::{Edge, EdgeKind, Violation};
+use squall_checker::{CheckKind, Edge, EdgeKind, Violation, ViolationKind};
 use squall_model::breach::breach_name;
 
 use squall_engine::facts::without_colours;
@@ -37,7 +37,8 @@ pub use fault_words::fault_in_words;
 pub use machines::{OPEN_CAUSE, PROOF_FILE, counterfactual_plan, prove};
 
 pub use crate::compat::runs::{events, log_text, tell};
-pub use words::{capitalized, duration, own_operation, with_clients, with_clients_named};
+pub(crate) use words::endpoint_name;
+pub use words::{capitalized, duration, own_operation, with_clients};
 
 /// The maximum number of operations shown in the explanation steps and the sequence diagram.
 const OPERATIONS_MAX: usize = 4;
@@ -87,7 +88,7 @@ fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
     // A wrong total references only the read. In a short run, also show the updates that started before the read
     // completed.
     if let [read] = ids[..]
-        && ["convergence", "bank"].contains(&violation.check.as_str())
+        && (violation.is_from(CheckKind::Convergence) || violation.is_from(CheckKind::Bank))
     {
         let begun =
             run.operations.partition_point(|one| Some(one.invoked_us) < run.operations[read].ended_us);
@@ -159,10 +160,10 @@ fn step_of_no_return(all: &[BranchResults]) -> Option<ExplanationStep> {
 /// Returns the fallback cause name for a violation that no rule explains. Anomalies that the same bug can produce,
 /// depending on timing, share a name.
 pub fn name_of_violation(check: &str, kind: &str) -> String {
-    match (check, kind) {
-        ("monitor", _) => breach_name(kind).unwrap_or(kind),
-        ("recovery" | "availability" | "start", _) => "no-answer",
-        (_, "stale" | "lost") => "missed-write",
+    match (CheckKind::named(check), ViolationKind::named(kind)) {
+        (Some(CheckKind::Monitor), _) => breach_name(kind).unwrap_or(kind),
+        (Some(CheckKind::Recovery | CheckKind::Availability | CheckKind::Start), _) => "no-answer",
+        (_, Some(ViolationKind::Stale | ViolationKind::Lost)) => "missed-write",
         _ => kind,
     }
     .into()
@@ -194,7 +195,7 @@ pub(crate) fn main_operations(config: &RunSettings, outcome: &RunResult) -> Vec<
     let run = RecordedRun::new(outcome, u64::from(config.clients));
     let mut ids = shown_operations(&run, violation);
     if ids.is_empty() {
-        let requests = match run.breach().filter(|_| violation.check == "monitor") {
+        let requests = match run.breach().filter(|_| violation.is_from(CheckKind::Monitor)) {
             Some((_, breach)) => breach.requests.first(),
             None => run.unanswered().and_then(|waiting| waiting.requests.first()),
         };
@@ -226,10 +227,10 @@ fn headline(run: &RecordedRun<'_>, violation: &Violation, missed: Option<MissedW
             reader.call, reader.client, write.call, write.client
         ));
     }
-    if let Some((_, breach)) = run.breach().filter(|_| violation.check == "monitor") {
+    if let Some((_, breach)) = run.breach().filter(|_| violation.is_from(CheckKind::Monitor)) {
         return words::sentence_about(&run.outcome.nodes, &breach.detail);
     }
-    match named_operations(run, violation).last().filter(|_| violation.kind == "not-linearizable") {
+    match named_operations(run, violation).last().filter(|_| violation.is(ViolationKind::NotLinearizable)) {
         Some(id) => {
             let RecordedOperation { call, client, result, .. } = &run.operations[*id];
             let result = result.as_deref().unwrap_or("done");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_checker::{Violation, transactions};
+use squall_checker::{CheckKind, Violation, ViolationKind};
 
 use squall_engine::facts::{Content, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use squall_engine::trial::ExplanationStep;
@@ -53,7 +53,7 @@ pub(super) fn find_steps(
         run.outcome.node_events.iter().any(|event| matches!(event.what, ServerEventKind::Wait(_)));
     let steps_max = if has_spans { STEPS_MAX.max(events.len() + 3) } else { STEPS_MAX };
     // The headline for a transaction cycle refers to transactions by number.
-    let has_numbers = violation.check == transactions::NAME && missed.is_none();
+    let has_numbers = violation.is_from(CheckKind::Transactions) && missed.is_none();
     for id in shown_operations(run, violation).into_iter().rev() {
         let number = if has_numbers { format!(" (T{id})") } else { String::new() };
         let answer = run.operations.get(id).and_then(|operation| answer(run, operation));
@@ -68,13 +68,13 @@ pub(super) fn find_steps(
     if let Some((write, cause)) = missed_by {
         events.extend(late_execution(run, write, cause));
     }
-    let is_panic = violation.check == "panic";
-    if violation.kind == "hang" {
+    let is_panic = violation.is_from(CheckKind::Panic);
+    if violation.is(ViolationKind::Hang) {
         events.extend(lock_waits(run));
         events.extend(unanswered(run));
     }
     // A test command may run for seconds, and any fault of that time may have made it fail.
-    let commands = shown_operations(run, violation).into_iter().filter(|_| violation.kind == "exit");
+    let commands = shown_operations(run, violation).into_iter().filter(|_| violation.is(ViolationKind::Exit));
     let begun = commands.filter_map(|id| Some(run.operations.get(id)?.invoked_us));
     let from_us =
         events.iter().map(|event| event.at_us).chain(begun).min().filter(|_| !is_panic).unwrap_or(0);
@@ -239,7 +239,7 @@ fn lost_changes(
     // If the failing program lost data itself, other servers' losses would only mislead.
     let is_own =
         |event: &ServerEvent| cause.is_none_or(|cause| cause.party == run.outcome.nodes[event.server]);
-    let shows_own = violation.kind == "exit"
+    let shows_own = violation.is(ViolationKind::Exit)
         || during.clone().any(|event| matches!(event.what, ServerEventKind::Lost(_)) && is_own(event));
     let mut lost = during.filter(|event| !shows_own || is_own(event));
     let Some(chosen) = (if is_first { lost.next() } else { lost.next_back() }) else { return Vec::new() };

@@ -163,12 +163,10 @@ pub fn with_clients(message: &str, clients: u64) -> String {
     text
 }
 
-/// Expands short client names: `c7` becomes `client 7`.
-pub fn with_clients_named(text: &str) -> String {
-    let is_number = |text: &str| text.trim_end_matches(',').parse::<u32>().is_ok();
-    let named = |word: &str| match word.strip_prefix('c').filter(|number| is_number(number)) {
-        Some(number) => format!("client {number}"),
-        None => word.to_owned(),
-    };
-    text.split(' ').map(named).collect::<Vec<_>>().join(" ")
+/// Returns an endpoint's display name: `client 7` for `c7`, and a server's own name.
+pub(crate) fn endpoint_name(endpoint: &str) -> String {
+    match endpoint.strip_prefix('c').and_then(|number| number.parse::<u32>().ok()) {
+        Some(client) => format!("client {client}"),
+        None => endpoint.to_owned(),
+    }
 }

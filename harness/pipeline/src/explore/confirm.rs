@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_checker::Verdict;
+use squall_checker::{CheckKind, Verdict};
 use squall_explore::{Cause, DiskAfterCrash, Explanation, SentMessage};
 use squall_model::node::NodeId;
 use squall_workloads::ScriptedStep;
@@ -40,7 +40,7 @@ pub struct Confirmed {
 fn shows(outcome: &RunResult, rule: &str) -> bool {
     outcome.findings.violations().any(|violation| match rule {
         "not linearizable" => outcome.checks.iter().any(|check| check.verdict == Verdict::Invalid),
-        "panic" => violation.check == "panic",
+        "panic" => violation.is_from(CheckKind::Panic),
         _ => violation.kind == rule,
     })
 }

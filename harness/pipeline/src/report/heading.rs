@@ -1,6 +1,6 @@
 //! Builds the report heading: the verdict as printed in the terminal, plus a readable name for the violation.
 
-use squall_checker::Violation;
+use squall_checker::{Violation, ViolationKind};
 
 use squall_engine::trial::run_summary::complaint;
 
@@ -17,20 +17,18 @@ pub(super) fn heading(data: &ReportData) -> String {
 }
 
 /// Returns a readable name for the violation kind, or `None` if it would only repeat the check name.
-fn anomaly(Violation { check, kind, .. }: &Violation) -> Option<String> {
-    let words = match kind.as_str() {
-        _ if kind.strip_prefix("not-").unwrap_or(kind) == check => return None,
-        "stale" => "a stale read",
-        "lost" => "a lost write",
-        "duplicated" => "a duplicated write",
-        "reordered" => "reordered operations",
-        "phantom" => "a phantom read",
-        "forked" => "reads that contradict each other",
-        "false-mismatch" => "a compare-and-set that should have succeeded",
-        "hang" => "a liveness violation",
-        // Adya's anomalies, such as G-single, are known by these names.
-        _ if kind.starts_with('G') => kind,
-        _ => return Some(kind.replace('-', " ")),
+fn anomaly(violation: &Violation) -> Option<String> {
+    let words = match ViolationKind::named(&violation.kind) {
+        _ if violation.kind_repeats_check() => return None,
+        Some(ViolationKind::Stale) => "a stale read",
+        Some(ViolationKind::Lost) => "a lost write",
+        Some(ViolationKind::Duplicated) => "a duplicated write",
+        Some(ViolationKind::Reordered) => "reordered operations",
+        Some(ViolationKind::Phantom) => "a phantom read",
+        Some(ViolationKind::Forked) => "reads that contradict each other",
+        Some(ViolationKind::FalseMismatch) => "a compare-and-set that should have succeeded",
+        Some(ViolationKind::Hang) => "a liveness violation",
+        _ => return Some(violation.kind_as_phrase()),
     };
     Some(words.to_owned())
 }

@@ -27,7 +27,7 @@ mod variations;
 mod weaker;
 
 use serde::{Deserialize, Serialize};
-use squall_checker::Verdict;
+use squall_checker::{CheckKind, Verdict, ViolationKind};
 
 use crate::determinism::has_simulated_time;
 use crate::experiment::Experiment;
@@ -97,7 +97,10 @@ impl Cause {
     pub fn is_in(&self, outcome: &RunResult) -> bool {
         // A missed write is reported as lost or stale depending on whether a later read happens to return it, so treat
         // both alike.
-        let misses = |kind: &str| self.check == "linearizable" && ["stale", "lost"].contains(&kind);
+        let misses = |kind: &str| {
+            CheckKind::named(&self.check) == Some(CheckKind::Linearizable)
+                && matches!(ViolationKind::named(kind), Some(ViolationKind::Stale | ViolationKind::Lost))
+        };
         let same = |one: &squall_checker::Violation| {
             one.check == self.check && (one.kind == self.kind || misses(&one.kind) && misses(&self.kind))
         };
@@ -288,7 +291,10 @@ impl<'a> Shrinker<'a> {
         }
         let cause = Cause::from_result(&outcome).filter(|_| has_simulated_time(&outcome))?;
         // Once a cluster invariant is violated, the rest of the run does not matter.
-        let run_options = RunOptions { until_breach: cause.check == "monitor", ..experiment.options() };
+        let run_options = RunOptions {
+            until_breach: CheckKind::named(&cause.check) == Some(CheckKind::Monitor),
+            ..experiment.options()
+        };
         let is_slow = experiment.system().traits().is_slow;
         let candidates = CandidateRunner::new(experiment.with_options(run_options), cause.clone(), options);
         Some(Self {

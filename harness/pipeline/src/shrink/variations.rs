@@ -9,7 +9,7 @@ use squall_checker::Verdict;
 
 use crate::experiment::Experiment;
 use crate::explanation::{
-    calls_of_clients, difference, fault_in_words, find_explanation_against, run_events, with_clients_named,
+    calls_of_clients, difference, endpoint_name, fault_in_words, find_explanation_against, run_events,
 };
 use squall_engine::facts::TraceStep;
 use squall_engine::sim::LostMessage;
@@ -200,7 +200,8 @@ impl<'a> VariantRunner<'a> {
         let should_stop = self.should_stop;
         for message in sent.into_iter().rev().take(self.runs_max).take_while(|_| !should_stop()) {
             let LostMessage { at_ms, kind, from, to, .. } = &message;
-            let text = with_clients_named(&format!("the {kind} from {from} to {to} at {at_ms} ms"));
+            let text =
+                format!("the {kind} from {} to {} at {at_ms} ms", endpoint_name(from), endpoint_name(to));
             let change = format!("{text} is lost");
             messages.extend(self.need(
                 text,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use squall_checker::ProcessId;
+use squall_checker::{ProcessId, ViolationKind};
 use squall_engine::sans_io::Blame;
 use squall_engine::sans_io::RequestId;
 use squall_tracer::End;
@@ -140,7 +140,7 @@ impl ScheduledCommand {
         scheduler.commands.insert(self.id, (self.kind, true));
         drop(scheduler);
         let program = machine.start_test(&self.name).map_err(|error| {
-            machine.fail("command", format!("cannot run {}: {error}", self.name));
+            machine.fail(ViolationKind::Command, format!("cannot run {}: {error}", self.name));
             OpError::Definite(error)
         })?;
         self.running = Some((program, machine.now.steady));
@@ -171,7 +171,7 @@ impl ScheduledCommand {
             if self.kind.is_driver() || self.kind == CommandKind::Anytime {
                 scheduler.add_note(text.clone());
             } else {
-                machine.fail("command-timeout", format!("has a command that hangs: {text}"));
+                machine.fail(ViolationKind::CommandTimeout, format!("has a command that hangs: {text}"));
             }
             return Err(OpError::Indeterminate(text));
         };
@@ -183,7 +183,7 @@ impl ScheduledCommand {
             // The branch builds the violation later, from the failure recorded in `scheduler`.
             machine.fail_for(
                 Blame::Elsewhere,
-                "first-command",
+                ViolationKind::FirstCommand,
                 format!("ran {}, which exited with code {}", self.name, end.code),
             );
         }

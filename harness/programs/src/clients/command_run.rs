@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_checker::{Check, ProcessId, Verdict, Violation};
+use squall_checker::{Check, CheckKind, ProcessId, Verdict, Violation, ViolationKind};
 use squall_engine::facts::Finding;
 use squall_engine::trial::RunContext;
 use squall_engine::trial::{RunOptions, RunResult, RunSettings, RunSpec};
@@ -38,6 +38,10 @@ struct Branch {
     last: Option<Arc<str>>,
     scheduler: CommandScheduler,
     rules: RunRules,
+    /// True if the commands wait for `setup_complete`.
+    waits_for_setup: bool,
+    /// How soon the machines must be healthy after the faults end.
+    recovery_max: Duration,
 }
 
 impl Branch {
@@ -181,47 +185,28 @@ impl ServerSystem {
             (minima.ok, minima.ok_percent, minima.concurrent_percent) = (0, 0, 0);
         }
         rules.start_extra_ms = setup_ms.unwrap_or(0);
-        let branch = Branch { commands: commands.clone(), first, last, scheduler: scheduler.clone(), rules };
+        let branch = Branch {
+            commands: commands.clone(),
+            first,
+            last,
+            scheduler: scheduler.clone(),
+            rules,
+            waits_for_setup: setup_ms.is_some(),
+            recovery_max: Duration::from_millis(plan.config.recovery_ms),
+        };
         let of_clients = scheduler.clone();
         let mut outcome = self.run(programs, &branch, &plan, context, move |programs| {
             CommandClients::new(&of_clients, programs)
         });
         let mut state = scheduler.lock();
         outcome.findings.add_notes(state.notes.drain(..));
-        if setup_ms.is_some() && !state.has_begun {
-            let text = "; no program has signalled setup_complete, for which the test commands wait";
-            for finding in &mut outcome.findings.0 {
-                if let Finding::Violation { violation, .. } = finding
-                    && violation.check == "start"
-                {
-                    violation.message += text;
-                }
-            }
-        }
-        if let Some(health_error) = &state.health_error {
-            describe_health_error(&mut outcome, health_error, Duration::from_millis(plan.config.recovery_ms));
-        }
         // The history omits the `first_` command, and commands whose client was partitioned or had crashed.
         if let Some((name, end)) = state.failure.take()
-            && outcome.findings.violations().all(|violation| violation.check != "commands")
+            && outcome.findings.violations().all(|violation| !violation.is_from(CheckKind::Commands))
         {
             outcome.findings.0.insert(0, failed_command(&name, &end).into());
         }
         (outcome, state.has_begun && programs.is_set_up())
-    }
-}
-
-/// Rewrites a liveness violation to say why the machines did not become healthy within `time`.
-fn describe_health_error(outcome: &mut RunResult, health_error: &str, time: Duration) {
-    let since = if outcome.faults.is_empty() { "without any fault" } else { "after all faults had ended" };
-    for finding in &mut outcome.findings.0 {
-        if let Finding::Violation { violation, .. } = finding
-            && violation.check == "recovery"
-        {
-            let words =
-                format!("the machines were not healthy within {time:?} {since}, because {health_error}");
-            **violation = Violation::new(HEALTH, "unhealthy", words);
-        }
     }
 }
 
@@ -279,5 +264,23 @@ impl Workload for Branch {
 
     fn is_in_progress(&self, process: Option<ProcessId>) -> bool {
         self.scheduler.lock().has_command_of(process)
+    }
+
+    fn liveness_violation(&self, hang: Violation, had_faults: bool) -> Violation {
+        let state = self.scheduler.lock();
+        match (CheckKind::named(&hang.check), &state.health_error) {
+            (Some(CheckKind::Start), _) if self.waits_for_setup && !state.has_begun => {
+                let reason = "no program has signalled setup_complete, for which the test commands wait";
+                Violation { message: format!("{}; {reason}", hang.message), ..hang }
+            }
+            (Some(CheckKind::Recovery), Some(error)) => {
+                let since = if had_faults { "after all faults had ended" } else { "without any fault" };
+                let time = self.recovery_max;
+                let message =
+                    format!("the machines were not healthy within {time:?} {since}, because {error}");
+                Violation::of(CheckKind::Health, ViolationKind::Unhealthy, message)
+            }
+            _ => hang,
+        }
     }
 }

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use squall_checker::Spec;
+use squall_checker::{Spec, ViolationKind};
 use squall_engine::facts::GapCause;
 use squall_engine::sans_io::{Blame, RequestId};
 use squall_workloads::OpError;
@@ -121,7 +121,7 @@ impl<W: ServedWorkload> WorkloadClients<W> {
         // The system under test is not to blame for the output of its client.
         machine.fail_for(
             Blame::Gap(GapCause::Client),
-            "client-output",
+            ViolationKind::ClientOutput,
             format!("has a client that {complaint}"),
         );
         Err(OpError::Indeterminate(complaint))
@@ -352,7 +352,7 @@ impl Request {
                 self.received.extend(output);
                 let reply = line_client::reply(Some(&self.call), &mut self.received);
                 return match running.program.failure() {
-                    Some(("exit", _)) if errors_since_crash.is_some() => {
+                    Some((ViolationKind::Exit, _)) if errors_since_crash.is_some() => {
                         running.program.stop();
                         (reply.or_else(|| Some(closed())), has_acted)
                     }

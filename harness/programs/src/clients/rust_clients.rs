@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use squall_checker::Spec;
+use squall_checker::{Spec, ViolationKind};
 use squall_engine::facts::GapCause;
 use squall_engine::sans_io::{Blame, RequestId};
 use squall_engine::trial::own_process::{ANSWER_MARK, Answer, Request, Role, SentError};
@@ -39,7 +39,11 @@ impl<S> RustClients<S> {
 
 /// Ends the run without a verdict, because the system under test is not to blame for its clients.
 fn give_up(machine: &mut Machine, complaint: &str) -> OpError {
-    machine.fail_for(Blame::Gap(GapCause::Client), "client-output", format!("has a client that {complaint}"));
+    machine.fail_for(
+        Blame::Gap(GapCause::Client),
+        ViolationKind::ClientOutput,
+        format!("has a client that {complaint}"),
+    );
     OpError::Indeterminate(complaint.into())
 }
 

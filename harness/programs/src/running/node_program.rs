@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use squall_checker::ViolationKind;
 use squall_engine::sans_io::{Io, SansIoNode};
 use squall_engine::sim::CLOCK_START;
 use squall_tracer::{Command, ContainerFiles, Cutoff, End, Program, are_programs_interrupted};
@@ -230,9 +231,9 @@ impl NodeProgram {
     }
 
     /// Returns the failure kind and a description if the program has exited on its own.
-    pub(crate) fn failure(&self) -> Option<(&'static str, String)> {
+    pub(crate) fn failure(&self) -> Option<(ViolationKind, String)> {
         if self.run.is_cut_off() {
-            return Some(("stuck", "was ended with its run".into()));
+            return Some((ViolationKind::Stuck, "was ended with its run".into()));
         }
         let absent = match &self.running {
             Some(Running::Simulated(program)) => program.status.ending.as_ref()?.absent_call,
@@ -242,9 +243,9 @@ impl NodeProgram {
             absent.map(|call| format!(", after its call {call} had failed, which Squall does not offer"));
         match self.end()? {
             end @ (End::Exited(_) | End::Killed(_)) => {
-                Some(("exit", format!("{end}{}", absent.unwrap_or_default())))
+                Some((ViolationKind::Exit, format!("{end}{}", absent.unwrap_or_default())))
             }
-            End::Stuck(reason) => Some(("stuck", format!("was ended: {reason}"))),
+            End::Stuck(reason) => Some((ViolationKind::Stuck, format!("was ended: {reason}"))),
         }
     }
 

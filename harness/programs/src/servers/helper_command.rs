@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use squall_checker::ViolationKind;
 use squall_tracer::End;
 
 use crate::clients::client_protocol::CommandLine;
@@ -38,8 +39,9 @@ impl HelperCommand {
     ) -> Option<Result<(), String>> {
         let now = machine.now.steady;
         if self.running.is_none() && self.time <= now {
-            let started =
-                machine.start_helper_command(key, words).map_err(|error| machine.fail("start", error));
+            let started = machine
+                .start_helper_command(key, words)
+                .map_err(|error| machine.fail(ViolationKind::Start, error));
             (self.running, self.time) = (started.ok().map(Box::new), now);
         }
         let running = self.running.as_mut()?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use squall_checker::ViolationKind;
 use squall_engine::sans_io::Blame;
 use squall_engine::trial::own_process;
 use squall_tracer::Command;
@@ -69,7 +70,7 @@ pub(crate) struct Machine {
     /// True if a program may have sent something since the connections were read.
     pub(crate) may_have_sent: bool,
     /// A program failure other than an exit, such as a violated assertion.
-    failure: Option<(Blame, &'static str, String)>,
+    failure: Option<(Blame, ViolationKind, String)>,
 }
 
 impl Machine {
@@ -350,7 +351,7 @@ impl Machine {
         }
         for line in running.assertions.take_lines() {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
-                self.failure.get_or_insert((Blame::Node, "assertion", broken));
+                self.failure.get_or_insert((Blame::Node, ViolationKind::Assertion, broken));
             }
         }
         (output, has_acted)
@@ -500,17 +501,17 @@ impl Machine {
     }
 
     /// Removes and returns the recorded failure of a program that is still running.
-    pub(crate) fn take_failure(&mut self) -> Option<(Blame, &'static str, String)> {
+    pub(crate) fn take_failure(&mut self) -> Option<(Blame, ViolationKind, String)> {
         self.failure.take()
     }
 
     /// Records the failure of a required program and attributes it to this node.
-    pub(crate) fn fail(&mut self, kind: &'static str, text: String) {
+    pub(crate) fn fail(&mut self, kind: ViolationKind, text: String) {
         self.fail_for(Blame::Node, kind, text);
     }
 
     /// Records a failure and attributes it to `blame`, which need not be the server.
-    pub(crate) fn fail_for(&mut self, blame: Blame, kind: &'static str, text: String) {
+    pub(crate) fn fail_for(&mut self, blame: Blame, kind: ViolationKind, text: String) {
         self.failure.get_or_insert((blame, kind, text));
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use squall_checker::ViolationKind;
 use squall_engine::sim::elapsed;
 use squall_tracer::End;
 
@@ -32,7 +33,7 @@ const STOP_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A failure's kind and description.
-pub(crate) type Failure = (&'static str, String);
+pub(crate) type Failure = (ViolationKind, String);
 
 /// The state of a supervised process: running, scheduled to start, or done.
 #[derive(Debug)]
@@ -84,8 +85,9 @@ impl Processes {
         let may_start = matches!(machine.step(), None | Some(Step::Transfer | Step::Remove));
         for (index, process) in self.services.iter_mut().enumerate() {
             if may_start && matches!(process, Process::Due(time) if *time <= machine.now.steady) {
-                *process =
-                    Process::Running(machine.start_service(index).map_err(|error| ("start", error))?.into());
+                *process = Process::Running(
+                    machine.start_service(index).map_err(|error| (ViolationKind::Start, error))?.into(),
+                );
             }
             if let Process::Running(running) = process {
                 has_woken |= machine.run(running).1 && index > 0;
@@ -227,7 +229,8 @@ impl Processes {
         let may_end = matches!(machine.step(), Some(Step::Remove | Step::Stop));
         for (index, process) in self.services.iter_mut().enumerate() {
             let Process::Running(running) = process else { continue };
-            let failure = running.program.failure().filter(|(kind, _)| !may_end || *kind != "exit");
+            let failure =
+                running.program.failure().filter(|(kind, _)| !may_end || *kind != ViolationKind::Exit);
             let Some((kind, text)) = failure else { continue };
             let has_succeeded = running.program.end() == Some(&End::Exited(0));
             if has_succeeded && index == 0 && machine.may_end() {
@@ -243,11 +246,14 @@ impl Processes {
                 if is_early { Some(ExitReason::Orderly) } else { running.program.exit_reason() };
             if exit_reason == Some(ExitReason::Defect) {
                 machine.note_defect();
-            } else if kind == "exit" && machine.take_restart() {
+            } else if kind == ViolationKind::Exit && machine.take_restart() {
                 *process = Process::Due(machine.now.steady + QUICK_RESTART);
                 continue;
             }
-            if kind != "exit" || exit_reason != Some(ExitReason::Orderly) || !machine.role().restarts {
+            if kind != ViolationKind::Exit
+                || exit_reason != Some(ExitReason::Orderly)
+                || !machine.role().restarts
+            {
                 return Some((kind, text + &running.program.stop()));
             }
             machine.add_note(&format!("{text}, and was started again"));

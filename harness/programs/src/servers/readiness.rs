@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use squall_checker::{Verdict, Violation};
+use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
 use squall_engine::facts::{Finding, GapCause};
 use squall_engine::trial::{RunPhase, RunResult, RunSettings};
 use squall_workloads::OpError;
@@ -254,11 +254,12 @@ impl Readiness {
         let never_formed =
             self.timeout.filter(|_| outcome.phases.iter().all(|(phase, _)| *phase == RunPhase::Start));
         // A server that exits after becoming ready and receiving a write is at fault, regardless of its configuration.
-        let is_at_work = |violation: &Violation| violation.kind == "exit" && state.has_refused_writes();
+        let is_at_work =
+            |violation: &Violation| violation.is(ViolationKind::Exit) && state.has_refused_writes();
         let is_of_start = |violation: &Violation| {
-            violation.check == "start"
+            violation.is_from(CheckKind::Start)
                 || never_formed.is_some()
-                    && ["exit", "start"].contains(&&*violation.kind)
+                    && (violation.is(ViolationKind::Exit) || violation.is(ViolationKind::Start))
                     && !is_at_work(violation)
         };
         let sentence = never_served(&outcome, self.operation_timeout).filter(|_| self.must_all_serve);
@@ -293,7 +294,9 @@ impl Readiness {
 /// If a fault-free run failed only on liveness, describes a client function that never succeeded. The likely cause is
 /// then the client or the configuration.
 fn never_served(outcome: &RunResult, timeout: Duration) -> Option<String> {
-    let is_waiting = |violation: &Violation| violation.check == "recovery";
+    let is_waiting = |violation: &Violation| {
+        violation.is_from(CheckKind::Recovery) || violation.is_from(CheckKind::Health)
+    };
     if !outcome.faults.is_empty()
         || outcome.first_violation().is_none()
         || !outcome.findings.violations().all(is_waiting)

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use squall_checker::ViolationKind;
 use squall_engine::facts::Content;
 use squall_engine::sans_io::{Blame, Boot, Io, RequestId, SansIoNode};
 use squall_workloads::OpError;
@@ -52,7 +53,7 @@ impl ServerNode {
         {
             (self.peers, self.processes, self.has_failed) = (Peers::default(), None, true);
             self.machine.health(|health| health.failure = Some(text.clone()));
-            io.fail_for(blame, kind, text);
+            io.fail_for(blame, kind.name(), text);
         }
     }
 
@@ -61,7 +62,7 @@ impl ServerNode {
         let Self { peers, clients, processes, machine, .. } = self;
         machine.begin_time_slice(NodeTime::of(io));
         if processes.is_none() {
-            machine.boot().map_err(|error| of_node(("start", error)))?;
+            machine.boot().map_err(|error| of_node((ViolationKind::Start, error)))?;
             if let Some((programs, side)) = survivors::take(machine.number) {
                 *clients = programs;
                 machine.network().adopt(side);
@@ -90,7 +91,13 @@ impl ServerNode {
             // The server's output is irrelevant to a client failure.
             Some((
                 blame,
-                (kind, text + &processes.output_tail().filter(|_| kind == "assertion").unwrap_or_default()),
+                (
+                    kind,
+                    text + &processes
+                        .output_tail()
+                        .filter(|_| kind == ViolationKind::Assertion)
+                        .unwrap_or_default(),
+                ),
             ))
         });
         let next = processes.continues_at(machine).into_iter().chain(clients.continues_at(machine)).min();

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use squall_checker::Verdict;
+use squall_checker::{CheckKind, Verdict};
 use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
 use squall_workloads::Workload;
 
@@ -181,10 +181,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             .iter()
             .any(|event| matches!(event.what, ServerEventKind::LockWait { .. }));
         let advice = match run.outcome.first_violation().filter(|_| !system.traits().is_in_squall) {
-            Some(first) if first.check == "start" => {
+            Some(first) if first.is_from(CheckKind::Start) => {
                 "\nIf the system only starts slowly, raise .start_ms(…)."
             }
-            Some(first) if first.check == "recovery" && !is_blocked => {
+            Some(first) if first.is_from(CheckKind::Recovery) && !is_blocked => {
                 "\nIf the system only needs more time, raise .recovery_ms(…), or .final_reads_ms(…) for the final reads."
             }
             _ => "",

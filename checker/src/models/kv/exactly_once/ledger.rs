@@ -16,6 +16,7 @@ use crate::models::kv::KvOperation;
 use crate::models::kv::reductions::TokenSet;
 use crate::sort::{SharedSort, sorted};
 use crate::value::Value;
+use crate::verdict::ViolationKind;
 
 /// The status of an append at the end of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,9 +60,9 @@ impl AppendStatus {
     /// Returns the violation kind that [`super::ExactlyOnce`] reports for this status, for example `lost`.
     pub fn anomaly(self) -> Option<&'static str> {
         match self {
-            Self::Missing => Some("lost"),
-            Self::Duplicated => Some("duplicated"),
-            Self::Phantom => Some("phantom"),
+            Self::Missing => Some(ViolationKind::Lost.name()),
+            Self::Duplicated => Some(ViolationKind::Duplicated.name()),
+            Self::Phantom => Some(ViolationKind::Phantom.name()),
             _ => None,
         }
     }

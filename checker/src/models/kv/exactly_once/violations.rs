@@ -13,7 +13,7 @@ use crate::models::kv::explain::{returned, seen};
 use crate::models::refutation::Explanation;
 use crate::phrases::{brief, by, edge, real_time};
 use crate::sort::sorted;
-use crate::verdict::{Edge, EdgeKind, Violation};
+use crate::verdict::{Edge, EdgeKind, Violation, ViolationKind};
 
 /// Finds exactly-once violations on one key.
 pub(super) struct KeyViolations<'a, 'h> {
@@ -63,7 +63,11 @@ impl<'h> KeyViolations<'_, 'h> {
         if let Some((id, operation)) = self.history.not_a_list {
             let sentence =
                 format!("{} is not a list, though the key was only appended to", self.by(operation));
-            return Some(self.violation(Explanation::new("phantom", sentence), vec![id], Vec::new()));
+            return Some(self.violation(
+                Explanation::new(ViolationKind::Phantom, sentence),
+                vec![id],
+                Vec::new(),
+            ));
         }
         self.history.reads.iter().find_map(|read| {
             let mut items = read.items.iter().zip(&read.appends);
@@ -172,7 +176,7 @@ impl<'h> KeyViolations<'_, 'h> {
                 other.operation.invoked > read.operation.invoked && other.items.contains(append.element)
             };
             let again = self.history.reads.iter().find(later);
-            let kind = if again.is_some() { "stale" } else { "lost" };
+            let kind = if again.is_some() { ViolationKind::Stale } else { ViolationKind::Lost };
             let anomaly = Explanation::missed_write(kind, &returned, &self.by(append.operation))
                 .shown_again(again.map(|again| self.by(again.operation)));
             let operations = [append.id, read.id].into_iter().chain(again.map(|again| again.id)).collect();
@@ -198,7 +202,7 @@ impl<'h> KeyViolations<'_, 'h> {
         })?;
         let [lost_words, later_words] = [lost, later].map(|append| self.describe_write(append));
         let reader = self.by(read.operation);
-        let anomaly = Explanation::overtaken("lost", &reader, &lost_words, &later_words);
+        let anomaly = Explanation::overtaken(ViolationKind::Lost, &reader, &lost_words, &later_words);
         let edges = vec![
             real_time(self.spec, (lost.id, lost.operation), (later.id, later.operation)),
             self.shows(later, read),

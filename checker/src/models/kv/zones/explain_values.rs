@@ -11,7 +11,7 @@ use crate::models::refutation::Explanation;
 use crate::phrases::{brief, by, edge, real_time};
 use crate::sort::SharedSort;
 use crate::value::Value;
-use crate::verdict::{Edge, EdgeKind, Violation};
+use crate::verdict::{Edge, EdgeKind, Violation, ViolationKind};
 
 impl<'h> Explainer<'_, '_, 'h> {
     /// Finds a write of a matching value that is missing from the checked history: either a reduction removed it, or it
@@ -126,7 +126,7 @@ impl<'h> Explainer<'_, '_, 'h> {
             self.written(put),
             self.by(put)
         );
-        self.proven(Explanation::new("not-linearizable", sentence), &[reader, put], Vec::new())
+        self.proven(Explanation::new(ViolationKind::NotLinearizable, sentence), &[reader, put], Vec::new())
     }
 
     /// Explains an element that appears in two reads although the key was overwritten between them.
@@ -146,7 +146,7 @@ impl<'h> Explainer<'_, '_, 'h> {
             ),
             "an append takes effect at most once, and what was overwritten never comes back".to_owned(),
         ];
-        let anomaly = Explanation::from_steps("duplicated", sentence, steps);
+        let anomaly = Explanation::from_steps(ViolationKind::Duplicated, sentence, steps);
         self.proven(anomaly, &[append, first, second], Vec::new())
     }
 
@@ -186,7 +186,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         };
         let edges = vec![replaced(one, other), replaced(other, one)];
         let sentence = format!("{} and {} both replaced the same {value}", self.by(one), self.by(other));
-        let anomaly = Explanation::new("lost-update", sentence);
+        let anomaly = Explanation::new(ViolationKind::LostUpdate, sentence);
         self.with_effects(self.proven(anomaly, &[one, other], edges), &[one, other])
     }
 
@@ -204,7 +204,7 @@ impl<'h> Explainer<'_, '_, 'h> {
             ),
             [] => unreachable!("a cycle has operations"),
         };
-        self.with_effects(self.proven(Explanation::new("reordered", sentence), cas, edges), cas)
+        self.with_effects(self.proven(Explanation::new(ViolationKind::Reordered, sentence), cas, edges), cas)
     }
 
     /// Explains a compare-and-set that failed while the register held the expected value.
@@ -225,7 +225,7 @@ impl<'h> Explainer<'_, '_, 'h> {
             let before_id = self.indexed(before).0;
             steps.insert(0, format!("{before_id} {since} finished before {cas_id} {failed} began"));
         }
-        let anomaly = Explanation::from_steps("not-linearizable", sentence, steps);
+        let anomaly = Explanation::from_steps(ViolationKind::NotLinearizable, sentence, steps);
         self.proven(anomaly, &operations, Vec::new())
     }
 }

@@ -7,6 +7,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use squall_checker::ViolationKind;
 use squall_model::node::{NodeId, Output};
 
 use crate::facts::{DiskError, ServerEventKind, TraceEvent, TraceStep};
@@ -21,7 +22,7 @@ use super::frame::Frame;
 use super::server::{ReportedEvent, Server};
 
 /// The failure kind for a program that exited.
-const EXIT: &str = "exit";
+const EXIT: &str = ViolationKind::Exit.name();
 
 /// The machines that the nodes run on, addressed by zero-based index.
 pub trait ServerMachines: Debug + Send + Sync {

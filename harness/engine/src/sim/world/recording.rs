@@ -2,7 +2,7 @@
 
 use std::hash::Hasher;
 
-use squall_checker::Violation;
+use squall_checker::{CheckKind, Violation};
 use squall_model::node::NodeId;
 use squall_model::server_view::ServerView;
 
@@ -73,7 +73,8 @@ impl<N: Server> World<N> {
             });
             let seconds = format!("{}.{:03}", self.now.0 / 1_000_000, self.now.0 / 1_000 % 1_000);
             let message = format!("at {seconds} s: {}", breach.message);
-            self.breach = Some(event.findings(Violation::new("monitor", breach.invariant, message)));
+            self.breach =
+                Some(event.findings(Violation::new(CheckKind::Monitor.name(), breach.invariant, message)));
         }
         if !self.triggers.is_empty() {
             self.triggers.on_event(index, TriggerPhase::After, event);

@@ -5,7 +5,7 @@
 use std::hash::Hasher;
 
 use siphasher::sip128::Hasher128;
-use squall_checker::Violation;
+use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_model::node::{Micros, Node};
 use tokio::sync::oneshot;
 
@@ -141,7 +141,10 @@ impl<N: Server> SimulatedWorld for World<N> {
         }
         let message = "after all faults had ended and all clients had stopped, the servers did not reach the same state";
         let message = difference.map_or(message.into(), |difference| format!("{message}: {difference}"));
-        Err(Violation { steps: self.node_states(), ..Violation::new("settled", "replicas-differ", message) })
+        Err(Violation {
+            steps: self.node_states(),
+            ..Violation::of(CheckKind::Settled, ViolationKind::ReplicasDiffer, message)
+        })
     }
 }
 

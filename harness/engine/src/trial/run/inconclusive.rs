@@ -1,6 +1,6 @@
 //! Detects why a run is inconclusive: a node escaped the simulation, or the test is misconfigured.
 
-use squall_checker::Violation;
+use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_libc_shim::OWN_PROCESSES;
 use squall_model::node::Micros;
 
@@ -38,20 +38,22 @@ impl Run {
     fn mistake(&self, Violation { check, kind, message, .. }: &Violation) -> Option<String> {
         let is_own = self.plan.config.mode.traits().starts_itself;
         let is_starting = self.phases.last().is_some_and(|(phase, _)| *phase == RunPhase::Start);
-        match (check.as_str(), kind.as_str()) {
-            ("panic", "error") if is_own && is_starting => Some(format!(
+        match (CheckKind::named(check), ViolationKind::named(kind)) {
+            (Some(CheckKind::Panic), Some(ViolationKind::Error)) if is_own && is_starting => Some(format!(
                 "{message}. That was before the first operation and the first fault: check the paths, ports and names in `serve`"
             )),
-            ("panic", _) if is_own && self.now() <= FIRST_STEP => Some(format!(
+            (Some(CheckKind::Panic), _) if is_own && self.now() <= FIRST_STEP => Some(format!(
                 "{message}. That was before the first operation and the first fault. If `serve` sets a static variable that an \
                  earlier node or run has set, {OWN_PROCESSES}"
             )),
-            (_, "hang") if is_own && squall_libc_shim::has_met_static_thread() => Some(format!(
-                "{message}, but a node may wait for a thread in a static variable. In this program, \
+            (_, Some(ViolationKind::Hang)) if is_own && squall_libc_shim::has_met_static_thread() => {
+                Some(format!(
+                    "{message}, but a node may wait for a thread in a static variable. In this program, \
                  such a thread received work after the node that started it had stopped. Create it in \
                  `serve`, or {OWN_PROCESSES}"
-            )),
-            (_, "hang") => {
+                ))
+            }
+            (_, Some(ViolationKind::Hang)) => {
                 let (server, port) = self.world.as_ref()?.borrow().unreachable_port()?;
                 let node = self.names.get(server)?;
                 Some(format!(

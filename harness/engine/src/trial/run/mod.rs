@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
-use squall_checker::Violation;
+use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_model::encoding::encode_onto;
 use squall_model::node::Micros;
 use squall_workloads::workload::RunRules;
@@ -261,7 +261,7 @@ impl Run {
                     || run.plan.config.rules.from_boot
                     || has_no_ping && run.now() >= START_WITHOUT_PING
             },
-            "start",
+            CheckKind::Start,
             "the system did not respond",
         )?;
         self.end_shared_boot()?;
@@ -287,7 +287,7 @@ impl Run {
                 let required = run.clients.operations.borrow().required();
                 required == 0 && progress.repeated == 0 && progress.in_flight == 0
             },
-            "recovery",
+            CheckKind::Recovery,
             &format!("{when}, an operation did not succeed"),
         )?;
         let first = self.clients.shared.progress.borrow().first_recovery.unwrap_or(healed);
@@ -305,7 +305,7 @@ impl Run {
                 let has_final_reads = run.clients.operations.borrow().has_final_reads();
                 !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
             },
-            "recovery",
+            CheckKind::Recovery,
             &format!("{when}, the final reads did not complete"),
         )?;
         self.settle(bound)?;
@@ -355,7 +355,7 @@ impl Run {
             return Ok(());
         }
         let complaint = "no operation succeeded, though the faults left a majority working,";
-        Err(vec![self.hang("availability", complaint, gap_max)])
+        Err(vec![self.hang(CheckKind::Availability, complaint, gap_max)])
     }
 
     /// Checks that service comes back whenever no fault is active, not only at the end of chaos: while a client
@@ -378,7 +378,7 @@ impl Run {
             return Ok(());
         }
         let complaint = "no fault was active and clients waited, but no operation succeeded";
-        Err(vec![self.hang("recovery", complaint, bound)])
+        Err(vec![self.hang(CheckKind::Recovery, complaint, bound)])
     }
 
     /// Returns the recovery time limit after the chaos phase: the plan's limit plus an allowance per client operation.
@@ -441,7 +441,7 @@ impl Run {
         &mut self,
         bound: Micros,
         is_done: impl Fn(&Self) -> bool,
-        check: &str,
+        check: CheckKind,
         complaint: &str,
     ) -> Result<(), Vec<Finding>> {
         let mut began = self.now();
@@ -477,14 +477,14 @@ impl Run {
     }
 
     /// Returns the liveness violation for something that did not happen within `bound`.
-    fn hang(&self, check: &str, complaint: &str, bound: Micros) -> Finding {
+    fn hang(&self, check: CheckKind, complaint: &str, bound: Micros) -> Finding {
         let steps = self.world.as_ref().map(|world| world.borrow().node_states()).unwrap_or_default();
         let steps = steps.iter().map(|state| self.plan.config.names.at_start(state)).collect();
-        Violation {
+        let hang = Violation {
             steps,
-            ..Violation::new(check, "hang", format!("{complaint} within {} ms", bound.0 / 1_000))
-        }
-        .into()
+            ..Violation::of(check, ViolationKind::Hang, format!("{complaint} within {} ms", bound.0 / 1_000))
+        };
+        self.clients.operations.borrow().liveness_violation(hang, !self.faults.is_empty()).into()
     }
 
     fn judge(self) -> RunResult {

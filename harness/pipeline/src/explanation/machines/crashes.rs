@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use squall_checker::ViolationKind;
 use squall_engine::facts::{FileOperation, ServerEvent, ServerEventKind, Wait, WaitReason};
 use squall_engine::nemesis::{Fault, FaultSpec, ServerFault, TriggerEvent};
 use squall_engine::trial::{Counterfactual, Explanation, ExplanationStep, FaultEpisode};
@@ -75,7 +76,7 @@ fn add_outages(explanation: &mut Explanation, failure: &Failure<'_>) {
     let outcome = failure.run.outcome;
     let is_local = matches!(outcome.proof, Some(Counterfactual::Loss { .. } | Counterfactual::Stall { .. }));
     let Some(first) = explanation.steps.first().filter(|_| !is_local) else { return };
-    let from_us = if failure.violation.kind == "hang" { 0 } else { first.at_us };
+    let from_us = if failure.violation.is(ViolationKind::Hang) { 0 } else { first.at_us };
     let outages = outcome.faults.iter().filter(|fault| {
         matches!(fault.fault, Some(FaultSpec::Common(Fault::Partition(_) | Fault::Process(_))))
             && fault.effective > 0

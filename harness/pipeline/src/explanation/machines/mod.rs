@@ -14,7 +14,7 @@ mod proof;
 mod stalls;
 mod witnesses;
 
-use squall_checker::Violation;
+use squall_checker::{Violation, ViolationKind};
 use squall_engine::trial::Counterfactual;
 
 use super::cause::Cause;
@@ -44,7 +44,7 @@ const SHOWN_MAX: usize = 3;
 
 /// Returns true if the violation is a server exit. A test command's exit differs in that it references an operation.
 pub(super) fn has_server_ended(violation: &Violation) -> bool {
-    violation.kind == "exit" && violation.operations.is_empty()
+    violation.is(ViolationKind::Exit) && violation.operations.is_empty()
 }
 
 /// A violation in a run of external programs, with the operations involved.
@@ -78,7 +78,7 @@ impl<'a> Failure<'a> {
     }
 
     fn is_duplicate(&self) -> bool {
-        self.violation.kind.contains("duplicate") || self.violation.kind.contains("twice")
+        self.violation.is_duplicate()
     }
 
     /// Returns the server that exited or sent the incorrect response.
@@ -110,7 +110,7 @@ impl<'a> Failure<'a> {
                 }
             };
             // The headline for a hang is uninformative, so keep the observation alongside the cause.
-            if let Some(fact) = self.fact().filter(|_| self.violation.kind == "hang") {
+            if let Some(fact) = self.fact().filter(|_| self.violation.is(ViolationKind::Hang)) {
                 cause.text = format!("{}. {}", fact.text, capitalized(&cause.text));
                 cause.evidence.extend(fact.evidence);
             }
@@ -121,7 +121,7 @@ impl<'a> Failure<'a> {
 
     fn fact(&self) -> Option<Cause> {
         let run = self.run;
-        if self.violation.kind == "hang" {
+        if self.violation.is(ViolationKind::Hang) {
             messages::repeated_message(run).or_else(|| messages::lasting_errors(run))
         } else if self.is_exit() {
             crashes::exit_after_fault(self)

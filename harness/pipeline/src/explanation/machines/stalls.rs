@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_checker::transactions;
+use squall_checker::CheckKind;
 use squall_engine::trial::Counterfactual;
 
 use super::events::{Span, events, name, spans};
@@ -20,7 +20,7 @@ const AFTER_STALL_US: u64 = 200_000;
 pub(super) fn suspect(failure: &Failure<'_>) -> Option<(Counterfactual, Cause)> {
     let Failure { run, writes, reader, named, .. } = failure;
     // Transactions are meant to overlap, so a stall that lets them do so explains nothing.
-    let may_race = failure.violation.check != transactions::NAME;
+    let may_race = !failure.violation.is_from(CheckKind::Transactions);
     let mut missing = writes.iter().filter(|_| !failure.is_duplicate());
     missing
         .find_map(|write| crash_after_stall(run, write, (*reader)?))

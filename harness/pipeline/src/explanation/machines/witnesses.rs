@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use squall_checker::transactions;
+use squall_checker::CheckKind;
 use squall_engine::trial::Explanation;
 
 use super::crashes::insert;
@@ -35,7 +35,7 @@ pub(in crate::explanation) fn add_history_evidence(explanation: &mut Explanation
             None => {}
         }
         sentences.extend(disputed.last_reads());
-    } else if failure.violation.check == transactions::NAME && failure.missed.is_none() {
+    } else if failure.violation.is_from(CheckKind::Transactions) && failure.missed.is_none() {
         sentences.extend(add_transactions(explanation, failure));
     }
     if is_undisturbed(failure) {

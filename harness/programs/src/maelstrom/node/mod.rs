@@ -14,6 +14,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use squall_checker::ViolationKind;
 use squall_engine::sans_io::{Boot, Io, RequestId, SansIoNode};
 use squall_tracer::Sandbox;
 use squall_workloads::OpError;
@@ -197,7 +198,7 @@ impl ProgramNode {
         if !self.program.is_running()
             && let Err(error) = self.start()
         {
-            return self.fail("start", error, io);
+            return self.fail(ViolationKind::Start, error, io);
         }
         self.prepare_further(io);
         while let Some(entry) = self.transits.first_entry().filter(|entry| entry.key().0 <= self.now.steady) {
@@ -236,7 +237,7 @@ impl ProgramNode {
         let lines = self.assertions.as_mut().map(|file| file.take_lines()).unwrap_or_default();
         for line in lines {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
-                self.fail("assertion", broken, io);
+                self.fail(ViolationKind::Assertion, broken, io);
             }
         }
     }
@@ -246,11 +247,19 @@ impl ProgramNode {
         let limit = if self.pace().is_some() { PACED_INIT_MAX } else { INIT_MAX };
         match self.stage {
             Stage::Initializing(since) if self.now.steady - since > limit => {
-                self.fail("init", format!("has not answered the message `init` within {limit:?}"), io);
+                self.fail(
+                    ViolationKind::Init,
+                    format!("has not answered the message `init` within {limit:?}"),
+                    io,
+                );
             }
             // The timeout does not apply after a restart, when the node may be partitioned or paused.
             Stage::Connecting(since) if self.now.steady - since > limit && self.restarts == 0 => {
-                self.fail("init", format!("has not answered the message `topology` within {limit:?}"), io);
+                self.fail(
+                    ViolationKind::Init,
+                    format!("has not answered the message `topology` within {limit:?}"),
+                    io,
+                );
             }
             Stage::Initialized if self.shared().initialized.len() == self.run.names.count() => {
                 self.prepare(json!({"type": "topology", "topology": self.run.topology()}));
@@ -283,15 +292,15 @@ impl ProgramNode {
     }
 
     /// Reports a program failure along with its last log lines, and kills the program.
-    fn fail(&mut self, kind: &'static str, text: String, io: &mut Io<Self>) {
+    fn fail(&mut self, kind: ViolationKind, text: String, io: &mut Io<Self>) {
         self.fail_for(Blame::Node, kind, text, io);
     }
 
-    fn fail_for(&mut self, blame: Blame, kind: &'static str, text: String, io: &mut Io<Self>) {
+    fn fail_for(&mut self, blame: Blame, kind: ViolationKind, text: String, io: &mut Io<Self>) {
         if self.stage == Stage::Ended {
             return;
         }
-        io.fail_for(blame, kind, text + &self.program.stop());
+        io.fail_for(blame, kind.name(), text + &self.program.stop());
         self.stage = Stage::Ended;
     }
 }

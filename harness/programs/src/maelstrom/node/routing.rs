@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use squall_checker::ViolationKind;
 use squall_engine::sans_io::Blame;
 use squall_engine::sans_io::Io;
 use squall_workloads::decide::Draw;
@@ -40,7 +41,7 @@ impl ProgramNode {
                 "wrote a line to its standard output that is not a message: {}; write logs to standard error",
                 shortened(line)
             );
-            return self.fail("output", text, io);
+            return self.fail(ViolationKind::Output, text, io);
         };
         let (Some(source), Some(target), body @ Json::Object(_)) =
             (message["src"].as_str(), message["dest"].as_str(), &message["body"])
@@ -48,7 +49,7 @@ impl ProgramNode {
             let name = ["src", "dest"].into_iter().find(|name| !message[name].is_string());
             let (name, expected) = name.map_or(("body", "an object"), |name| (name, "a name such as \"n1\""));
             let text = format!("wrote a message whose field `{name}` is not {expected}: {}", shortened(line));
-            return self.fail("output", text, io);
+            return self.fail(ViolationKind::Output, text, io);
         };
         if self.pace().is_some_and(|pace| pace.logs_sent) {
             io.event("log", cut(&format!("sends {line}"), LOGGED_LINE_MAX));
@@ -56,8 +57,13 @@ impl ProgramNode {
         if let Some(text) = self.run.count_message() {
             return match self.pace() {
                 // The user chose the rate and topology, so the message volume is not the program's fault.
-                Some(_) => self.fail_for(Blame::Bound, "storm", text + "; lower --rate or --time-limit", io),
-                None => self.fail("storm", text, io),
+                Some(_) => self.fail_for(
+                    Blame::Bound,
+                    ViolationKind::Storm,
+                    text + "; lower --rate or --time-limit",
+                    io,
+                ),
+                None => self.fail(ViolationKind::Storm, text, io),
             };
         }
         if !self.exists(target) {
@@ -65,7 +71,7 @@ impl ProgramNode {
                 "sent a message to {target:?}, which does not exist{}",
                 self.run.names.advice(target)
             );
-            return self.fail("destination", text, io);
+            return self.fail(ViolationKind::Destination, text, io);
         }
         // Some libraries reply to `init` before they have stored their node ID.
         let is_init_ok = matches!(self.stage, Stage::Initializing(_)) && body["type"] == "init_ok";
@@ -74,7 +80,7 @@ impl ProgramNode {
                 "sent a message whose field `src` is {source:?}, which does not exist: {}",
                 shortened(line)
             );
-            return self.fail("source", text, io);
+            return self.fail(ViolationKind::Source, text, io);
         }
         let line = if message.get("id").is_some() { line.to_owned() } else { self.run.with_id(line) };
         self.route(source, target, body, &line, io);
@@ -128,7 +134,7 @@ impl ProgramNode {
         if body["type"] != format!("{request}_ok") {
             let shown = shortened(&body.to_string());
             return self.fail(
-                "init",
+                ViolationKind::Init,
                 format!("answered `{request}` with {shown}: the field `type` must be \"{request}_ok\""),
                 io,
             );
@@ -139,7 +145,7 @@ impl ProgramNode {
                 "answered `{request}` with {shown}: the field `in_reply_to` must be {}",
                 self.last_id
             );
-            return self.fail("init", text, io);
+            return self.fail(ViolationKind::Init, text, io);
         }
         self.shared().initialized.insert(self.number);
         if request == "init" && self.run.test.workload() == MaelstromWorkload::Broadcast {
@@ -156,13 +162,13 @@ impl ProgramNode {
         let shown = || shortened(&body.to_string());
         let Some(message_id) = body["in_reply_to"].as_u64() else {
             let text = "sent a client a message without `in_reply_to`, which says what it answers";
-            return self.fail("answer", format!("{text}: {}", shown()), io);
+            return self.fail(ViolationKind::Answer, format!("{text}: {}", shown()), io);
         };
         // Nodes may reply twice, or after the client has timed out.
         let open = self.shared().requests.get_mut(client).and_then(|requests| requests.remove(&message_id));
         let Some(OpenRequest { id, node, op, body: request }) = open else { return };
         let result = result(&self.run.test, &op, &request, body).unwrap_or_else(|mistake| {
-            self.fail("answer", format!("answered {op} with {}: {mistake}", shown()), io);
+            self.fail(ViolationKind::Answer, format!("answered {op} with {}: {mistake}", shown()), io);
             Err(OpError::Indeterminate("the answer makes no sense".into()))
         });
         if node == self.number {
