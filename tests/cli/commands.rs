@@ -601,7 +601,6 @@ fn flags_of_programs_are_errors_for_the_built_in_cluster() {
     let directory = directory();
     for (line, expected) in [
         ("run --nemesis crash,stop", "--nemesis stop is only for your own servers"),
-        ("soak --seeds 0..1 --require-assertions", "--require-assertions is for programs"),
         ("run --real-time", "--real-time is for programs"),
     ] {
         let output = squall(&directory, &line.split(' ').collect::<Vec<_>>());

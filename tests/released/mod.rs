@@ -3,6 +3,8 @@
 //!
 //! `README.md` in this directory describes the files.
 
+mod ignored_flags;
+
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};

@@ -118,19 +118,6 @@ fn a_stop_is_a_fault_of_processes_and_can_be_selected() {
 }
 
 #[test]
-fn flags_of_the_built_in_cluster_are_errors() {
-    let Some(servers) = Replicas::new(1, "correct", "") else { return };
-    for (flag, value) in
-        [("--scenario", "deaf-leader"), ("--keys", "9"), ("--reads", "lease"), ("--until-breach", "")]
-    {
-        for command in ["run", "soak --seeds 0..1"] {
-            let (code, text) = servers.squall(&format!("{command} {flag} {value}"));
-            assert!(code == 2 && text.contains(&format!("{flag} is for the built-in cluster")), "{text}");
-        }
-    }
-}
-
-#[test]
 fn long_seeds_outlast_a_slow_failover_and_a_soak_without_one_says_so() {
     let command = format!("{SAMPLES}/slow_failover.py {{name}}");
     let Some(servers) = Replicas::of_command(2, &command, "leader = 'I lead'") else { return };

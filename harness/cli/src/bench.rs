@@ -65,9 +65,10 @@ impl BenchCommand {
         if let Some(file) = &self.servers {
             let workload = requested.workload.as_deref().map(WorkloadChoice::parse);
             let servers = tested_system(Programs::Servers(file), workload.as_ref(), None, false)?;
-            return super::bench_servers::execute(&servers.experiment(&requested)?, self.seeds, &self.output);
+            let experiment = servers.experiment(&flags::without_ignored(&servers, requested))?;
+            return super::bench_servers::execute(&experiment, self.seeds, &self.output);
         }
-        let experiment = system.experiment(&requested)?;
+        let experiment = system.experiment(&flags::without_ignored(system, requested))?;
         let mut progress = ProgressMeter::new(&console, "seeds", self.seeds.end - self.seeds.start);
         let speeds = measure_simulators(&experiment, self.seeds.clone(), &mut || {
             progress.step(|| "in each simulator".into());

@@ -7,12 +7,12 @@ use std::time::Duration;
 use clap::Args;
 
 use squall_engine::trial::Simulator;
-use squall_pipeline::experiment::{ExperimentConfig, PlanText, UnknownName, parse_simulator};
+use squall_pipeline::experiment::{ExperimentConfig, PlanText, TestedSystem, UnknownName, parse_simulator};
 use squall_pipeline::replay;
 use squall_pipeline::soak::{JOBS_MAX, cpus, parse_seed, parse_seeds};
 use squall_pipeline::store::Store;
 
-use super::console::Console;
+use super::console::{Console, print_line};
 
 /// The help heading for flags that apply only to the built-in cluster.
 const BUILT_IN: &str = "The built-in cluster";
@@ -98,6 +98,17 @@ impl ExperimentFlags {
             until_breach: flags.until_breach,
         }
     }
+}
+
+/// Removes the flags that have no effect on `system`, and prints a warning for each.
+pub(crate) fn without_ignored(system: &TestedSystem, mut requested: ExperimentConfig) -> ExperimentConfig {
+    system.remove_ignored_flags(&mut requested).into_iter().for_each(warn_ignored);
+    requested
+}
+
+/// Warns that a flag has no effect. This must not be an error, because released command lines contain such flags.
+pub(crate) fn warn_ignored(flag: &str) {
+    print_line(&format!("warning: {flag} has no effect on the system under test, and is ignored"));
 }
 
 /// The flag that selects the simulator.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use squall_engine::trial::SystemMode;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::clocks::Timestamp;
 use squall_pipeline::experiment::TestedSystem;
@@ -11,7 +12,7 @@ use squall_pipeline::soak::{KnownCauses, common_config, merge_for};
 use squall_pipeline::store::{DownloadedSoaks, MergedDirectory, SoakSource};
 
 use super::exit::Exit;
-use super::flags::{OutputFlags, ResultsFlag};
+use super::flags::{OutputFlags, ResultsFlag, warn_ignored};
 use super::soak::output::{pages, print_summary, publish};
 use super::soak::{exit_code, guided, known_causes};
 
@@ -83,6 +84,9 @@ impl MergeCommand {
         let mut summary = merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
         let known = self.known.unwrap_or_default();
         known.mark(&mut summary.groups);
+        if self.require_assertions && !SystemMode::from_name(&summary.mode).nodes().has_programs {
+            warn_ignored("--require-assertions");
+        }
         if self.require_assertions {
             summary.require_assertions();
         }

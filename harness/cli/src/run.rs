@@ -84,11 +84,12 @@ impl RunCommand {
                 );
             }
             let stored = replay::read_for(system, Path::new(&plan.path))?;
-            let options = stored.experiment.system().experiment(&options)?.options();
+            let system = stored.experiment.system();
+            let options = system.experiment(&flags::without_ignored(system, options))?.options();
             let experiment = stored.experiment.with_options(options);
             return Ok((experiment, stored.plan));
         }
-        let experiment = system.experiment(&requested)?;
+        let experiment = system.experiment(&flags::without_ignored(system, requested))?;
         let plan = experiment.spec(self.seed);
         Ok((experiment, plan))
     }

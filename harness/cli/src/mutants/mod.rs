@@ -25,7 +25,7 @@ use squall_pipeline::store::write_file;
 
 use super::console::{Console, print_error, print_line, table};
 use super::exit::Exit;
-use super::flags::{ExperimentFlags, OutputFlags, SeedsFlags};
+use super::flags::{ExperimentFlags, OutputFlags, SeedsFlags, without_ignored};
 use super::progress::ProgressMeter;
 
 /// The default seed range for each bug search.
@@ -111,6 +111,7 @@ impl MutantsCommand {
             requested.workload.is_none(),
             "`squall mutants` chooses the workload for each bug; remove --workload"
         );
+        let requested = without_ignored(system, requested);
         let simulators = match requested.simulator.as_deref() {
             None => vec![system.simulator()],
             Some(ALL) => Simulator::ALL.to_vec(),

@@ -194,16 +194,15 @@ impl SoakCommand {
         let heartbeat = self.program.prepare_process().then(|| Heartbeat::of_soak(&console));
         let system = &self.program.system(system, self.experiment.workload())?;
         drop(heartbeat);
-        anyhow::ensure!(
-            !self.require_assertions || system.has_programs(),
-            "--require-assertions is for programs and servers that use Antithesis assertions; remove it"
-        );
+        if self.require_assertions && !system.has_programs() {
+            flags::warn_ignored("--require-assertions");
+        }
         let default = if self.budget.is_some() { 0..u64::MAX } else { SEEDS };
         let shard = self.shard.map(ShardFlag::shard).transpose()?.unwrap_or(Shard::WHOLE);
         let job = SoakJob {
             console: &console,
             system,
-            requested: self.experiment.requested(),
+            requested: flags::without_ignored(system, self.experiment.requested()),
             seeds: Seeds { range: self.seeds.seeds(default), shard },
             known: self.known.unwrap_or_default(),
             upload: self.upload.as_deref(),

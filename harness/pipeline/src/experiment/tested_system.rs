@@ -69,6 +69,11 @@ pub(super) trait Subject: fmt::Debug + Send + Sync {
         SystemRules::default()
     }
 
+    /// Removes the flags that have no effect on this system from `requested`, and returns their names.
+    fn remove_ignored_flags(&self, _requested: &mut ExperimentConfig) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     /// Validates a configuration and creates its experiment. `system` must be the wrapper around `self`.
     fn experiment(
         &self,
@@ -171,6 +176,12 @@ impl TestedSystem {
     /// Returns the names of the planted bugs that a plan can enable.
     pub fn bugs(&self) -> &[String] {
         self.subject.runner().bugs()
+    }
+
+    /// Removes the flags that have no effect on this system from `requested`, and returns their names.
+    #[doc(hidden)]
+    pub fn remove_ignored_flags(&self, requested: &mut ExperimentConfig) -> Vec<&'static str> {
+        self.subject.remove_ignored_flags(requested)
     }
 
     /// Checks a configuration and creates its experiment.

@@ -85,56 +85,6 @@ struct UserSystem {
     options: RunOptions,
 }
 
-impl UserSystem {
-    /// Rejects flags that would have no effect on this system.
-    fn reject_other_flags(&self, requested: &ExperimentConfig) -> Result<(), ExperimentError> {
-        // Destructure every field, so that a new flag cannot be silently ignored.
-        let ExperimentConfig {
-            mode,
-            workload,
-            scenario,
-            keys,
-            reads,
-            nemesis: _,
-            nodes: _,
-            clients: _,
-            operations: _,
-            duration_ms: _,
-            recovery_ms: _,
-            bugs: _,
-            plan: _,
-            simulator: _,
-            until_breach,
-        } = requested;
-        let usual = &self.usual.config;
-        if let Some(mode) = mode.as_ref().filter(|mode| *mode != usual.mode.name()) {
-            return Err(UnknownName::new("mode of your system", mode, &[usual.mode.name()]).into());
-        }
-        // The workload for programs is chosen when they are set up. A Rust test supports only the workload it defines.
-        if let Some(name) = workload.as_ref().filter(|name| {
-            usual.mode.traits().is_of_a_test && WorkloadChoice::parse(name).name != usual.workload
-        }) {
-            return Err(UnknownName::new("workload of your test", name, &[&usual.workload]).into());
-        }
-        let of_built_in = [
-            ("--scenario", scenario.is_some(), "select faults with --nemesis or --plan"),
-            ("--keys", keys.is_some(), "the workload decides the number of keys, so remove it"),
-            ("--reads", reads.is_some(), "your system decides how it serves reads, so remove it"),
-            (
-                "--until-breach",
-                *until_breach && usual.mode.nodes().has_programs,
-                "a run of programs always ends when one of them fails, so remove it",
-            ),
-        ];
-        let Some((flag, _, remedy)) = of_built_in.into_iter().find(|(_, is_given, _)| *is_given) else {
-            return Ok(());
-        };
-        let reason =
-            format!("{flag} is for the built-in cluster, and has no effect in mode {}; {remedy}", usual.mode);
-        Err(InvalidPlan::Contradiction(reason).into())
-    }
-}
-
 impl Subject for UserSystem {
     fn runner(&self) -> &dyn Runner {
         &*self.runner
@@ -156,12 +106,51 @@ impl Subject for UserSystem {
         Traits { reference_simulator: None, is_slow: true, is_in_squall: false }
     }
 
+    fn remove_ignored_flags(&self, requested: &mut ExperimentConfig) -> Vec<&'static str> {
+        // Destructure every field, so that a new flag cannot be silently ignored.
+        let ExperimentConfig {
+            workload,
+            scenario,
+            keys,
+            reads,
+            until_breach,
+            mode: _,
+            nemesis: _,
+            nodes: _,
+            clients: _,
+            operations: _,
+            duration_ms: _,
+            recovery_ms: _,
+            bugs: _,
+            plan: _,
+            simulator: _,
+        } = requested;
+        let usual = &self.usual.config;
+        // The workload for programs is chosen when they are set up. A Rust test always runs the workload it defines.
+        let is_unused = |name: &mut String| {
+            usual.mode != SystemMode::Maelstrom
+                && WorkloadChoice::parse(name).name != usual.workload_choice().name
+        };
+        let flags = [
+            ("--workload", workload.take_if(is_unused).is_some()),
+            ("--scenario", scenario.take().is_some()),
+            ("--keys", keys.take().is_some()),
+            ("--reads", reads.take().is_some()),
+            // A run of programs always ends when one of them fails.
+            ("--until-breach", usual.mode.nodes().has_programs && std::mem::take(until_breach)),
+        ];
+        flags.into_iter().filter(|(_, is_removed)| *is_removed).map(|(flag, _)| flag).collect()
+    }
+
     fn experiment(
         &self,
         system: &TestedSystem,
         requested: &ExperimentConfig,
     ) -> Result<Experiment, ExperimentError> {
-        self.reject_other_flags(requested)?;
+        let own_mode = self.usual.config.mode.name();
+        if let Some(mode) = requested.mode.as_ref().filter(|mode| *mode != own_mode) {
+            return Err(UnknownName::new("mode of your system", mode, &[own_mode]).into());
+        }
         let mut experiment = Experiment::new(system.clone(), self.usual.clone());
         let SeedSettings { config, nemesis, steps_per_client: steps, open, .. } = &mut experiment.settings;
         open.clients &= requested.clients.is_none();
