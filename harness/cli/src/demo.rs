@@ -9,7 +9,7 @@ use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::duration;
 use squall_pipeline::shrink::ShrinkLimit;
-use squall_pipeline::soak::{KnownCauses, Seeds, SoakSummary, cpus};
+use squall_pipeline::soak::{KnownCauses, Seeds, SoakResult, SoakSummary, cpus};
 use squall_pipeline::store::Store;
 
 use super::console::{Console, print_error};
@@ -39,13 +39,13 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
     let results = std::env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from);
     let store = Store::open(&results)?;
     // The soak runs first, so that the failure is the latest result.
-    let summary = soak(&store)?;
+    let result = soak(&store)?;
     let is_found = find_bug(&console, &store)?;
     console.say("");
     console.heading("2. Run the same cluster inside turmoil without the bug, under all faults");
-    let SoakSummary { verdict, seeds, mode, operations, faults, .. } = &summary;
+    let SoakSummary { verdict, seeds, mode, operations, faults, .. } = &result.summary;
     let faults: u64 = faults.values().map(|counts| counts.injected).sum();
-    let simulated = duration(summary.simulated_ms);
+    let simulated = duration(result.summary.simulated_ms);
     console.verdict(
         *verdict,
         &format!(
@@ -56,7 +56,7 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
     console.say("");
     console.heading("Next steps");
     console.say(NEXT_STEPS);
-    Ok(if exit_code(&summary) == Exit::Valid && is_found { Exit::Valid } else { Exit::Invalid })
+    Ok(if exit_code(&result) == Exit::Valid && is_found { Exit::Valid } else { Exit::Invalid })
 }
 
 /// Returns the default configuration of the built-in cluster, using turmoil as the simulator.
@@ -65,7 +65,7 @@ fn in_turmoil() -> ExperimentConfig {
 }
 
 /// Soaks the bug-free cluster under all faults. Prints only failures.
-fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
+fn soak(store: &Store) -> anyhow::Result<SoakResult> {
     let job = SoakJob {
         console: &Console::new(true, false),
         system: &TestedSystem::built_in(),

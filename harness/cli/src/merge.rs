@@ -81,32 +81,32 @@ impl MergeCommand {
         for path in &merged.torn {
             console.say(format!("{}: the last line is incomplete and was left out", path.display()));
         }
-        let mut summary = merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
+        let mut soak = merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
         let known = self.known.unwrap_or_default();
-        known.mark(&mut summary.groups);
-        if self.require_assertions && !SystemMode::from_name(&summary.mode).nodes().has_programs {
+        known.mark(&mut soak.summary.groups);
+        if self.require_assertions && !SystemMode::from_name(&soak.summary.mode).nodes().has_programs {
             warn_ignored("--require-assertions");
         }
         if self.require_assertions {
-            summary.require_assertions();
+            soak.require_assertions();
         }
-        directory.finish(&pages(system.invocation(), &summary)?)?;
-        print_summary(&console, &summary);
-        known.warnings(&summary.groups).iter().for_each(|warning| console.say(warning));
+        directory.finish(&pages(system.invocation(), &soak)?)?;
+        print_summary(&console, &soak.summary);
+        known.warnings(&soak.summary.groups).iter().for_each(|warning| console.say(warning));
         if merged.repeated > 0 {
             console.say(format!(
                 "  {} for seeds that were in several directories",
                 pluralize(merged.repeated, "additional line")
             ));
         }
-        let missing = config.seeds.count().saturating_sub(summary.seeds);
+        let missing = config.seeds.count().saturating_sub(soak.summary.seeds);
         if missing > 0 && !config.seeds.is_endless() {
             console.say(format!("  {} of the range missing in all directories", pluralize(missing, "seed")));
         }
-        publish(system.invocation(), &summary)?;
+        publish(system.invocation(), &soak)?;
         if self.output.json {
-            console.json(&summary)?;
+            console.json(&soak.summary)?;
         }
-        Ok(exit_code(&summary))
+        Ok(exit_code(&soak))
     }
 }

@@ -26,8 +26,8 @@ use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
 use squall_pipeline::report::soak::{duration, junit_with_error};
 use squall_pipeline::shrink::{Effort, ShrinkLimit};
 use squall_pipeline::soak::{
-    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedResult, Seeds, Shard, SoakConfig,
-    SoakSettings, SoakSummary, SoakTally, StoredFailure, soak_seeds, stored_failures,
+    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shard, SoakConfig,
+    SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds, stored_failures,
 };
 use squall_pipeline::store::{RunPlace, SoakDirectory, SoakPages, Store, StoreError, write_file};
 
@@ -221,22 +221,23 @@ impl SoakCommand {
         if self.guided {
             return guided::run(job, &store);
         }
-        let (summary, caught) = job.run(&store)?;
-        publish(system.invocation(), &summary)?;
-        self.open.show(&summary.results);
+        let (soak, caught) = job.run(&store)?;
+        publish(system.invocation(), &soak)?;
+        self.open.show(&soak.summary.results);
         if self.output.json {
-            console.json(&summary)?;
+            console.json(&soak.summary)?;
         }
-        Ok(caught.unwrap_or_else(|| exit_code(&summary)))
+        Ok(caught.unwrap_or_else(|| exit_code(&soak)))
     }
 }
 
 /// Returns a soak's exit code. Violations take precedence, then nondeterminism, then all other results. Violations with
 /// known causes are ignored.
-pub(crate) fn exit_code(summary: &SoakSummary) -> Exit {
+pub(crate) fn exit_code(soak: &SoakResult) -> Exit {
+    let summary = &soak.summary;
     let are_all_known = !summary.groups.is_empty() && summary.groups.iter().all(|group| group.is_known);
     match summary.verdict {
-        Verdict::Invalid if !are_all_known || summary.fails_for_assertions() => Exit::Invalid,
+        Verdict::Invalid if !are_all_known || soak.fails_for_assertions => Exit::Invalid,
         _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
         Verdict::Invalid if summary.verdicts.unknown > 0 => Verdict::Unknown.into(),
         Verdict::Invalid => Exit::Valid,
@@ -273,19 +274,19 @@ pub(crate) struct SoakJob<'a> {
 impl SoakJob<'_> {
     /// Runs the remaining seeds, shrinks the failures, and stores and prints the results. Returns the summary and, if a
     /// signal interrupted the soak, the exit code for that signal.
-    pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakSummary, Option<Exit>)> {
+    pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakResult, Option<Exit>)> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
         let (stopwatch, began) = (Stopwatch::start(), Timestamp::now());
         let (mut tally, mut finished) = (SoakTally::default(), FinishedSeeds::default());
         let mut directory = self.open(store, &began, &config, "seeds", &mut |text| {
-            let line: SeedLine =
+            let record: SeedRecord =
                 serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
-            let seed = line.run.seed;
+            let seed = record.line.run.seed;
             let position = self.seeds.position(seed);
             let position = position.ok_or_else(|| format!("seed {seed:#x} does not belong to this soak"))?;
             let is_new = finished.insert(position);
             if is_new {
-                tally.add(&line);
+                tally.add_record(&record);
             }
             Ok(u64::from(is_new))
         })?;
@@ -305,16 +306,16 @@ impl SoakJob<'_> {
         let left = if self.seeds.is_endless() { 0 } else { self.seeds.count() - tally.verdicts().all() };
         let mut progress = ProgressMeter::new(self.console, "seeds", left);
         let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
-            has_failed.fetch_or(report.line.run.verdict == Verdict::Invalid, Ordering::Relaxed);
+            has_failed.fetch_or(report.record.line.run.verdict == Verdict::Invalid, Ordering::Relaxed);
             let failure = store_failure(self.system, &mut report, &directory)?;
-            let text = serde_json::to_string(&report.line).expect("a line is plain data");
+            let text = serde_json::to_string(&report.record).expect("a line is plain data");
             directory.add_line(&text)?;
             upload.update(stopwatch.wall());
-            progress.suspend(|| print_seed(self.console, &report.line, failure.as_ref()));
+            progress.suspend(|| print_seed(self.console, &report.record.line, failure.as_ref()));
             if self.json {
                 self.console.json_line(&text)?;
             }
-            tally.add(&report.line);
+            tally.add_record(&report.record);
             progress.step(|| {
                 format!("{} failed, {} simulated", tally.verdicts().invalid, duration(tally.simulated_ms()))
             });
@@ -329,21 +330,21 @@ impl SoakJob<'_> {
         result?;
         self.shrink_failures(&directory)?;
         let stored = stored_failures(directory.path())?;
-        let mut summary = tally.summary(&config, earlier + stopwatch.wall(), &stored, directory.path());
-        self.known.mark(&mut summary.groups);
+        let mut soak = tally.result(&config, earlier + stopwatch.wall(), &stored, directory.path());
+        self.known.mark(&mut soak.summary.groups);
         if self.requires_assertions {
-            summary.require_assertions();
+            soak.require_assertions();
         }
-        if summary.seeds == 0 && signals::caught().is_some() {
+        if soak.summary.seeds == 0 && signals::caught().is_some() {
             let run_progress =
                 progress_of_runs().first().map(|oldest| format!(": {oldest}")).unwrap_or_default();
             print_line(&format!("the signal came before the end of the first seed{run_progress}"));
         } else {
-            print_summary(self.console, &summary);
+            print_summary(self.console, &soak.summary);
         }
-        self.known.warnings(&summary.groups).iter().for_each(|warning| self.console.say(warning));
-        let caught = self.finish(directory, upload, pages(self.system.invocation(), &summary)?)?;
-        Ok((summary, caught))
+        self.known.warnings(&soak.summary.groups).iter().for_each(|warning| self.console.say(warning));
+        let caught = self.finish(directory, upload, pages(self.system.invocation(), &soak)?)?;
+        Ok((soak, caught))
     }
 
     /// Returns a predicate that becomes true when the soak should stop starting new seeds.
@@ -479,7 +480,7 @@ fn store_failure(
     directory: &SoakDirectory,
 ) -> anyhow::Result<Option<FinishedRun>> {
     let Some(failure) = report.failure.take() else { return Ok(None) };
-    let ((plan, outcome), line) = (*failure, &mut report.line.run);
+    let ((plan, outcome), line) = (*failure, &mut report.record.line.run);
     let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
     let stored = run.store(RunPlace::Soak(directory, &format!("{}-{:#x}", line.mode, line.seed)));
     let (_, record) = stored.inspect_err(|_| print_line(&run.summary(None))).map_err(UnstoredFailure)?;

@@ -12,7 +12,9 @@ use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::{
     annotations_for, duration, index_for, junit_for, step_summary_for, two_digits,
 };
-use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, SoakSummary};
+use squall_pipeline::soak::{
+    CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, SoakResult, SoakSummary,
+};
 use squall_pipeline::store::{SoakPages, append_file};
 
 /// The file name of the JUnit XML report.
@@ -44,20 +46,20 @@ pub(super) fn print_seed(console: &Console, line: &SeedLine, failure: Option<&Fi
 }
 
 /// Returns the files that are written at the end of a soak. A new output format only needs an entry here.
-pub(crate) fn pages(invocation: &Invocation, summary: &SoakSummary) -> anyhow::Result<SoakPages> {
+pub(crate) fn pages(invocation: &Invocation, soak: &SoakResult) -> anyhow::Result<SoakPages> {
     Ok(SoakPages {
-        summary: Some(serde_json::to_string_pretty(summary)? + "\n"),
-        others: vec![(JUNIT, junit_for(invocation, summary)), ("index.html", index_for(invocation, summary))],
+        summary: Some(serde_json::to_string_pretty(&soak.summary)? + "\n"),
+        others: vec![(JUNIT, junit_for(invocation, soak)), ("index.html", index_for(invocation, soak))],
     })
 }
 
 /// Prints annotations and writes the step summary if the command runs in GitHub Actions.
-pub(crate) fn publish(invocation: &Invocation, summary: &SoakSummary) -> anyhow::Result<()> {
+pub(crate) fn publish(invocation: &Invocation, soak: &SoakResult) -> anyhow::Result<()> {
     if std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true") {
-        annotations_for(invocation, summary).lines().for_each(print_workflow_command);
+        annotations_for(invocation, &soak.summary).lines().for_each(print_workflow_command);
     }
     if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()) {
-        append_file(Path::new(&path), &step_summary_for(invocation, summary))?;
+        append_file(Path::new(&path), &step_summary_for(invocation, soak))?;
     }
     Ok(())
 }

@@ -1,77 +1,78 @@
-//! Encodes and decodes a soak's assertion results as notes, which is how schema 1 files store them.
+//! Converts typed assertion results to and from notes, the only form that [`SeedLine`] and [`SoakSummary`] can hold.
 //!
-//! Each seed record contains one note per unmet assertion, plus one note with short digests of the assertions that were
-//! met. A resumed or merged soak can therefore reconstruct the same results.
+//! Notes are parsed only if they come from a line that an older release stored, or from a caller of the released API.
 
-use std::hash::Hasher;
-
-use siphasher::sip::SipHasher13;
+use serde::{Deserialize, Serialize};
 use squall_engine::compat::sentences::ASSERTION_CHECK;
-use squall_engine::facts::Assertion;
-use squall_engine::trial::run_summary::pluralize;
+use squall_engine::facts::Unmet;
 
-/// The prefix of the note that lists the met assertions.
-const MET: &str = "assertions that were met:";
-/// The prefix of the note that marks a soak as failed because of unmet assertions.
-const REQUIRED: &str = "--require-assertions fails this soak: ";
-/// Limits on the number of unmet assertions per seed record and on the characters in each assertion name.
-const UNMET_MAX: usize = 1_000;
-const NAME_MAX: usize = 300;
+use crate::soak::{SeedAssertions, SeedLine, SeedRecord, SoakResult, SoakSummary, UnmetAssertion};
 
-/// A parsed note from a seed record or a soak summary.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Note<'a> {
-    /// An assertion was not met. `missing` is the human-readable reason.
-    Unmet { digest: String, name: &'a str, missing: &'a str },
-    /// The assertions with these digests were met.
-    Met { digests: Vec<&'a str> },
-    /// The soak failed because some assertions were not met by any seed.
-    Required,
-    /// The note is not about assertions.
-    Other,
+/// The prefix of the note that lists the digests of the met assertions.
+const MET: &str = "assertions that were met: ";
+
+/// A line of `seeds.jsonl`. It repeats the assertions as notes, for programs that read it as a [`SeedLine`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredSeed {
+    #[serde(flatten)]
+    line: SeedLine,
+    /// Absent in lines stored by releases up to c160ee2.
+    assertions: Option<SeedAssertions>,
 }
 
-impl<'a> Note<'a> {
-    pub(crate) fn read(note: &'a str) -> Self {
-        if let Some(digests) = note.strip_prefix(MET) {
-            return Self::Met { digests: digests.split_whitespace().collect() };
-        }
-        // The name of an assertion ends with a quote.
-        match note.rfind('"').filter(|_| note.starts_with(ASSERTION_CHECK)) {
-            Some(end) => {
-                let (name, missing) = note.split_at(end + 1);
-                Self::Unmet { digest: digest(name), name, missing: missing.trim_start() }
+impl From<SeedRecord> for StoredSeed {
+    fn from(record: SeedRecord) -> Self {
+        Self { assertions: Some(record.assertions.clone()), line: record.into_released() }
+    }
+}
+
+impl From<StoredSeed> for SeedRecord {
+    fn from(StoredSeed { mut line, assertions }: StoredSeed) -> Self {
+        let Some(assertions) = assertions else { return Self::from_released(line) };
+        let repeated = notes(&assertions);
+        line.remarks.retain(|note| !repeated.contains(note));
+        Self { line, assertions }
+    }
+}
+
+impl SeedRecord {
+    pub(super) fn into_released(mut self) -> SeedLine {
+        self.line.remarks.extend(notes(&self.assertions));
+        self.line
+    }
+
+    pub(super) fn from_released(mut line: SeedLine) -> Self {
+        let mut assertions = SeedAssertions::default();
+        for note in std::mem::take(&mut line.remarks) {
+            if let Some(digests) = note.strip_prefix(MET) {
+                assertions.met.extend(digests.split_whitespace().map(str::to_owned));
+            } else if let Some(unmet) = parse_unmet(&note) {
+                assertions.unmet.push(unmet);
+            } else {
+                line.remarks.push(note);
             }
-            None if note.starts_with(REQUIRED) => Self::Required,
-            None => Self::Other,
         }
+        Self { line, assertions }
     }
 }
 
-fn digest(name: &str) -> String {
-    let mut hasher = SipHasher13::new();
-    hasher.write(name.as_bytes());
-    format!("{:012x}", hasher.finish() >> 16)
-}
-
-/// Encodes a run's assertion results as notes for its seed record.
-pub(crate) fn of_seed<'a>(assertions: impl Iterator<Item = &'a Assertion>) -> Vec<String> {
-    let (mut unmet, mut met) = (Vec::new(), String::new());
-    for assertion in assertions {
-        let whole = assertion.name();
-        let name = whole
-            .char_indices()
-            .nth(NAME_MAX)
-            .map_or_else(|| whole.clone(), |(end, _)| format!("{}…\"", &whole[..end]));
-        match assertion.unmet {
-            Some(missing) => unmet.push(format!("{name} {missing}")),
-            None => met += &format!(" {}", digest(&name)),
-        }
+impl SoakResult {
+    /// Converts a summary from the released API, which has no way to require assertions.
+    pub(crate) fn from_released(summary: &SoakSummary) -> Self {
+        let unmet_assertions = summary.common_remarks.iter().filter_map(|note| parse_unmet(note)).collect();
+        Self { summary: summary.clone(), unmet_assertions, fails_for_assertions: false }
     }
-    unmet.into_iter().take(UNMET_MAX).chain((!met.is_empty()).then(|| format!("{MET}{met}"))).collect()
 }
 
-/// Returns the note for a soak that fails because of `count` unmet assertions.
-pub(crate) fn required(count: u64) -> String {
-    format!("{REQUIRED}no seed met {}", pluralize(count, "assertion"))
+fn notes(SeedAssertions { unmet, met }: &SeedAssertions) -> Vec<String> {
+    let met = (!met.is_empty()).then(|| format!("{MET}{}", met.join(" ")));
+    unmet.iter().map(ToString::to_string).chain(met).collect()
+}
+
+fn parse_unmet(note: &str) -> Option<UnmetAssertion> {
+    let suffixes = [(" never held", Unmet::NeverHeld), (" was never reached", Unmet::NeverReached)];
+    suffixes.into_iter().find_map(|(suffix, reason)| {
+        let name = note.strip_suffix(suffix).filter(|name| name.starts_with(ASSERTION_CHECK))?;
+        Some(UnmetAssertion { name: name.into(), reason })
+    })
 }

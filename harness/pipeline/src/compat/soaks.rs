@@ -7,7 +7,7 @@ use squall_engine::trial::Outcome;
 use squall_engine::trial::record::RunLine;
 
 use crate::guided::{GuidedPlan, GuidedRun, GuidedSearch};
-use crate::soak::{Panicked, SeedLine, SeedResult, SoakSettings, soak_seeds};
+use crate::soak::{Panicked, SeedLine, SeedRecord, SeedResult, SoakSettings, SoakTally, soak_seeds};
 
 /// The result of running one seed.
 #[derive(Clone, Debug)]
@@ -29,15 +29,25 @@ pub fn run_seeds<E: From<Panicked>>(
     is_interrupted: &dyn Fn() -> bool,
     take: &mut dyn FnMut(SeedReport) -> Result<(), E>,
 ) -> Result<(), E> {
-    soak_seeds(settings, should_stop, is_interrupted, &mut |SeedResult { line, failure }| {
-        take(SeedReport { line, failure: failure.map(|run| Box::new((run.0.into(), run.1.into()))) })
+    soak_seeds(settings, should_stop, is_interrupted, &mut |SeedResult { record, failure }| {
+        take(SeedReport {
+            line: record.into_released(),
+            failure: failure.map(|run| Box::new((run.0.into(), run.1.into()))),
+        })
     })
 }
 
 impl SeedLine {
     /// Creates the seed record for a run, truncating long lists and strings.
     pub fn new(run: RunLine, outcome: &Outcome, cpu_us: u64) -> Self {
-        Self::from_result(run, &outcome.clone().into(), cpu_us)
+        SeedRecord::new(run, &outcome.clone().into(), cpu_us).into_released()
+    }
+}
+
+impl SoakTally {
+    /// Adds the result of a seed to the totals.
+    pub fn add(&mut self, line: &SeedLine) {
+        self.add_record(&SeedRecord::from_released(line.clone()));
     }
 }
 

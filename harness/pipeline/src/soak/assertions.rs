@@ -1,82 +1,104 @@
 //! Tracks program assertions that must be met by at least one seed of a soak.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::hash::Hasher;
 
-use squall_checker::Verdict;
+use serde::{Deserialize, Serialize};
+use siphasher::sip::SipHasher13;
+use squall_engine::facts::{Assertion, Unmet};
 
-use super::statistics::SoakSummary;
-use crate::compat::assertion_notes::{Note, required};
+/// Limits on the number of unmet assertions per seed record and on the characters in each assertion name.
+const UNMET_MAX: usize = 1_000;
+const NAME_MAX: usize = 300;
 
-/// Returns true if a seed's note encodes assertion results.
-pub(super) fn is_about_assertions(note: &str) -> bool {
-    Note::read(note) != Note::Other
+/// An assertion that was not met.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct UnmetAssertion {
+    /// The [display name](Assertion::name), truncated to [`NAME_MAX`] characters.
+    pub(crate) name: String,
+    pub(crate) reason: Unmet,
+}
+
+impl fmt::Display for UnmetAssertion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.name, self.reason)
+    }
+}
+
+/// The assertion results of one seed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SeedAssertions {
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unmet: Vec<UnmetAssertion>,
+    /// Digests of the names of the met assertions. These names are never displayed, and digests keep the record short.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) met: Vec<String>,
+}
+
+impl SeedAssertions {
+    pub(super) fn new<'a>(assertions: impl Iterator<Item = &'a Assertion>) -> Self {
+        let mut results = Self::default();
+        for assertion in assertions {
+            let mut name = assertion.name();
+            if let Some((end, _)) = name.char_indices().nth(NAME_MAX) {
+                name.replace_range(end.., "…\"");
+            }
+            match assertion.unmet {
+                Some(reason) => results.unmet.push(UnmetAssertion { name, reason }),
+                None => results.met.push(digest(&name)),
+            }
+        }
+        results.unmet.truncate(UNMET_MAX);
+        results
+    }
+}
+
+/// Returns the digest of an assertion name. Stored soaks depend on this function.
+fn digest(name: &str) -> String {
+    let mut hasher = SipHasher13::new();
+    hasher.write(name.as_bytes());
+    format!("{:012x}", hasher.finish() >> 16)
 }
 
 /// Assertion results accumulated over all seeds so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AssertionTally {
-    /// The notes for assertions that some seed did not meet, keyed by assertion digest.
-    unmet: BTreeMap<String, String>,
+    /// The assertions that some seed did not meet, keyed by digest.
+    unmet: BTreeMap<String, UnmetAssertion>,
     met: BTreeSet<String>,
 }
 
 impl AssertionTally {
-    pub(super) fn add(&mut self, notes: &[String]) {
-        for note in notes {
-            match Note::read(note) {
-                Note::Unmet { digest, .. } => drop(self.unmet.insert(digest, note.clone())),
-                Note::Met { digests } => self.met.extend(digests.into_iter().map(str::to_owned)),
-                Note::Required | Note::Other => {}
-            }
-        }
+    pub(super) fn add(&mut self, seed: &SeedAssertions) {
+        self.unmet.extend(seed.unmet.iter().map(|unmet| (digest(&unmet.name), unmet.clone())));
+        self.met.extend(seed.met.iter().cloned());
     }
 
-    /// Returns a note for each assertion that no seed has met.
-    pub(super) fn unmet(&self) -> BTreeSet<&String> {
-        self.unmet.iter().filter(|(digest, _)| !self.met.contains(*digest)).map(|(_, note)| note).collect()
-    }
-}
-
-impl SoakSummary {
-    /// Returns the name and reason for each assertion that no seed met.
-    pub(crate) fn unmet_assertions(&self) -> Vec<(&str, &str)> {
-        let unmet = |note| {
-            if let Note::Unmet { name, missing, .. } = note { Some((name, missing)) } else { None }
-        };
-        self.common_remarks.iter().map(|note| Note::read(note)).filter_map(unmet).collect()
-    }
-
-    /// Marks the soak as invalid if any assertion was not met by any seed.
-    pub fn require_assertions(&mut self) {
-        let count = self.unmet_assertions().len() as u64;
-        if count > 0 {
-            self.common_remarks.push(required(count));
-            (self.verdict, self.failure_probability_max) = (Verdict::Invalid, None);
-        }
-    }
-
-    /// Returns true if the soak fails because of unmet assertions.
-    pub fn fails_for_assertions(&self) -> bool {
-        self.common_remarks.iter().any(|note| Note::read(note) == Note::Required)
+    /// Returns the assertions that no seed has met.
+    pub(super) fn unmet(&self) -> BTreeSet<UnmetAssertion> {
+        self.unmet
+            .iter()
+            .filter(|(digest, _)| !self.met.contains(*digest))
+            .map(|(_, unmet)| unmet.clone())
+            .collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use squall_engine::facts::{Assertion, Unmet};
-
     use super::*;
-    use crate::compat::assertion_notes::of_seed;
 
     #[test]
     fn an_assertion_is_met_if_any_seed_meets_it() {
         let assertion = |message: &str, unmet| Assertion { message: message.into(), unmet };
         let mut tally = AssertionTally::default();
-        tally.add(&of_seed(
+        tally.add(&SeedAssertions::new(
             [assertion("a", Some(Unmet::NeverHeld)), assertion("b", Some(Unmet::NeverReached))].iter(),
         ));
-        tally.add(&[]);
-        tally.add(&of_seed([assertion("a", None)].iter()));
-        assert_eq!(tally.unmet(), [&"the assertion \"b\" was never reached".to_owned()].into());
+        tally.add(&SeedAssertions::default());
+        tally.add(&SeedAssertions::new([assertion("a", None)].iter()));
+        let unmet: Vec<String> = tally.unmet().iter().map(ToString::to_string).collect();
+        assert_eq!(unmet, ["the assertion \"b\" was never reached"]);
     }
 }

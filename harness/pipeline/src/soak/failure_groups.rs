@@ -217,7 +217,7 @@ mod tests {
             cycle: None,
             longest_order: Vec::new(),
         }];
-        SeedLine::from_result(run, &outcome, 0)
+        crate::soak::SeedRecord::new(run, &outcome, 0).line
     }
 
     fn stored(seed: u64, kind: &str, nemesis: Option<&str>) -> StoredFailure {

@@ -17,7 +17,7 @@ use super::campaign::Campaign;
 use super::config::SoakConfig;
 use super::failure_groups::StoredFailure;
 use super::failure_quota::FailureQuota;
-use super::seed_line::SeedLine;
+use super::seed_line::SeedRecord;
 use super::seeds::{Seeds, Shard};
 use super::statistics::SoakTally;
 
@@ -151,7 +151,8 @@ pub fn merge_for(
     let stored = copy_failures(sources, into, invocation)?;
     let mut tally = SoakTally::default();
     for (seed, position) in positions {
-        let mut line = read_line(&sources[position.source], position.offset)?;
+        let mut record = read_line(&sources[position.source], position.offset)?;
+        let line = &mut record.line;
         line.run.results = stored.get(&seed).map(|failure| failure.folder.clone());
         let flags = match parse_mode(&line.run.mode) {
             Ok(_) => campaign.as_ref().map_err(Clone::clone)?.experiment_for(seed).flags.clone(),
@@ -161,8 +162,8 @@ pub fn merge_for(
             Some(directory) => invocation.replay(directory),
             None => invocation.command(&format!("run{flags} --seed {seed}")),
         };
-        tally.add(&line);
-        into.add_line(&serde_json::to_string(&line).expect("a line is plain data"))?;
+        tally.add_record(&record);
+        into.add_line(&serde_json::to_string(&record).expect("a line is plain data"))?;
     }
     contradictions.into_iter().for_each(|seed| tally.add_not_deterministic(seed));
     Ok(MergeResult { tally, stored: stored.into_values().collect(), repeated, torn })
@@ -182,7 +183,7 @@ impl LineIndex {
     /// Indexes the records of one source. If a seed has several records, the first one wins.
     fn add(&mut self, sources: &[SoakSource], number: usize) -> Result<(), MergeError> {
         let mut take = |offset: u64, text: &str| -> Result<(), String> {
-            let line: SeedLine =
+            let SeedRecord { line, .. } =
                 serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
             let seed = line.run.seed;
             let Some(known) = self.positions.get(&seed) else {
@@ -191,7 +192,7 @@ impl LineIndex {
             };
             self.repeated += 1;
             let known = read_line(&sources[known.source], known.offset).map_err(|error| error.to_string())?;
-            if !known.is_same_run(&line) {
+            if !known.line.is_same_run(&line) {
                 self.contradictions.insert(seed);
             }
             Ok(())
@@ -203,7 +204,7 @@ impl LineIndex {
     }
 }
 
-fn read_line(source: &SoakSource, offset: u64) -> Result<SeedLine, StoreError> {
+fn read_line(source: &SoakSource, offset: u64) -> Result<SeedRecord, StoreError> {
     let text = source.line_at(offset)?;
     serde_json::from_slice(text.as_bytes()).map_err(StoreError::malformed(source.path()))
 }

@@ -33,6 +33,7 @@ use squall_engine::trial::{RunResult, RunSpec};
 
 pub use crate::seed_text::{parse_seed, parse_seeds};
 pub use crate::workers::{JOBS_MAX, cpus, in_parallel, in_parallel_until, map_in_parallel, panic_message};
+pub(crate) use assertions::{SeedAssertions, UnmetAssertion};
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use config::SoakConfig;
 pub use coverage::CoverageTable;
@@ -44,10 +45,10 @@ pub use merge::{MergeError, MergeResult, merge, merged_config, stored_failures};
 pub use merge::{common_config, config_of, merge_for};
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
-pub use seed_line::SeedLine;
+pub use seed_line::{SeedLine, SeedRecord};
 pub use seeds::{FinishedSeeds, Seeds, Shard};
 pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
-pub use statistics::{ConfigurationLine, FailureLine, SoakSummary, SoakTally, VerdictCounts};
+pub use statistics::{ConfigurationLine, FailureLine, SoakResult, SoakSummary, SoakTally, VerdictCounts};
 
 #[doc(hidden)]
 pub use crate::compat::names::in_soak::*;
@@ -77,7 +78,7 @@ pub struct SoakSettings {
 #[derive(Clone, Debug)]
 pub struct SeedResult {
     /// The seed's record in `seeds.jsonl`.
-    pub line: SeedLine,
+    pub record: SeedRecord,
     /// The plan and the full recording, if the run failed and the quota of stored failures is not used up.
     pub failure: Option<Box<(RunSpec, RunResult)>>,
 }
@@ -134,26 +135,26 @@ fn run_seed(settings: &SoakSettings, seed: u64) -> SeedResult {
     let cpu_us = thread_cpu_us_since(cpu_began);
     let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
     let wall_ms = stopwatch.wall_ms();
-    let line_of = |outcome: &RunResult| {
-        SeedLine::from_result(
+    let record_of = |outcome: &RunResult| {
+        SeedRecord::new(
             RunLine::from_result(&plan.config, seed, outcome, wall_ms, replay.clone()),
             outcome,
             cpu_us,
         )
     };
-    let mut report = SeedResult { line: line_of(&outcome), failure: None };
+    let mut report = SeedResult { record: record_of(&outcome), failure: None };
     let resumed = outcome.uses_snapshots.then(|| (outcome.digest.clone(), outcome.verdict()));
     let (recorded, difference) = experiment.confirm_seed(&plan, outcome, settings.check_determinism);
     if resumed.is_some_and(|resumed| resumed != (recorded.digest.clone(), recorded.verdict())) {
-        report.line = line_of(&recorded);
+        report.record = record_of(&recorded);
     }
     if let Some(difference) = difference {
-        report.line.note_difference(&difference.to_string());
+        report.record.line.note_difference(&difference.to_string());
     }
-    if report.line.cause().is_some() {
-        report.line.story_name =
+    if report.record.line.cause().is_some() {
+        report.record.line.story_name =
             find_explanation(&plan.config, &recorded).map(|explanation| explanation.name);
-        let is_stored = report.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
+        let is_stored = report.record.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
         report.failure = is_stored.then(|| Box::new((plan, recorded)));
     }
     report
@@ -185,7 +186,7 @@ mod tests {
     /// Runs a small soak and returns its records in seed order, with timings cleared.
     fn lines(jobs: usize, seeds: &Seeds, finished: &FinishedSeeds) -> Vec<SeedLine> {
         let mut lines = Vec::new();
-        let mut take = |SeedResult { mut line, .. }| {
+        let mut take = |SeedResult { record: SeedRecord { mut line, .. }, .. }| {
             assert_eq!(line.differs, None);
             (line.run.elapsed_ms, line.cpu_us) = (0, 0);
             lines.push(line);

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 
-use crate::compat::assertion_notes;
+use crate::compat::assertion_notes::StoredSeed;
 use crate::shrink::Cause;
 use squall_engine::trial::Recovery;
 use squall_engine::trial::RunResult;
 use squall_engine::trial::record::{FaultCounts, RunLine};
 
+use super::assertions::SeedAssertions;
 use super::reached_events::ReachedEvents;
 
 /// The maximum number of violations in a seed record.
@@ -54,9 +55,18 @@ pub struct SeedLine {
     pub differs: Option<String>,
 }
 
-impl SeedLine {
+/// A [`SeedLine`], plus the fields that this released type cannot gain.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredSeed", into = "StoredSeed")]
+pub struct SeedRecord {
+    pub line: SeedLine,
+    pub(crate) assertions: SeedAssertions,
+}
+
+impl SeedRecord {
     /// Creates the seed record for a run, truncating long lists and strings.
-    pub fn from_result(mut run: RunLine, outcome: &RunResult, cpu_us: u64) -> Self {
+    pub(crate) fn new(mut run: RunLine, outcome: &RunResult, cpu_us: u64) -> Self {
         run.violations.truncate(VIOLATIONS_MAX);
         for violation in &mut run.violations {
             violation.cycle = None;
@@ -64,8 +74,7 @@ impl SeedLine {
             violation.message = sentence(&violation.message);
         }
         let notes = outcome.findings.notes().into_iter().take(NOTES_MAX).map(|note| sentence(&note));
-        let notes = notes.chain(assertion_notes::of_seed(outcome.findings.assertions())).collect();
-        Self {
+        let line = SeedLine {
             run,
             cpu_us,
             families: families(outcome),
@@ -73,12 +82,15 @@ impl SeedLine {
             healings: outcome.recoveries(),
             reached: ReachedEvents::from_result(outcome),
             outside_model: outcome.outside_model,
-            remarks: notes,
+            remarks: notes.collect(),
             story_name: None,
             differs: None,
-        }
+        };
+        Self { line, assertions: SeedAssertions::new(outcome.findings.assertions()) }
     }
+}
 
+impl SeedLine {
     /// Returns the name of the cause, or `None` if the run did not fail.
     pub fn cause(&self) -> Option<String> {
         let violation = Cause::from_line(&self.run).filter(|_| self.run.verdict == Verdict::Invalid)?;
@@ -127,13 +139,13 @@ mod tests {
             let mut outcome = experiment.execute(&experiment.spec(seed));
             outcome.findings.add_notes(vec!["é".repeat(10_000); 20]);
             let run = RunLine::from_result(experiment.settings(), seed, &outcome, 1, "squall run".into());
-            let mut line = SeedLine::from_result(run, &outcome, 7);
-            line.note_difference(&"x".repeat(10_000));
-            let text = serde_json::to_string(&line).expect("plain data");
+            let mut record = SeedRecord::new(run, &outcome, 7);
+            record.line.note_difference(&"x".repeat(10_000));
+            let text = serde_json::to_string(&record).expect("plain data");
             assert!(text.len() < 16_000, "{} bytes", text.len());
             assert!(text.starts_with(r#"{"schema":1,"verdict":"#), "{text}");
-            let read: SeedLine = serde_json::from_str(&text).expect("its own text");
-            assert!(read == line && read.is_same_run(&line));
+            let read: SeedRecord = serde_json::from_str(&text).expect("its own text");
+            assert!(read == record && read.line.is_same_run(&record.line));
         }
     }
 }

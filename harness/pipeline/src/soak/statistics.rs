@@ -15,16 +15,17 @@ use crate::experiment::{ExperimentConfig, parse_mode};
 use squall_engine::trial::OperationCounts;
 use squall_engine::trial::RunSettings;
 use squall_engine::trial::record::{FaultCounts, SCHEMA};
+use squall_engine::trial::run_summary::pluralize;
 
 use super::activity::ActivityTally;
-use super::assertions::{AssertionTally, is_about_assertions};
+use super::assertions::{AssertionTally, UnmetAssertion};
 use super::campaign::ALL;
 use super::config::SoakConfig;
 use super::coverage::CoverageTable;
 use super::distribution::{Distribution, Percentiles};
 use super::failure_groups::{FailureGroup, FailureTally, StoredFailure};
 use super::recovery::{RecoveryLine, RecoveryTally};
-use super::seed_line::SeedLine;
+use super::seed_line::{SeedLine, SeedRecord};
 
 /// The maximum number of nondeterministic seeds listed in a summary.
 const SEEDS_NAMED_MAX: usize = 100;
@@ -258,9 +259,37 @@ pub struct SoakSummary {
     pub common_remarks: Vec<String>,
 }
 
+/// A [`SoakSummary`], plus the fields that this released type cannot gain.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct SoakResult {
+    pub summary: SoakSummary,
+    /// The assertions that no seed met.
+    pub(crate) unmet_assertions: BTreeSet<UnmetAssertion>,
+    /// True if the soak fails because of unmet assertions.
+    pub fails_for_assertions: bool,
+}
+
+impl SoakResult {
+    /// Marks the soak as invalid if any assertion was not met by any seed.
+    pub fn require_assertions(&mut self) {
+        if self.unmet_assertions.is_empty() {
+            return;
+        }
+        self.fails_for_assertions = true;
+        self.summary.verdict = Verdict::Invalid;
+        self.summary.failure_probability_max = None;
+        let count = pluralize(self.unmet_assertions.len() as u64, "assertion");
+        self.summary
+            .common_remarks
+            .push(format!("--require-assertions fails this soak: no seed met {count}"));
+    }
+}
+
 impl SoakTally {
     /// Adds the result of a seed to the totals.
-    pub fn add(&mut self, line: &SeedLine) {
+    #[doc(hidden)]
+    pub fn add_record(&mut self, SeedRecord { line, assertions }: &SeedRecord) {
         let run = &line.run;
         self.all.add(line);
         self.configurations.entry((run.mode.clone(), run.workload.clone())).or_default().add(line);
@@ -287,13 +316,10 @@ impl SoakTally {
         if let Some(activity) = line.reached.servers {
             self.activity.add(activity);
         }
-        self.assertions.add(&line.remarks);
+        self.assertions.add(assertions);
         match &mut self.common_notes {
             Some(common) => common.retain(|note| line.remarks.contains(note)),
-            first => {
-                *first =
-                    Some(line.remarks.iter().filter(|note| !is_about_assertions(note)).cloned().collect())
-            }
+            first => *first = Some(line.remarks.iter().cloned().collect()),
         }
     }
 
@@ -315,6 +341,19 @@ impl SoakTally {
     /// Returns the summed wall time of all runs, which can exceed the soak's duration when runs are parallel.
     pub fn elapsed(&self) -> Duration {
         Duration::from_millis(self.elapsed_ms)
+    }
+
+    /// Returns the [summary](Self::summary) together with the assertions that no seed has met.
+    #[doc(hidden)]
+    pub fn result(
+        &self,
+        config: &SoakConfig,
+        elapsed: Duration,
+        stored: &[StoredFailure],
+        results: &Path,
+    ) -> SoakResult {
+        let summary = self.summary(config, elapsed, stored, results);
+        SoakResult { summary, unmet_assertions: self.assertions.unmet(), fails_for_assertions: false }
     }
 
     /// Returns the summary of all seeds so far. `elapsed` is the wall time of the soak, `stored` holds the failures that are
@@ -370,8 +409,8 @@ impl SoakTally {
                 .common_notes
                 .iter()
                 .flatten()
-                .chain(self.assertions.unmet())
                 .cloned()
+                .chain(self.assertions.unmet().iter().map(ToString::to_string))
                 .chain(self.activity.note().filter(|_| verdicts.unknown < verdicts.all()))
                 .collect(),
         }
@@ -444,7 +483,7 @@ mod tests {
             outcome.findings.0.clear();
             outcome.findings.add_notes(notes.map(String::from));
             let run = RunLine::from_result(experiment.settings(), 0, &outcome, 1, String::new());
-            tally.add(&SeedLine::from_result(run, &outcome, 1));
+            tally.add_record(&SeedRecord::new(run, &outcome, 1));
         }
         assert_eq!(tally.common_notes, Some(BTreeSet::from(["both".into()])));
     }

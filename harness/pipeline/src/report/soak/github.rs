@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::invocation::Invocation;
-use crate::soak::SoakSummary;
+use crate::soak::{SoakResult, SoakSummary};
 use squall_engine::trial::run_summary::pluralize;
 
 use super::unknown_seeds;
@@ -56,11 +56,12 @@ fn escape_property(text: &str) -> String {
 
 /// Formats the soak summary as Markdown for the GitHub workflow run page.
 pub fn step_summary(summary: &SoakSummary) -> String {
-    step_summary_for(&Invocation::default(), summary)
+    step_summary_for(&Invocation::default(), &SoakResult::from_released(summary))
 }
 
 /// Like [`step_summary`], but builds replay commands with `invocation`.
-pub fn step_summary_for(invocation: &Invocation, summary: &SoakSummary) -> String {
+pub fn step_summary_for(invocation: &Invocation, soak: &SoakResult) -> String {
+    let summary = &soak.summary;
     let mut text = format!(
         "### squall soak: {} ({} seeds, {} simulated hours)\n\n",
         summary.verdict,
@@ -102,14 +103,8 @@ pub fn step_summary_for(invocation: &Invocation, summary: &SoakSummary) -> Strin
             code_cell(&again)
         );
     }
-    for (nth, (name, missing)) in summary.unmet_assertions().into_iter().enumerate() {
-        let _ = writeln!(
-            text,
-            "{}- {} {missing}",
-            if nth == 0 { "\n" } else { "" },
-            escape_cell(name),
-            missing = escape_cell(missing)
-        );
+    for (nth, unmet) in soak.unmet_assertions.iter().enumerate() {
+        let _ = writeln!(text, "{}- {}", if nth == 0 { "\n" } else { "" }, escape_cell(&unmet.to_string()));
     }
     text
 }

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use squall_checker::Verdict;
 
 use crate::invocation::Invocation;
-use crate::soak::{ConfigurationLine, FailureGroup, SoakSummary};
+use crate::soak::{ConfigurationLine, FailureGroup, SoakResult, SoakSummary, UnmetAssertion};
 use squall_engine::trial::run_summary::pluralize;
 
 use super::unknown_seeds;
@@ -36,11 +36,12 @@ impl CaseResult {
 
 /// Returns the text of `junit.xml`, which test reporters read.
 pub fn junit(summary: &SoakSummary) -> String {
-    junit_for(&Invocation::default(), summary)
+    junit_for(&Invocation::default(), &SoakResult::from_released(summary))
 }
 
 /// Like [`junit`], but builds replay commands with `invocation`.
-pub fn junit_for(invocation: &Invocation, summary: &SoakSummary) -> String {
+pub fn junit_for(invocation: &Invocation, soak: &SoakResult) -> String {
+    let summary = &soak.summary;
     let mut modes: Vec<&str> = summary.configurations.iter().map(|line| line.mode.as_str()).collect();
     modes.dedup();
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
@@ -59,7 +60,7 @@ pub fn junit_for(invocation: &Invocation, summary: &SoakSummary) -> String {
             .map(|group| cause_case(invocation, group));
         xml += &suite(mode, &workloads.chain(causes).collect::<Vec<_>>(), &results);
     }
-    xml + &suite("soak", &soak_cases(summary), &results) + END
+    xml + &suite("soak", &soak_cases(soak), &results) + END
 }
 
 /// Appends the error that aborted a soak to its `junit.xml`.
@@ -96,7 +97,8 @@ fn cause_case(invocation: &Invocation, group: &FailureGroup) -> Case {
 }
 
 /// Returns the test cases that apply to the soak as a whole.
-fn soak_cases(summary: &SoakSummary) -> Vec<Case> {
+fn soak_cases(soak: &SoakResult) -> Vec<Case> {
+    let summary = &soak.summary;
     let determinism = match &summary.not_deterministic[..] {
         [] => CaseResult::Passed,
         seeds => CaseResult::failure(
@@ -108,12 +110,11 @@ fn soak_cases(summary: &SoakSummary) -> Vec<Case> {
         Verdict::Vacuous => CaseResult::Error(format!("too little happened to check: {}", summary.verdicts)),
         _ => CaseResult::Passed,
     };
-    let assertion = |(name, missing): (&str, &str)| {
-        let message = format!("{name} {missing}");
-        let is_required = summary.fails_for_assertions();
+    let assertion = |unmet: &UnmetAssertion| {
+        let message = unmet.to_string();
         Case(
-            name.into(),
-            if is_required {
+            unmet.name.clone(),
+            if soak.fails_for_assertions {
                 CaseResult::failure("assertion", message)
             } else {
                 CaseResult::Skipped(message)
@@ -124,7 +125,7 @@ fn soak_cases(summary: &SoakSummary) -> Vec<Case> {
         Case("no two runs of a plan differ".into(), determinism),
         Case("enough happens to judge".into(), activity),
     ];
-    cases.into_iter().chain(summary.unmet_assertions().into_iter().map(assertion)).collect()
+    cases.into_iter().chain(soak.unmet_assertions.iter().map(assertion)).collect()
 }
 
 fn suite(name: &str, cases: &[Case], output: &str) -> String {

@@ -9,7 +9,10 @@ use squall_checker::Verdict;
 use crate::invocation::Invocation;
 use crate::report::html::{STYLE, hash};
 use crate::shrink::PlanSize;
-use crate::soak::{ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakSummary};
+use crate::soak::{
+    ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakResult, SoakSummary,
+};
+use squall_engine::facts::Unmet;
 use squall_engine::nemesis::Family;
 use squall_engine::trial::record::FaultCounts;
 use squall_engine::trial::run_summary::pluralize;
@@ -36,7 +39,7 @@ struct SoakPage<'a> {
     coverage: Vec<CoverageSection>,
     not_deterministic: Vec<String>,
     /// The assertions that no seed met, each with the reason.
-    unmet: Vec<(&'a str, &'a str)>,
+    unmet: Vec<(&'a str, Unmet)>,
 }
 
 /// A failure group, formatted for display.
@@ -61,17 +64,18 @@ struct CoverageSection {
 
 /// Returns the HTML page of a soak, `index.html`.
 pub fn index(summary: &SoakSummary) -> String {
-    index_for(&Invocation::default(), summary)
+    index_for(&Invocation::default(), &SoakResult::from_released(summary))
 }
 
 /// Like [`index`], but builds replay commands with `invocation`.
-pub fn index_for(invocation: &Invocation, summary: &SoakSummary) -> String {
+pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
+    let summary = &soak.summary;
     let style = [STYLE, SOAK_STYLE].concat();
     let page = SoakPage {
         style: &style,
         style_hash: &hash(&style),
         summary,
-        headline: headline(summary),
+        headline: headline(soak),
         confidence: summary.failure_probability_max.map(|bound| two_digits(100.0 * bound)),
         facts: facts(summary),
         configurations: summary.configurations.iter().map(configuration).collect(),
@@ -79,17 +83,17 @@ pub fn index_for(invocation: &Invocation, summary: &SoakSummary) -> String {
         families: summary.faults.iter().map(family).collect(),
         coverage: summary.coverage.iter().map(coverage).collect(),
         not_deterministic: summary.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
-        unmet: summary.unmet_assertions(),
+        unmet: soak.unmet_assertions.iter().map(|unmet| (unmet.name.as_str(), unmet.reason)).collect(),
     };
     page.render().expect("a template writes to memory")
 }
 
-fn headline(summary: &SoakSummary) -> String {
+fn headline(SoakResult { summary, unmet_assertions, .. }: &SoakResult) -> String {
     let verdicts = summary.verdicts;
     match summary.verdict {
         Verdict::Valid => format!("{} ran without a violation", pluralize(summary.seeds, "seed")),
         Verdict::Invalid if verdicts.invalid == 0 => {
-            format!("No seed met {}", pluralize(summary.unmet_assertions().len() as u64, "assertion"))
+            format!("No seed met {}", pluralize(unmet_assertions.len() as u64, "assertion"))
         }
         Verdict::Invalid => {
             let causes = pluralize(summary.groups.len() as u64, "cause");

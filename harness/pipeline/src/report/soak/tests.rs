@@ -8,7 +8,8 @@ use squall_model::protocols::Mode;
 use super::*;
 use crate::shrink::PlanSize;
 use crate::soak::{
-    ConfigurationLine, CoverageTable, FailureExample, Percentiles, ReachedEvents, SoakSummary, VerdictCounts,
+    ConfigurationLine, CoverageTable, FailureExample, Percentiles, ReachedEvents, SoakResult, SoakSummary,
+    VerdictCounts,
 };
 use squall_engine::nemesis::Family;
 use squall_engine::sim::Coverage;
@@ -127,15 +128,15 @@ fn junit_has_a_case_per_cause() {
 #[test]
 fn junit_is_red_whenever_the_soak_fails_and_keeps_its_names() {
     let is_red = |xml: String| xml.contains("<failure") || xml.contains("<error");
-    let mut unmet =
-        SoakSummary { common_remarks: vec!["the assertion \"x\" never held".into()], ..summary(0) };
+    let unmet = SoakSummary { common_remarks: vec!["the assertion \"x\" never held".into()], ..summary(0) };
     assert!(
         !is_red(junit(&unmet))
             && junit(&unmet).contains("never held")
             && index(&unmet).contains("never held")
     );
-    unmet.require_assertions();
-    assert!(is_red(junit(&unmet)));
+    let mut required = SoakResult::from_released(&unmet);
+    required.require_assertions();
+    assert!(is_red(junit_for(&Invocation::default(), &required)));
     assert!(is_red(junit(&SoakSummary { not_deterministic: vec![1], ..summary(0) })));
     assert!(is_red(junit(&SoakSummary { verdict: Verdict::Vacuous, ..summary(0) })));
     assert!(is_red(junit_with_error(&junit(&summary(0)), "interrupted")));
