@@ -3,6 +3,7 @@
 //!
 //! `README.md` in this directory describes the files.
 
+mod assertions;
 mod ignored_flags;
 
 use std::fs;
@@ -18,7 +19,7 @@ use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, can_simulate_servers};
 use crate::project::tidy::root;
 
-const RELEASES: [&str; 3] = ["9e9413f", "3ce1c2e", "c2abf95"];
+const RELEASES: [&str; 4] = ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2"];
 
 fn released(path: &str) -> PathBuf {
     root().join("tests/released").join(path)
@@ -52,6 +53,12 @@ fn workspace(release: Option<&str>) -> TempDir {
     directory
 }
 
+/// Returns the first file with this name below a subdirectory of the workspace's results.
+fn stored_file(directory: &TempDir, subdirectory: &str, name: &str) -> PathBuf {
+    let paths = files(&directory.path().join("results").join(subdirectory));
+    paths.into_iter().find(|path| path.ends_with(name)).expect("a stored file")
+}
+
 /// Runs `squall` with the example binaries on `PATH`.
 fn squall(directory: &TempDir, arguments: &str) -> Output {
     let path = std::env::var_os("PATH").expect("a search path");
@@ -64,7 +71,7 @@ fn squall(directory: &TempDir, arguments: &str) -> Output {
 
 /// Returns false if the command simulates external programs and this machine does not support that.
 fn can_run(command: &str) -> bool {
-    !(command.contains(" -- ") || command.contains("--programs")) || can_simulate_servers()
+    !(command.contains(" -- ") || command.contains(".toml")) || can_simulate_servers()
 }
 
 /// Returns the paths of the fields in `then` that are missing from `now` or have a different type.
@@ -134,7 +141,7 @@ fn every_flag_is_known() {
 
 #[test]
 fn stored_runs_replay_to_their_verdicts() {
-    for (release, count) in RELEASES.into_iter().zip([7, 11, 13]) {
+    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16]) {
         let directory = workspace(Some(release));
         let mut records = files(&directory.path().join("results"));
         records.retain(|path| path.ends_with("run.json"));
@@ -195,7 +202,7 @@ fn stored_failures_of_programs_open_without_the_programs() {
             opened += 1;
         }
     }
-    assert_eq!(opened, 5);
+    assert_eq!(opened, 9);
 }
 
 #[test]
@@ -214,6 +221,40 @@ fn a_schema_1_plan_keeps_its_action_and_its_targeted_crash() {
     assert!(migrated.contains(r#""schema": 2"#) && !migrated.contains("operator-stop"));
     let again: squall::experiment::ClusterPlan = serde_json::from_str(&migrated).expect("a plan");
     assert_eq!(squall::store::plan_text(&again), stored);
+}
+
+#[test]
+fn former_and_current_crash_point_keywords_fire_the_same_faults() {
+    if !can_simulate_servers() {
+        return;
+    }
+    let directory = workspace(Some("c160ee2"));
+    let former = text(&released("inputs/rare_calls.plan"));
+    let current = former.replace("rare-call", "crash-point").replace("new-call", "new-crash-point");
+    fs::write(directory.path().join("current.plan"), current).expect("a file");
+    let stored = stored_file(&directory, "rare_calls", "plan.json");
+    let [former, current, stored] = [
+        "run --plan inputs/rare_calls.plan --clients 2 --duration 700ms",
+        "run --plan current.plan --clients 2 --duration 700ms",
+        &format!("replay {}", stored.display()),
+    ]
+    .map(|command| json(&stdout(&squall(&directory, &format!("{command} inputs/maintained.toml --json")))));
+    for run in [&former, &current, &stored] {
+        assert_eq!(run["faults"]["effective"], 6, "three maintenance commands and three crashes: {run}");
+    }
+    assert_eq!(former["digest"], current["digest"]);
+}
+
+#[test]
+fn a_stored_counterfactual_plan_passes() {
+    if !can_simulate_servers() {
+        return;
+    }
+    let directory = workspace(Some("c160ee2"));
+    let proof = stored_file(&directory, "known", "proof.json");
+    assert!(text(&proof).contains(r#""undone""#) && proof.with_file_name("result.json.zst").exists());
+    let output = squall(&directory, &format!("replay {} inputs/no_sync.toml", proof.display()));
+    assert!(output.status.success(), "{}", stderr(&output));
 }
 
 #[test]
@@ -280,15 +321,25 @@ fn flags_give_the_settings_that_a_first_certificate_lacks() {
 
 #[test]
 fn cluster_files_are_read() {
+    assert_cluster_files_are_read("3ce1c2e/cluster_files", "servers", 7);
+    assert_cluster_files_are_read("c160ee2/cluster_files/servers", "servers", 16);
+    assert_cluster_files_are_read("c160ee2/cluster_files/known-bugs", "known-bugs", 15);
+}
+
+/// Reads each of the `count` files in `fixtures` as if it were in this subdirectory of `examples`.
+fn assert_cluster_files_are_read(fixtures: &str, subdirectory: &str, count: usize) {
     // Cluster files refer to clients and tests in the same directory.
     let directory = command::directory();
-    let copied =
-        Command::new("cp").arg("-r").arg(root().join("examples/servers")).arg(directory.path()).status();
+    let copied = Command::new("cp")
+        .arg("-r")
+        .args(["examples/servers", "examples/known-bugs"].map(|path| root().join(path)))
+        .arg(directory.path())
+        .status();
     assert!(copied.expect("it runs").success());
-    let paths = files(&released("3ce1c2e/cluster_files"));
-    assert_eq!(paths.len(), 7);
+    let paths = files(&released(fixtures));
+    assert_eq!(paths.len(), count);
     for path in paths {
-        let copy = directory.path().join("servers/released.toml");
+        let copy = directory.path().join(subdirectory).join("released.toml");
         fs::copy(&path, &copy).expect("a file");
         ClusterFile::read(&copy).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     }
@@ -321,6 +372,7 @@ fn rust_programs_compile_and_run() {
     }
     assert_prints("9e9413f-documents", "", "14 blocks");
     assert_prints("9e9413f-own_system", "", "20 seeds under partitions and crashes: valid");
+    assert_prints("c160ee2-former_names", "", "valid under the former names");
     assert_prints("3ce1c2e-two_copies", "", "two copies: ");
     if can_simulate_programs() {
         assert_prints("3ce1c2e-documents", "", "20 blocks");

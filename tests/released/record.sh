@@ -23,7 +23,7 @@ for command in $("$squall" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z-]*\) .*
     echo "$command $flags"
 done >"$release/flags.txt"
 
-# HTML reports and human-readable histories are regenerated from the other files.
-find results \( -name '*.html' -o -name history.txt -o -name latest \) -delete
+# HTML reports and human-readable histories are regenerated from the other files. host.json describes this machine.
+find results \( -name '*.html' -o -name history.txt -o -name host.json -o -name latest \) -delete
 rm -rf "$release/results"
 mv results "$release/results"

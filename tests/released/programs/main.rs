@@ -35,6 +35,11 @@ mod of_3ce1c2e {
     pub mod unknown_rate;
 }
 
+#[rustfmt::skip]
+mod of_c160ee2 {
+    pub mod former_names;
+}
+
 fn main() {
     let name = std::env::args().next().expect("a program has a name");
     match name.as_str() {
@@ -54,6 +59,7 @@ fn main() {
         "3ce1c2e-transactions" => of_3ce1c2e::transactions::main(),
         "3ce1c2e-two_copies" => of_3ce1c2e::two_copies::main(),
         "3ce1c2e-unknown_rate" => of_3ce1c2e::unknown_rate::main(),
+        "c160ee2-former_names" => of_c160ee2::former_names::main(),
         other => panic!("there is no released program {other}"),
     }
 }

@@ -1,0 +1,56 @@
+//! Releases up to c160ee2 stored assertion results only as notes. Merging migrates them to the `assertions` field.
+//!
+//! One stored soak meets only the assertion `a`, and the other meets only `b`.
+
+use std::fs;
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::{json, squall, stored_file, text, workspace};
+use crate::common::command::stderr;
+
+/// Merges soaks into `results/merged`, and returns the exit code and the messages.
+fn merge(directory: &TempDir, soaks: &[&str], flags: &str) -> (Option<i32>, String) {
+    let path =
+        |name: &&str| stored_file(directory, name, "soak.json").with_file_name("").display().to_string();
+    let paths: Vec<String> = soaks.iter().map(path).collect();
+    let output = squall(directory, &format!("merge {} --into results/merged {flags}", paths.join(" ")));
+    (output.status.code(), stderr(&output))
+}
+
+#[test]
+fn stored_soaks_merge_to_the_verdict_of_their_assertions() {
+    let directory = workspace(Some("c160ee2"));
+    for (soaks, flags, expected, unmet) in [
+        (&["meets_a"][..], "", 0, 1),
+        (&["meets_a"], "--require-assertions", 1, 1),
+        (&["meets_a", "meets_b"], "--require-assertions", 0, 0),
+    ] {
+        let (code, printed) = merge(&directory, soaks, flags);
+        assert_eq!((code, printed.matches("never held").count()), (Some(expected), unmet), "{printed}");
+        assert!(!printed.contains("warning:") && !printed.contains("were met"), "{printed}");
+    }
+}
+
+#[test]
+fn only_the_field_decides_the_verdict_of_a_migrated_line() {
+    let directory = workspace(Some("c160ee2"));
+    merge(&directory, &["meets_a"], "");
+    let source = stored_file(&directory, "meets_a", "seeds.jsonl");
+    let migrated = json(&text(&stored_file(&directory, "merged", "seeds.jsonl")));
+    assert_eq!(
+        migrated["assertions"]["unmet"],
+        json!([{ "name": "the assertion \"b\"", "reason": "never-held" }])
+    );
+    assert_eq!(migrated["remarks"], json(&text(&source))["remarks"]);
+    for (field, value, expected) in
+        [("remarks", migrated["remarks"].clone(), 1), ("remarks", json!([]), 1), ("assertions", json!({}), 0)]
+    {
+        let mut line = migrated.clone();
+        line[field] = value;
+        fs::write(&source, format!("{line}\n")).expect("a file");
+        let (code, printed) = merge(&directory, &["meets_a"], "--require-assertions");
+        assert_eq!((code, printed.matches("never held").count()), (Some(expected), 1), "{line}: {printed}");
+    }
+}
