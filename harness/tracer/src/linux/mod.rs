@@ -13,6 +13,7 @@
 //! | [`snapshot`] | checkpoint and restore of all of the above |
 //! | [`stacks`] | stack traces |
 //! | [`tracing`] | ptrace and other kernel interfaces to a tracee |
+//! | [`compat`] | released features that Squall itself no longer uses |
 //!
 //! Assertions in these modules catch bugs in Squall. A traced program must never be able to trip one, so arithmetic on
 //! syscall arguments wraps or saturates.
@@ -25,6 +26,7 @@
 )]
 
 mod calls;
+mod compat;
 mod descriptors;
 mod files;
 mod machine;
@@ -38,7 +40,7 @@ mod time;
 mod tracing;
 mod users;
 
-pub use files::synced_files::SyncedFiles;
+pub use compat::synced_files::SyncedFiles;
 pub use machine::host_files::HostFiles;
 pub use machine::layout::DATA_DIRECTORY;
 pub use machine::sandbox::Sandbox;

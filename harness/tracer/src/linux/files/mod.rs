@@ -11,7 +11,7 @@
 //! Every writable file is on the simulated disk, except in `/run` and `/dev/shm`. See [`places`].
 //!
 //! The tracer also resolves syscall [`paths`] and virtualizes file [`times`]. A program outside a sandbox has no
-//! simulated disk; [`synced_files`] offers a simpler model for that case, which Squall itself does not use.
+//! simulated disk.
 
 mod attributes;
 pub(crate) mod crash_points;
@@ -22,7 +22,6 @@ mod losses;
 mod names;
 pub(crate) mod paths;
 pub(crate) mod places;
-pub(crate) mod synced_files;
 pub(crate) mod times;
 pub(crate) mod tracker;
 pub(crate) mod writes;

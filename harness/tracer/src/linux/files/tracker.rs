@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use libc::pid_t;
 use squall_durability::{PAGE_BYTES, WHOLE};
 
+use crate::SyncedFiles;
 use crate::WaitReason;
 use crate::linux::calls::requests::{FileRequest, Request, SyncRequest};
 
@@ -26,7 +27,6 @@ use crate::linux::users::Users;
 use super::disk::{Disk, Located, PendingSync};
 use super::paths::path_of;
 use super::places;
-use super::synced_files::SyncedFiles;
 use super::times::FileTimes;
 
 /// A locked disk and one of its files.

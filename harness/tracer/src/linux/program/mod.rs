@@ -46,10 +46,10 @@ use crate::linux::random::mix;
 use crate::{Command, Cutoff, End, LaunchError, Preemption, SpinLoop, Traffic};
 
 use super::calls::record::CallRecord;
+use super::compat::synced_files::SyncedFiles;
 use super::descriptors::readiness::Readiness;
 use super::descriptors::streams::Streams;
 use super::files::crash_points::CrashPoints;
-use super::files::synced_files::SyncedFiles;
 use super::files::tracker::DiskTracker;
 use super::machine::boot::Boot;
 use super::machine::host_reads::HostReads;

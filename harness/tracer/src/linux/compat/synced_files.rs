@@ -88,7 +88,7 @@ impl SyncedFiles {
     }
 
     /// Copies the files that a sync request covers.
-    pub(super) fn sync(&self, process: pid_t, request: SyncRequest) -> io::Result<()> {
+    pub(crate) fn sync(&self, process: pid_t, request: SyncRequest) -> io::Result<()> {
         match request {
             SyncRequest::File { descriptor, .. } | SyncRequest::Range { descriptor } => {
                 self.keep(&open(process, descriptor)?)
@@ -98,7 +98,7 @@ impl SyncedFiles {
     }
 
     /// Copies the files that a process has open for synchronous writes. Called before the process is killed.
-    pub(super) fn keep_written_through(&self, process: pid_t) {
+    pub(crate) fn keep_written_through(&self, process: pid_t) {
         for descriptor in open_numbers(process) {
             let information =
                 fs::read_to_string(format!("/proc/{process}/fdinfo/{descriptor}")).unwrap_or_default();
