@@ -12,10 +12,8 @@ use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::Decide;
 
 use super::crash_points::{crash, draw_fault_at_call};
-use super::{ServerPlans, add_fault, lot, with_light_load_minima};
+use super::{ServerPlans, add_fault, weights, with_light_load_minima};
 
-/// The fraction of seeds with a backlog, in parts per million. Each can cost as much as twenty other seeds.
-const BACKLOG_PPM: u32 = 30_000;
 /// The backlog sizes to choose from, in operations. In most workloads, slightly more than half are writes.
 const OPERATIONS: [u32; 4] = [1_000, 1_000, 3_000, 10_000];
 /// The time budgeted per client operation, in milliseconds. Slower servers accumulate a smaller backlog.
@@ -40,8 +38,7 @@ impl ServerPlans {
             && settings.steps_per_client.is_none()
             && settings.nemesis == Selection::All;
         // Clusters of fewer than three servers rarely accept writes while one server is down.
-        let mut draw = lot(&Decide::new(seed), "servers.backlog", BACKLOG_PPM)
-            .filter(|_| is_open && self.servers > 2)?;
+        let mut draw = weights::BACKLOG.sample(&Decide::new(seed)).filter(|_| is_open && self.servers > 2)?;
         let steps = draw.pick(&OPERATIONS).div_ceil(settings.config.clients);
         let failover_ms = self.capped_failover_ms(settings);
         let away_ms = (failover_ms + u64::from(steps) * OPERATION_MS).min(AWAY_MS_MAX);

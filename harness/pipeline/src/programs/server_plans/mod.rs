@@ -14,7 +14,7 @@
 //! | contention | all, without pauses | none: see [`contention`] |
 //!
 //! Any seed may also have modified [`scripts`] and an operator action. If the user sets the duration, all seeds are
-//! full-load.
+//! full-load. The probabilities are in [`weights`].
 
 mod backlog;
 mod contention;
@@ -30,6 +30,7 @@ mod scripts;
 mod survey;
 #[cfg(test)]
 mod tests;
+mod weights;
 
 use std::fmt;
 use std::ops::Range;
@@ -49,37 +50,8 @@ use crate::experiment::{ExperimentError, Runner};
 
 pub(super) use failover::Failover;
 pub(super) use scripts::WRITE_ONCE_KEYS;
+use weights::Weight;
 
-/// The probability of the full-load profile when a seed's faults need load, and when they do not, in parts per million.
-const LOAD_DEPENDENT_FULL_LOAD_PPM: u32 = 600_000;
-const FULL_LOAD_PPM: u32 = 80_000;
-/// The probability of the long-outage profile for a seed that is not full-load.
-const LONG_PPM: u32 = 200_000;
-/// An additional probability of the long-outage profile, used if failover is too slow for the other profiles.
-const FURTHER_LONG_PPM: u32 = 250_000;
-/// The probabilities of the profiles that are tried in order for a seed that is neither full-load nor long-outage.
-const CORRUPTION_PPM: u32 = 600_000;
-const QUORUM_HANDOVER_PPM: u32 = 250_000;
-const FIRST_BOOT_PPM: u32 = 70_000;
-const RETRY_PPM: u32 = 150_000;
-const CONTENTION_PPM: u32 = 60_000;
-const TRANSACTIONS_CONTENTION_PPM: u32 = 500_000;
-/// The fraction of seeds in which files written during boot survive a power loss. Losing them would mask all other
-/// bugs.
-const DURABLE_BOOT_PPM: u32 = 500_000;
-/// Among seeds with stalls, the fraction in which a stall can occur at any syscall.
-const ANYWHERE_PPM: u32 = 250_000;
-/// The probability of the crash-point profile for the remaining seeds, without and with maintenance commands.
-const CRASH_POINT_PPM: u32 = 200_000;
-const MAINTAINED_PPM: u32 = 500_000;
-/// The fraction of seeds with write-once keys, without and with targeted crashes, in parts per million.
-const WRITE_ONCE_PPM: u32 = 200_000;
-const TARGETED_WRITE_ONCE_PPM: u32 = 800_000;
-/// The fractions of seeds with request bursts, lengthened faults, a late-rejoining server and an operator action.
-const BURSTS_PPM: u32 = 250_000;
-const STRETCHED_PPM: u32 = 400_000;
-const LATE_RETURN_PPM: u32 = 120_000;
-const ACTION_PPM: u32 = 400_000;
 /// The burst sizes to choose from, in operations per client.
 const BURST_LENGTHS: [usize; 3] = [2, 4, 8];
 /// The minimum number of clients in a seed that is not full-load.
@@ -167,11 +139,11 @@ impl ServerPlans {
         let ((mut plan, has_room), decide) = (self.plan_for_profile(settings, seed), Decide::new(seed));
         plan.config.rules.stalls_anywhere = plan.faults.iter().any(|planned| {
             matches!(planned.fault, FaultSpec::Common(Fault::Process(ProcessFault::Slow { .. })))
-        }) && lot(&decide, "servers.anywhere", ANYWHERE_PPM).is_some();
+        }) && weights::STALLS_ANYWHERE.sample(&decide).is_some();
         plan.config.rules.durable_boot = settings.open.duration
             && !plan.faults.is_empty()
             && !plan.config.rules.from_boot
-            && lot(&decide, "servers.durable-boot", DURABLE_BOOT_PPM).is_some();
+            && weights::DURABLE_BOOT.sample(&decide).is_some();
         if self.needs_clocks && settings.nemesis == Selection::All {
             plan.faults.retain(|planned| planned.fault.family() != Family::Clock);
             let has_faults = !plan.faults.is_empty();
@@ -180,15 +152,15 @@ impl ServerPlans {
         if has_room {
             self.add_operator(&mut plan, settings, &decide);
         }
-        if has_room && let Some(mut draw) = lot(&decide, "servers.bursts", BURSTS_PPM) {
+        if has_room && let Some(mut draw) = weights::BURSTS.sample(&decide) {
             scripts::gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
         }
         // A crash within a protocol step loses only a single write.
         let is_targeted = plan.faults.iter().any(|planned| planned.on.is_some());
-        let ppm = if is_targeted { TARGETED_WRITE_ONCE_PPM } else { WRITE_ONCE_PPM };
+        let weight = if is_targeted { weights::TARGETED_WRITE_ONCE } else { weights::WRITE_ONCE };
         if self.write_once.is_some()
             && plan.config.rules.keys_per_second.is_none()
-            && lot(&decide, "servers.write-once", ppm).is_some()
+            && weight.sample(&decide).is_some()
         {
             scripts::write_once(&mut plan);
         }
@@ -198,25 +170,26 @@ impl ServerPlans {
     /// Returns the plan for a seed's profile, and whether more faults may be added to it.
     fn plan_for_profile(&self, settings: &SeedSettings, seed: u64) -> (RunSpec, bool) {
         let (mut plan, decide) = (self.usual_plan(settings, seed), Decide::new(seed));
-        let late_return = lot(&decide, "servers.late-return", LATE_RETURN_PPM)
-            .filter(|_| settings.nemesis == Selection::All);
+        let late_return = weights::LATE_RETURN.sample(&decide).filter(|_| settings.nemesis == Selection::All);
         let has_stalls = plan
             .faults
             .iter()
             .flat_map(|planned| &planned.on)
             .any(|on| on.event.name() == Some(SYNC_AFTER_STALL));
-        let full_load_ppm =
-            if has_stalls || late_return.is_some() { LOAD_DEPENDENT_FULL_LOAD_PPM } else { FULL_LOAD_PPM };
-        let is_full_load = !settings.open.duration
-            || plan.faults.is_empty()
-            || lot(&decide, "servers.heavy", full_load_ppm).is_some();
+        let full_load_weight = if has_stalls || late_return.is_some() {
+            weights::LOAD_DEPENDENT_FULL_LOAD
+        } else {
+            weights::FULL_LOAD
+        };
+        let is_full_load =
+            !settings.open.duration || plan.faults.is_empty() || full_load_weight.sample(&decide).is_some();
         if !is_full_load {
             let long = self.long_plan(settings, seed).map(|plan| (plan, true));
             let staged = || Some((self.staged_plan(settings, seed)?, false));
             return long.or_else(staged).unwrap_or_else(|| (self.light_load_plan(settings, seed), true));
         }
         // Crashes after stalls need no election, so lengthening them would only reduce their number.
-        if lot(&decide, "servers.stretched", STRETCHED_PPM).is_some() && !has_stalls {
+        if weights::STRETCHED_FAULTS.sample(&decide).is_some() && !has_stalls {
             self.stretch_faults(&mut plan, settings, &decide);
         }
         if let Some(mut draw) = late_return {
@@ -234,16 +207,17 @@ impl ServerPlans {
         if settings.nemesis != Selection::All || settings.steps_per_client.is_some() {
             return None;
         }
-        let contention_ppm = if self.has_transactions { TRANSACTIONS_CONTENTION_PPM } else { CONTENTION_PPM };
-        let kinds: [(_, _, Kind); 5] = [
-            ("servers.damage", CORRUPTION_PPM, Self::corruption_plan),
-            ("servers.relay", QUORUM_HANDOVER_PPM, Self::quorum_handover_plan),
-            ("servers.first-boot", FIRST_BOOT_PPM, Self::first_boot_plan),
-            ("servers.retry", RETRY_PPM, Self::retry_plan),
-            ("servers.contention", contention_ppm, Self::contention_plan),
+        let contention_weight =
+            if self.has_transactions { weights::TRANSACTIONS_CONTENTION } else { weights::CONTENTION };
+        let kinds: [(Weight, Kind); 5] = [
+            (weights::CORRUPTION, Self::corruption_plan),
+            (weights::QUORUM_HANDOVER, Self::quorum_handover_plan),
+            (weights::FIRST_BOOT, Self::first_boot_plan),
+            (weights::RETRY, Self::retry_plan),
+            (contention_weight, Self::contention_plan),
         ];
-        let draw = |(site, ppm, kind): (_, _, Kind)| {
-            kind(self, settings, seed, &mut lot(&Decide::new(seed), site, ppm)?)
+        let draw = |(weight, kind): (Weight, Kind)| {
+            kind(self, settings, seed, &mut weight.sample(&Decide::new(seed))?)
         };
         kinds.into_iter().find_map(draw).map(with_light_load_minima)
     }
@@ -252,8 +226,8 @@ impl ServerPlans {
     fn long_plan(&self, settings: &SeedSettings, seed: u64) -> Option<RunSpec> {
         let decide = Decide::new(seed);
         let is_very_slow = |_: &Draw| self.failover_ms(settings) > Some(settings.config.duration_ms);
-        let further = || lot(&decide, "servers.further-long", FURTHER_LONG_PPM).filter(is_very_slow);
-        let mut draw = lot(&decide, "servers.long", LONG_PPM).or_else(further)?;
+        let further = || weights::SLOW_LONG_OUTAGE.sample(&decide).filter(is_very_slow);
+        let mut draw = weights::LONG_OUTAGE.sample(&decide).or_else(further)?;
         let outages = self.draw_outages(settings, &mut draw)?;
         let mut plan = self.usual_plan(&self.with_few_clients(settings, outages.duration_ms), seed);
         if settings.steps_per_client.is_none() {
@@ -275,9 +249,9 @@ impl ServerPlans {
         plan.faults.iter_mut().for_each(|planned| planned.at_ms += LIGHT_LOAD_WARMUP_MS);
 
         let tasks = if settings.nemesis == Selection::All { &self.tasks[..] } else { &[] };
-        let ppm = if tasks.is_empty() { CRASH_POINT_PPM } else { MAINTAINED_PPM };
+        let weight = if tasks.is_empty() { weights::CRASH_POINT } else { weights::MAINTAINED_CRASH_POINT };
         if is_selected(settings, &crash_points::crash(Target::Leader, DiskLoss::Nothing))
-            && let Some(mut draw) = lot(&Decide::new(seed), "servers.rare-work", ppm)
+            && let Some(mut draw) = weight.sample(&Decide::new(seed))
         {
             plan.faults.clear();
             self.add_crash_point_rounds(&mut plan, settings, tasks, &mut draw);
@@ -326,8 +300,8 @@ impl ServerPlans {
 
     /// Adds operator actions: those selected explicitly, plus a random action for some seeds under `--nemesis all`.
     fn add_operator(&self, plan: &mut RunSpec, settings: &SeedSettings, decide: &Decide) {
-        let under_all = |site, ppm| lot(decide, site, ppm).filter(|_| settings.nemesis == Selection::All);
-        if let Some(mut draw) = under_all("servers.action", ACTION_PPM) {
+        let under_all = |weight: Weight| weight.sample(decide).filter(|_| settings.nemesis == Selection::All);
+        if let Some(mut draw) = under_all(weights::OPERATOR_ACTION) {
             self.add_action(plan, &self.actions, &mut draw);
         }
         let named = settings.nemesis.named_server_faults();
@@ -335,7 +309,7 @@ impl ServerPlans {
         self.add_action(plan, &actions, &mut decide.at("servers.named-action", &[]));
         // If all seeds are full-load, some of them must run the maintenance tasks.
         let is_maintained = named.iter().any(|fault| matches!(fault, ServerFault::Maintain { .. }))
-            || !settings.open.duration && under_all("servers.maintained", MAINTAINED_PPM).is_some();
+            || !settings.open.duration && under_all(weights::MAINTENANCE).is_some();
         if is_maintained && !self.tasks.is_empty() {
             self.add_crash_point_rounds(
                 plan,
@@ -348,13 +322,6 @@ impl ServerPlans {
             plan.minima.iter_mut().for_each(|minima| minima.effective_faults = 1);
         }
     }
-}
-
-/// Decides with probability `ppm` whether a seed gets a feature. If so, returns the RNG for the feature's other
-/// choices.
-fn lot(decide: &Decide, site: &'static str, ppm: u32) -> Option<Draw> {
-    let mut draw = decide.at(site, &[]);
-    draw.chance(ppm).then_some(draw)
 }
 
 fn is_selected(settings: &SeedSettings, fault: &FaultSpec) -> bool {
