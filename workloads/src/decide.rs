@@ -9,6 +9,7 @@
 use std::ops::RangeInclusive;
 
 use siphasher::sip::SipHasher13;
+use squall_model::digest::mix;
 
 /// The first half of the SipHash key: the bytes of `squall/d`, big-endian. Changing it changes every run.
 pub const SIP_KEY_FIRST: u64 = 0x7371_7561_6c6c_2f64;
@@ -121,10 +122,7 @@ impl Draw {
     #[inline]
     pub fn u64(&mut self) -> u64 {
         self.state = self.state.wrapping_add(SPLITMIX_INCREMENT);
-        let mut bits = self.state;
-        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        bits ^ (bits >> 31)
+        mix(self.state)
     }
 
     /// Returns a uniform number in `0..bound` (Lemire: Fast Random Integer Generation in an Interval, 2019).

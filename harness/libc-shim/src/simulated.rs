@@ -5,6 +5,8 @@
 
 use std::cell::Cell;
 
+use squall_model::digest::mix;
+
 /// The wall clock at the start of every run, in seconds since 1970: 14 November 2023, 22:13:20 UTC.
 pub const EPOCH_S: u64 = 1_700_000_000;
 
@@ -185,11 +187,4 @@ pub(crate) fn peek(clock: Clock) -> i64 {
 /// Advances the clocks after a clock read or a sleep.
 pub(crate) fn pass(ns: u64) {
     with_state(|state| state.now_ns.set(state.now_ns.get().saturating_add(ns)));
-}
-
-/// Mixes the bits of a word (the output function of SplitMix64: Steele, Lea and Flood, OOPSLA 2014).
-const fn mix(word: u64) -> u64 {
-    let word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ (word >> 31)
 }

@@ -1,5 +1,7 @@
 //! A program's pseudorandom number generator: SplitMix64 (Steele, Lea and Flood, 2014).
 
+pub(crate) use squall_model::digest::mix;
+
 /// A seeded SplitMix64 generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
@@ -24,11 +26,4 @@ impl Random {
         let words = std::iter::repeat_with(|| self.next().to_le_bytes());
         words.flatten().take(count).collect()
     }
-}
-
-/// Hashes a value with the SplitMix64 finalizer.
-pub(crate) fn mix(value: u64) -> u64 {
-    let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    value ^ (value >> 31)
 }

@@ -8,6 +8,8 @@ use std::io::{self, Write};
 use std::net::{SocketAddr, SocketAddrV4};
 
 use libc::{IPPROTO_TCP, SOL_SOCKET, c_int};
+use smoltcp::phy::ChecksumCapabilities;
+use smoltcp::wire::{IpProtocol, Ipv4Packet, Ipv4Repr, TcpControl, TcpPacket, TcpRepr, TcpSeqNumber};
 
 use super::{bind, connect, options, shut_down, unread};
 use crate::linux::network::{addresses, isolation};
@@ -32,10 +34,10 @@ const TCP_SEND_QUEUE: c_int = 2;
 const TCPOPT_MSS: u32 = 2;
 const TCPOPT_WINDOW: u32 = 3;
 const TCPI_OPT_WSCALE: u8 = 4;
-/// TCP header flags.
-const FIN: u8 = 1;
+/// The reset flag in a TCP header.
 const RST: u32 = 4;
-const ACK: u8 = 16;
+/// Linux's default time to live for IP packets.
+const HOP_LIMIT: u8 = 64;
 
 pub(super) struct Connection {
     state: u8,
@@ -135,10 +137,10 @@ impl Connection {
         set(socket, libc::TCP_REPAIR_QUEUE, TCP_NO_QUEUE)?;
         set(socket, libc::TCP_REPAIR, TCP_REPAIR_OFF_NO_WP)?;
         isolation::note_packet();
-        let (flags, confirmed) = match self.state {
+        let (control, acknowledged) = match self.state {
             SYN_SENT => return connect(socket, peer),
-            CLOSE_WAIT => (ACK | FIN, self.sent),
-            FIN_WAIT2 => (ACK, self.sent.wrapping_add(1)),
+            CLOSE_WAIT => (TcpControl::Fin, self.sent),
+            FIN_WAIT2 => (TcpControl::None, self.sent.wrapping_add(1)),
             _ => return Ok(()),
         };
         let [Some(SocketAddr::V4(from)), Some(SocketAddr::V4(to))] = [peer, local].map(addresses::internet)
@@ -150,7 +152,7 @@ impl Connection {
         let raw = open_socket(libc::AF_INET, libc::SOCK_RAW, libc::IPPROTO_RAW)?;
         addresses::send_to(
             &raw,
-            &self.packet((from, to), flags, confirmed),
+            &self.packet(from, to, control, acknowledged),
             &addresses::bytes_of(to.into()),
         )?;
         isolation::settle();
@@ -161,19 +163,41 @@ impl Connection {
         options::set(socket, SOL_SOCKET, libc::SO_DETACH_FILTER, &[0; 4])
     }
 
-    /// Builds an empty TCP segment from the peer. The kernel fills in the rest of the IP header.
-    fn packet(&self, (from, to): (SocketAddrV4, SocketAddrV4), flags: u8, confirmed: u32) -> Vec<u8> {
-        let window = (self.window[1] >> self.scales.map_or(0, |(of_peer, _)| of_peer)) as u16;
-        let hosts = [from.ip().octets(), to.ip().octets()].concat();
-        let ports = [from.port(), to.port()].map(u16::to_be_bytes).concat();
-        let numbers = [self.received, confirmed].map(u32::to_be_bytes).concat();
-        // The header is five 32-bit words, ending with the checksum and a zero urgent pointer.
-        let header = [&ports[..], &numbers, &[5 << 4, flags], &window.to_be_bytes()].concat();
-        let summed = [&hosts[..], &[0, IPPROTO_TCP as u8, 0, 20], &header].concat();
-        let sum: u32 = summed.as_chunks().0.iter().map(|pair| u32::from(u16::from_be_bytes(*pair))).sum();
-        let checksum = !((sum % 0xffff) as u16);
-        let of_ip = [0x45, 0, 0, 0, 0, 0, 0, 0, 64, IPPROTO_TCP as u8, 0, 0];
-        [&of_ip[..], &hosts, &header, &checksum.to_be_bytes(), &[0, 0]].concat()
+    /// Builds an IP packet with an empty TCP segment from the peer.
+    fn packet(
+        &self,
+        from: SocketAddrV4,
+        to: SocketAddrV4,
+        control: TcpControl,
+        acknowledged: u32,
+    ) -> Vec<u8> {
+        let tcp = TcpRepr {
+            src_port: from.port(),
+            dst_port: to.port(),
+            control,
+            seq_number: TcpSeqNumber(self.received.cast_signed()),
+            ack_number: Some(TcpSeqNumber(acknowledged.cast_signed())),
+            window_len: (self.window[1] >> self.scales.map_or(0, |(of_peer, _)| of_peer)) as u16,
+            window_scale: None,
+            max_seg_size: None,
+            sack_permitted: false,
+            sack_ranges: [None; 3],
+            timestamp: None,
+            payload: &[],
+        };
+        let ip = Ipv4Repr {
+            src_addr: *from.ip(),
+            dst_addr: *to.ip(),
+            next_header: IpProtocol::Tcp,
+            payload_len: tcp.buffer_len(),
+            hop_limit: HOP_LIMIT,
+        };
+        let checksums = ChecksumCapabilities::default();
+        let mut packet = Ipv4Packet::new_unchecked(vec![0; ip.buffer_len() + tcp.buffer_len()]);
+        ip.emit(&mut packet, &checksums);
+        let mut segment = TcpPacket::new_unchecked(packet.payload_mut());
+        tcp.emit(&mut segment, &ip.src_addr.into(), &ip.dst_addr.into(), &checksums);
+        packet.into_inner()
     }
 }
 
