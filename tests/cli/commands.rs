@@ -456,6 +456,17 @@ fn errors_in_a_plan_name_the_position() {
     refused("", &["bad.json:1:0: EOF while parsing a value; expected a plan written by squall"]);
     refused("{\n  \"schema\": true\n}", &["bad.json:2:16: invalid type: boolean `true`, expected u32"]);
     refused(&plan.replace("\"nodes\"", "\"nods\""), &["unknown field `nods`, expected one of", "`nodes`"]);
+    refused(&plan.replace("\"in_flight\"", "\"inflight\""), &["unknown field `inflight`", "`in_flight`"]);
+    let line = 1 + plan.lines().position(|line| line.contains("\"reads\"")).expect("the field");
+    for (field, problem) in [
+        (r#""unreplicated": 1"#, "expected a boolean"),
+        (r#""reads": "log""#, "duplicate field `reads`"),
+        (r#""rules": {"erlang_poll_thread": 1}"#, "expected a boolean"),
+        (r#""rules": {"erlang": true}"#, "`erlang_poll_thread`"),
+    ] {
+        let edited = plan.replacen("\"reads\"", &format!("{field}, \"reads\""), 1);
+        refused(&edited, &[&format!("bad.json:{line}:"), problem]);
+    }
     refused(
         &plan.replacen("\"schema\": 1", "\"schema\": 99", 1),
         &["bad.json: the plan's schema is 99; this build reads"],

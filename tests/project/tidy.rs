@@ -271,6 +271,8 @@ fn other_modules_only_reexport_compatibility_code() {
         "commands::offered_system",
         // A user's `SystemUnderTest` implements only the released `run`.
         "runs::run_spec",
+        // A released method of `Program` needs this state.
+        "synced_files::SyncedFiles",
     ];
     let mut found = Vec::new();
     for (name, text) in

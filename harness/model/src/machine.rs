@@ -8,6 +8,24 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// Options that make language runtimes start faster. Plans store them, and only `squall-programs` interprets them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[doc(hidden)]
+pub struct RuntimeOptions {
+    /// True if Java servers start from a class data sharing archive.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub class_archive: bool,
+    /// True if the schedulers of Erlang servers leave all polling to the poll thread.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub erlang_poll_thread: bool,
+}
+
+impl RuntimeOptions {
+    /// The names of the fields in a plan file.
+    pub const FIELDS: &[&str] = &["class_archive", "erlang_poll_thread"];
+}
+
 /// A period during which a thread is delayed by an fsync or a stall.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wait {

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use squall_engine::sans_io::{Boot, SansIo, sans_io};
 use squall_engine::trial::{
-    RunContext, RunOptions, RunResult, RunSpec, Simulator, SystemMode, SystemUnderTest,
+    RunContext, RunOptions, RunResult, RunSpec, RuntimeOptions, Simulator, SystemMode, SystemUnderTest,
 };
 use squall_tracer::{Command, check_own_addresses, self_check};
 use squall_workloads::guarantees::Guarantee;
@@ -256,16 +256,13 @@ impl ServerSystem {
         !self.is_in_real_time && self.cluster.simulated_ports().has_own_addresses()
     }
 
-    /// Returns true if the server command starts a JVM.
+    /// Returns the options that speed up the language runtime of the server command.
     #[doc(hidden)]
-    pub fn is_in_java(&self) -> bool {
-        ClassArchive::command_of(&self.cluster).is_some()
-    }
-
-    /// Returns true if the server command starts the host's Erlang VM.
-    #[doc(hidden)]
-    pub fn is_in_erlang(&self) -> bool {
-        servers::erlang::is_used_by(&self.cluster)
+    pub fn runtime_options(&self) -> RuntimeOptions {
+        RuntimeOptions {
+            class_archive: ClassArchive::command_of(&self.cluster).is_some(),
+            erlang_poll_thread: servers::erlang::is_used_by(&self.cluster),
+        }
     }
 
     /// Disables snapshots and records `reason`. All later runs boot the servers from scratch.

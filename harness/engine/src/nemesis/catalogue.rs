@@ -14,7 +14,7 @@ use super::faults::link::LinkFault;
 use super::faults::server::ServerFault;
 use super::faults::{Family, Fault};
 use super::line::nearest;
-use super::model::{Mode, Tolerance, Topology};
+use super::model::{Tolerance, Topology};
 use super::system_kind::SupportedFaults;
 
 /// A selectable fault name and its random generator.
@@ -51,7 +51,7 @@ impl FaultKind {
     /// Returns true if the fault can be injected into this cluster, regardless of the fault model.
     pub fn fits(&self, topology: &Topology) -> bool {
         assert!(topology.servers > 0, "a topology has servers");
-        let has_groups = topology.mode == Mode::Sharded || self.fault.family() != Family::Cluster;
+        let has_groups = topology.mode.traits().has_groups || self.fault.family() != Family::Cluster;
         let is_of_disk = self.fault.family() == Family::Disk;
         let is_supported = match topology.system.traits().reach {
             SupportedFaults::All => true,

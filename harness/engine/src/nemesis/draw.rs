@@ -138,7 +138,7 @@ pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topo
     let (is_of_one, targets_actor) = (random.chance(200_000), random.chance(700_000));
     let of = is_of_one.then(|| Target::Server(small(random.below(u64::from(topology.servers)))));
     if targets_actor && let Some(first) = fault.targets_mut().into_iter().next() {
-        let strikes_other = topology.mode == Mode::Sharded && random.chance(300_000);
+        let strikes_other = topology.mode.traits().has_groups && random.chance(300_000);
         *first = if strikes_other {
             Target::Role { role: *random.pick(&PARTIES), group: None }
         } else {

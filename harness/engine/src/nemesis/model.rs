@@ -173,7 +173,7 @@ impl Topology {
 
 /// Returns how many servers a cluster can lose permanently. See [`Topology::minority`].
 pub(super) fn minority(mode: Mode, servers: u32) -> u32 {
-    if mode == Mode::Sharded { 1 } else { (servers - 1) / 2 }
+    if mode.traits().has_groups { 1 } else { (servers - 1) / 2 }
 }
 
 /// The faults that destroy synced data and that a user's system guarantees to survive on a minority of its servers.

@@ -124,7 +124,7 @@ fn power_failure(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
 /// replies for entries that are later overwritten.
 fn half_sent(draw: &mut Draw, topology: &Topology, gone: impl Into<Fault>) -> Vec<PatternPart> {
     let (lossy_ms, gone_ms) = (draw.range(200..=600), length_ms(draw, 200..=1_000));
-    let proposal = if topology.mode == Mode::PrimaryBackup { "forward" } else { "accept" };
+    let proposal = topology.mode.traits().proposal;
     let is_selective = draw.chance(500_000) && topology.system.traits().is_protocol_known;
     let kinds = if is_selective { vec![proposal.to_owned()] } else { Vec::new() };
     let ppm = small(draw.range(300_000..=700_000));

@@ -148,7 +148,7 @@ impl PlannedSchedule {
             ));
         }
         // The administrator of a sharded cluster is one more client.
-        let clients = clients + u32::from(mode == Mode::Sharded);
+        let clients = clients + u32::from(mode.traits().has_groups);
         let exists = |node: &NodeId| match node.0.checked_sub(NodeId::FIRST_CLIENT) {
             None => (1..=servers).contains(&node.0),
             Some(client) => client < clients,

@@ -1,5 +1,6 @@
 //! Runs: their plans, phases, clients, histories and results.
 
+mod built_in_settings;
 mod client_clock;
 mod client_executor;
 mod client_task;
@@ -9,6 +10,7 @@ mod context;
 mod counterfactual;
 mod crash_point_kinds;
 mod explanation;
+mod flattened;
 mod hosted_system;
 mod judge;
 mod mode;
@@ -64,6 +66,7 @@ pub use {
     run::ONE_THREAD,
     settings::{EnabledBug, RunSettings, SystemRules},
     spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},
+    squall_model::machine::RuntimeOptions,
 };
 
 pub use crate::compat::outcome::{FaultRecord, Outcome};

@@ -5,16 +5,16 @@
 use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
+use squall_model::machine::RuntimeOptions;
 use squall_model::node::NodeId;
-use squall_model::protocols::{self, ReadPath};
+use squall_model::protocols::{self, DEFAULT_MODE, ReadPath};
 use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 
 use super::config::{InvalidPlan, check_bounds, limits};
 use super::counterfactual::Counterfactual;
+use super::flattened::serde_with_flattened;
 use super::mode::{ModeTraits, SystemMode};
-use crate::nemesis::{
-    Mode, PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN, ServerNames, ToleratedCorruption, Topology,
-};
+use crate::nemesis::{ServerNames, ToleratedCorruption, Topology};
 
 /// The settings of a run. All times are in simulated milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +86,7 @@ pub struct RunSettings {
 /// Options for a system's disks, threads and clients, and its time limits for startup and the final reads. `None`
 /// selects the default limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, remote = "Self")]
 pub struct SystemRules {
     /// True if a Rust system's disks provide only the durability that POSIX guarantees.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -107,12 +107,9 @@ pub struct SystemRules {
     /// True if client programs outlive a crash of their server.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lasting_clients: bool,
-    /// True if Java servers start from a class data sharing archive.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub class_archive: bool,
-    /// True if the schedulers of Erlang servers leave all polling to the poll thread.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub erlang_poll_thread: bool,
+    /// The options for the servers' language runtimes.
+    #[serde(flatten, skip_deserializing)]
+    pub runtimes: RuntimeOptions,
     /// True if server disks are flushed when the cluster first becomes available, as if it had booted long ago.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub durable_boot: bool,
@@ -131,6 +128,8 @@ pub struct SystemRules {
     #[serde(skip)]
     pub has_legacy_semantics: bool,
 }
+
+serde_with_flattened!(SystemRules, runtimes: RuntimeOptions);
 
 impl SystemRules {
     /// The default time limit for the first response, in milliseconds.
@@ -240,7 +239,7 @@ impl Default for RunSettings {
     /// Returns a configuration with five replicas, ten clients and all faults, for ten simulated seconds.
     fn default() -> Self {
         Self {
-            mode: SystemMode::Cluster(Mode::Paxos),
+            mode: SystemMode::Cluster(DEFAULT_MODE),
             workload: "append".into(),
             workload_settings: WorkloadSettings::default(),
             rules: SystemRules::default(),
@@ -300,33 +299,17 @@ impl RunSettings {
             ("latency_max_ms", self.latency_max_ms, self.latency_min_ms, limits::WAIT_MS_MAX),
             ("sync_min_ms", self.sync_min_ms, 1, limits::WAIT_MS_MAX),
             ("sync_max_ms", self.sync_max_ms, self.sync_min_ms, limits::WAIT_MS_MAX),
-            ("compaction_slots", self.compaction_slots, 1, limits::COMPACTION_SLOTS_MAX),
             ("start_ms", self.rules.start_ms(), 0, limits::DURATION_MS_MAX),
             ("final_reads_ms", self.rules.final_reads_ms(), 0, limits::DURATION_MS_MAX),
-            ("in_flight", self.in_flight, 1, limits::IN_FLIGHT_MAX),
-            ("batch_entries", self.batch_entries, 1, limits::BATCH_ENTRIES_MAX),
         ];
         check_bounds(&bounds)?;
+        self.check_built_in()?;
         self.mode_contradiction().map_or(Ok(()), |reason| Err(InvalidPlan::Contradiction(reason)))
     }
 
     /// Describes the first setting that is incompatible with the mode, if any.
     fn mode_contradiction(&self) -> Option<String> {
-        let (mode, nodes) = (&self.mode, self.nodes);
-        let is = |other: Mode| mode.protocol() == Some(other);
-        if self.reads != ReadPath::Log && !is(Mode::Paxos) {
-            let reads = self.reads.name();
-            return Some(format!(
-                "mode {mode} has no choice of reads: use --mode paxos for {reads}, or --reads log"
-            ));
-        }
-        // The `config` workload lists each group's replicas, and an unreplicated group is unavailable during a fault.
-        if self.unreplicated && (!is(Mode::Sharded) || self.workload == "config" || self.gap_max_ms > 0) {
-            return Some(
-                "unreplicated is for mode sharded, without the workload config and gap_max_ms: remove it"
-                    .into(),
-            );
-        }
+        let mode = &self.mode;
         if !self.survives.is_none() && !mode.traits().may_survive_corruption {
             return Some(format!(
                 "survives is for servers, sans-IO nodes and systems on Squall's hosts, not for mode {mode}: remove it"
@@ -348,26 +331,6 @@ impl RunSettings {
         if keys_per_second.is_some() && self.workload == "lease" {
             return Some("leases keep their keys: remove keys_per_second".into());
         }
-        if is(Mode::Single) && nodes != 1 {
-            return Some(format!("mode single has one server, not {nodes}: use --nodes 1"));
-        }
-        if is(Mode::Paxos) && nodes.is_multiple_of(2) {
-            return Some(format!(
-                "mode paxos needs an odd number of replicas, not {nodes}: an even number tolerates no more failures than one replica fewer"
-            ));
-        }
-        if is(Mode::Sharded) && nodes < SHARDED_NODES_MIN {
-            return Some(format!(
-                "mode sharded has groups of three replicas on different hosts, not {nodes}: use --nodes \
-                 {SHARDED_NODES_MIN} or more"
-            ));
-        }
-        if is(Mode::PrimaryBackup) && nodes < PRIMARY_BACKUP_NODES_MIN {
-            return Some(format!(
-                "mode primary-backup has a view service and at least two servers, not {nodes} nodes: use --nodes \
-                 {PRIMARY_BACKUP_NODES_MIN} or more"
-            ));
-        }
         None
     }
 
@@ -383,16 +346,6 @@ impl RunSettings {
             survives: self.survives,
             system: self.mode.kind(),
         }
-    }
-
-    /// Returns the maximum clock drift that the cluster tolerates, in parts per million. Only leases depend on clocks.
-    pub(super) fn clock_error_ppm_max(&self) -> Option<u32> {
-        (self.reads == ReadPath::Lease).then_some(protocols::CLOCK_ERROR_PPM)
-    }
-
-    /// Returns the mode whose fault model applies. A user's system is treated as replicated.
-    pub fn fault_model(&self) -> Mode {
-        self.mode.protocol().unwrap_or(Mode::Paxos)
     }
 
     /// Returns the client timeout before the chaos phase. With a shared boot it is at least the default, so that plans

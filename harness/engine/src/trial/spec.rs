@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use squall_workloads::{ClientScript, Decide, ScriptSize, ScriptedStep, Workload};
 
-use crate::nemesis::{self, Limits, Mode, PlannedFaultSpec, Selection};
+use crate::nemesis::{self, Limits, PlannedFaultSpec, Selection};
 use crate::sim::Timing;
 use crate::sim::{LostMessage, PlannedSchedule};
 
@@ -234,22 +234,13 @@ impl<T> RunSpec<T> {
 }
 
 /// Randomizes the latencies and the cluster's internal size limits. Returns the mean client think time in milliseconds.
-///
-/// Small limits make rare events common: snapshots, multi-message Paxos promises and dropped requests. Production
-/// limits would need long runs to reach them.
 fn vary(config: &mut RunSettings, decide: &Decide) -> u32 {
     let mut swarm = decide.at("swarm", &[]);
     config.latency_min_ms = 1;
     config.latency_max_ms = *swarm.pick(&[1, 2, 3, 5, 8]);
     config.sync_min_ms = 1;
     config.sync_max_ms = *swarm.pick(&[1, 2, 4]);
-    if matches!(config.mode.protocol(), Some(Mode::Paxos | Mode::Sharded)) {
-        // A ten-second run applies a few thousand slots.
-        config.compaction_slots = *decide.at("compaction", &[]).pick(&[10, 30, 100, 300]);
-        config.batch_entries = *decide.at("batch", &[]).pick(&[4, 256, 256, 256]);
-        let few = (u64::from(config.clients) * 2 / 5).max(4);
-        config.in_flight = *decide.at("in-flight", &[]).pick(&[few, 128, 128, 128]);
-    }
+    config.vary_tuning(decide);
     // A single server responds so quickly that operations overlap only if think times are short.
     let pauses: &[u32] = if config.nodes == 1 { &[20, 30, 40] } else { &[60, 90, 120, 160] };
     *swarm.pick(pauses)

@@ -223,7 +223,7 @@ impl Machine {
     /// Builds a server's command, adding any language runtime options that the plan enables.
     fn service_command(&self, words: &[String]) -> Result<Command, String> {
         let ServerRun { cluster, setup, classes, hardware, .. } = &*self.run;
-        if hardware.rules.class_archive
+        if hardware.rules.runtimes.class_archive
             && let Some(machine) = self.site(Side::Server)?.machine
             && let Some(words) = classes.added_to(words, cluster, setup)
         {
@@ -231,7 +231,7 @@ impl Machine {
             return self.command(Side::Server, &words);
         }
         let command = self.command(Side::Server, words)?;
-        Ok(if hardware.rules.erlang_poll_thread {
+        Ok(if hardware.rules.runtimes.erlang_poll_thread {
             erlang::with_flag(command, cluster, self.number)
         } else {
             command

@@ -9,7 +9,7 @@ use super::FaultDefinition;
 use crate::nemesis::budget::{ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
-use crate::nemesis::model::{Mode, SHARD_GROUPS, SHARDS, Topology};
+use crate::nemesis::model::{SHARD_GROUPS, SHARDS, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall};
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
@@ -100,7 +100,7 @@ impl FaultDefinition for ClusterFault {
         if changes.is_empty() {
             return Err(check.problem("the fault's list `changes` is empty: name at least one change"));
         }
-        if check.topology.mode != Mode::Sharded {
+        if !check.topology.mode.traits().has_groups {
             return Err(check.problem("only mode sharded has groups that join and leave"));
         }
         let group = |group: u32| check.number("group", group.into(), 1, SHARD_GROUPS.into());

@@ -178,24 +178,25 @@ impl FaultDefinition for DiskFault {
     }
 
     fn tolerance(&self, guarantees: Guarantees) -> Tolerance {
-        match (self, guarantees.mode) {
-            (Self::LyingSync { .. }, _) if guarantees.survives.lying_sync => Tolerance::Minority,
+        let protocol = guarantees.mode.traits();
+        match self {
+            Self::LyingSync { .. } if guarantees.survives.lying_sync => Tolerance::Minority,
             // The proofs of the built-in protocols assume that synced records are kept.
-            (Self::LyingSync { .. } | Self::Truncate { .. }, _)
-            | (Self::Wipe { .. } | Self::BitFlip { .. }, Mode::Single)
-            // Only the view service has a disk that can be corrupted.
-            | (Self::BitFlip { .. }, Mode::PrimaryBackup) => Tolerance::Never(NOT_GUARANTEED),
+            Self::LyingSync { .. } | Self::Truncate { .. } => Tolerance::Never(NOT_GUARANTEED),
+            Self::Wipe { .. } if protocol.has_diskless_replicas => Tolerance::Always,
+            // The cluster has only one disk.
+            Self::Wipe { .. } | Self::BitFlip { .. }
+                if !protocol.is_replicated || protocol.has_diskless_replicas =>
+            {
+                Tolerance::Never(NOT_GUARANTEED)
+            }
             // A replica that boots with an empty disk or a corrupt record never votes again.
-            (Self::Wipe { .. } | Self::BitFlip { .. }, Mode::Paxos | Mode::Sharded) => Tolerance::Minority,
-            (Self::Wipe { .. }, Mode::PrimaryBackup)
-            | (
-                Self::LoseUnsynced { .. }
-                | Self::TornWrite { .. }
-                | Self::FailedSync { .. }
-                | Self::SlowSync { .. }
-                | Self::DiskFull { .. },
-                _,
-            ) => Tolerance::Always,
+            Self::Wipe { .. } | Self::BitFlip { .. } => Tolerance::Minority,
+            Self::LoseUnsynced { .. }
+            | Self::TornWrite { .. }
+            | Self::FailedSync { .. }
+            | Self::SlowSync { .. }
+            | Self::DiskFull { .. } => Tolerance::Always,
         }
     }
 
@@ -203,7 +204,7 @@ impl FaultDefinition for DiskFault {
         // These faults take effect at the next write, and the view service writes only after another fault.
         let shows_at_write =
             matches!(self, Self::SlowSync { .. } | Self::FailedSync { .. } | Self::DiskFull { .. });
-        mode != Mode::PrimaryBackup || !shows_at_write
+        !mode.traits().has_diskless_replicas || !shows_at_write
     }
 
     fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
@@ -288,8 +289,8 @@ fn draw_disk(
 
 /// Samples a target server and an extra fsync latency in milliseconds, even if the fault does not use them.
 fn draw_target_and_sync(draw: &mut FaultSampler<'_>) -> (Target, u64) {
-    // In primary-backup mode, only the view service has a disk.
-    let target = if draw.topology.mode == Mode::PrimaryBackup { Target::Server(0) } else { draw.target() };
+    let target =
+        if draw.topology.mode.traits().has_diskless_replicas { Target::Server(0) } else { draw.target() };
     (target, draw.length_ms(5..=60) << draw.style.doublings)
 }
 
@@ -300,7 +301,7 @@ fn draw_truncate(draw: &mut FaultSampler<'_>) -> SampledFault {
 }
 
 fn draw_wipe(draw: &mut FaultSampler<'_>) -> SampledFault {
-    if draw.topology.mode != Mode::PrimaryBackup {
+    if !draw.topology.mode.traits().has_diskless_replicas {
         return draw_disk(draw, SHORTEST_MS..=600, |target, _| DiskFault::Wipe { target });
     }
     // The primary and the backup have no disk, so a wipe clears their memory.

@@ -7,7 +7,7 @@ use super::{Fault, FaultDefinition};
 use crate::nemesis::budget::{ELECTION_MS, Outage, ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
-use crate::nemesis::model::{Mode, Topology};
+use crate::nemesis::model::Topology;
 use crate::nemesis::steps::{
     Endpoints, FaultStep, SurfaceCall, alternate, at_once, cut_both_ways, cut_one_way,
 };
@@ -237,7 +237,8 @@ impl FaultDefinition for PartitionFault {
                 let all = if clients.is_empty() { 1 } else { u64::from(topology.clients) };
                 let cut = clients.len().max(1) as u64;
                 let cost_ms = for_ms * cut / all / if server.is_some() { 2 } else { 1 };
-                let is_total = clients.is_empty() && (server.is_none() || topology.mode == Mode::Single);
+                let is_total =
+                    clients.is_empty() && (server.is_none() || !topology.mode.traits().is_replicated);
                 if is_total { ServiceImpact::total(cost_ms) } else { ServiceImpact::slows(cost_ms) }
             }
         }

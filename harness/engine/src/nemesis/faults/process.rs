@@ -7,7 +7,7 @@ use super::{Downtime, Fault, FaultDefinition};
 use crate::nemesis::budget::{ELECTION_MS, ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
-use crate::nemesis::model::{Guarantees, Mode, NOT_GUARANTEED, Tolerance, Topology};
+use crate::nemesis::model::{Guarantees, NOT_GUARANTEED, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{COST_US_MAX, FaultCheck, PlanError, SPAN_MS_MAX};
@@ -172,7 +172,8 @@ impl FaultDefinition for ProcessFault {
 
     fn tolerance(&self, guarantees: Guarantees) -> Tolerance {
         // The primary and the backup keep their state in memory: it is lost when both are down.
-        let loses_state = guarantees.mode == Mode::PrimaryBackup && matches!(self, Self::CrashAll { .. });
+        let loses_state =
+            guarantees.mode.traits().has_diskless_replicas && matches!(self, Self::CrashAll { .. });
         if loses_state { Tolerance::Never(NOT_GUARANTEED) } else { Tolerance::Always }
     }
 

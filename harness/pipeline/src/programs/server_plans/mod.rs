@@ -128,8 +128,7 @@ impl ServerPlans {
     fn with_fewer_starts(&self, mut plan: RunSpec) -> RunSpec {
         let rules = &mut plan.config.rules;
         rules.shared_boot = (self.shares_boots && !rules.from_boot).then_some(plan.seed / SEEDS_PER_BOOT);
-        rules.class_archive = self.with_snapshots.as_ref().is_some_and(ServerSystem::is_in_java);
-        rules.erlang_poll_thread = self.with_snapshots.as_ref().is_some_and(ServerSystem::is_in_erlang);
+        rules.runtimes = self.with_snapshots.as_ref().map(ServerSystem::runtime_options).unwrap_or_default();
         rules.lasting_clients = self.shares_boots;
         plan
     }
