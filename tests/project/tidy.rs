@@ -305,7 +305,6 @@ fn only_the_command_prints() {
                 "checker/examples/",
                 "workloads/examples/",
                 "checker/tests/",
-                "cluster/tests/",
                 "harness/tracer/examples/",
                 "harness/tracer/tests/",
                 "harness/engine/tests/",

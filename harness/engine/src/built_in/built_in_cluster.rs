@@ -18,7 +18,7 @@ use squall_cluster::situation::{RunningNode, RunningServers, Situation};
 use squall_workloads::Decide;
 
 use crate::nemesis::{PRIMARY_BACKUP_NODES_MIN, SHARD_GROUPS, SHARDED_NODES_MIN};
-use crate::sim::{Latency, Server, World, WorldConfig};
+use crate::sim::{Latency, NewServer, Server, World, WorldConfig};
 use crate::trial::{
     RunContext, RunOptions, RunResult, RunSettings, RunSpec, Simulator, SystemUnderTest, run,
 };
@@ -87,22 +87,27 @@ impl BuiltInCluster {
         Self { mode, nodes }
     }
 
-    /// Creates the servers and clients of a run. The servers have the type `N`.
-    fn create<N: ServerSetup>(
-        &self,
-        plan: &RunSpec<()>,
-        clients: &ClientSettings,
-        options: RunOptions,
-        mode: fn(Vec<RunningNode<N>>) -> RunningServers,
-    ) -> (RunningCluster<ClientNode>, CopyCluster) {
-        let config = &plan.config;
+    /// Returns the address, configuration and initial records of each server.
+    fn servers<N: ServerSetup>(&self, run: &RunSettings) -> Vec<NewServer<N>> {
         let ids = self.ids();
         let server = |id: &NodeId| {
-            let bugs = bugs_on(&config.bugs, *id);
-            let config = N::configure(*id, &ids, bugs, config);
+            let config = N::configure(*id, &ids, bugs_on(&run.bugs, *id), run);
             let records = N::initial_records(&config);
             (*id, config, records)
         };
+        ids.iter().map(server).collect()
+    }
+
+    /// Creates a simulated world with these servers and clients.
+    fn world<N: ServerSetup>(
+        &self,
+        servers: Vec<NewServer<N>>,
+        plan: &RunSpec<()>,
+        clients: &ClientSettings,
+        options: RunOptions,
+    ) -> World<N> {
+        let config = &plan.config;
+        let ids = self.ids();
         let config = WorldConfig {
             has_skewed_clocks: true,
             latency: Latency { min_ms: config.latency_min_ms, max_ms: config.latency_max_ms },
@@ -114,16 +119,20 @@ impl BuiltInCluster {
         };
         let client_configs =
             (0..clients.count).map(|client| with_address(clients.config(client, 0, ids.len())));
-        let servers = ids.iter().map(server).collect();
         let administrator =
             self.administrator(clients, &plan.config).map(|(config, groups)| (with_address(config), groups));
-        let world = World::<N>::new(
-            config,
-            servers,
-            client_configs.collect(),
-            administrator,
-            N::monitors(&ids, &plan.config),
-        );
+        World::new(config, servers, client_configs.collect(), administrator, N::monitors(&ids, &plan.config))
+    }
+
+    /// Creates the servers and clients of a run. The servers have the type `N`.
+    fn create<N: ServerSetup>(
+        &self,
+        plan: &RunSpec<()>,
+        clients: &ClientSettings,
+        options: RunOptions,
+        mode: fn(Vec<RunningNode<N>>) -> RunningServers,
+    ) -> (RunningCluster<ClientNode>, CopyCluster) {
+        let world = self.world::<N>(self.servers::<N>(&plan.config), plan, clients, options);
         let world = Rc::new(RefCell::new(world));
         let cluster = RunningCluster::new(Rc::clone(&world), options.simulator);
         let copy = move || {
@@ -309,3 +318,6 @@ impl ServerSetup for sharded::host::Host {
         Monitors::with_groups(members.iter().copied(), &layout(members, run))
     }
 }
+
+#[cfg(test)]
+mod tests;

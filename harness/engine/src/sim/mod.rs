@@ -44,6 +44,8 @@ pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 pub use squall_libc_shim::elapsed;
 pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig, open_static_descriptors};
 pub(crate) use turmoil_hosts::{TurmoilFaults, TurmoilSurface};
+#[cfg(feature = "built-in")]
+pub(crate) use world::NewServer;
 pub(crate) use world::server::{
     ClientOfServers, EventMonitors, HostableNode, Payload, RecordCodec, ReportedEvent, SerializedRecords,
     Server,
