@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use libc::pid_t;
 use squall_durability::{PAGE_BYTES, WHOLE};
 
-use crate::SyncedFiles;
 use crate::WaitReason;
 use crate::linux::calls::requests::{FileRequest, Request, SyncRequest};
+use crate::linux::compat::synced_files::SyncedFiles;
 
 use crate::linux::machine::sandbox::Sandbox;
 use crate::linux::random::Random;
