@@ -100,6 +100,41 @@ pub const BATCH_ENTRIES: usize = 256;
 /// The default maximum number of proposals that a leader has in flight.
 pub const IN_FLIGHT: usize = 128;
 
+/// The settings of the built-in cluster in a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[doc(hidden)]
+pub struct ClusterTuning {
+    /// How the cluster serves reads. Configurable only in mode `paxos`.
+    pub reads: ReadPath,
+    /// The number of slots after which a replica takes a snapshot.
+    pub compaction_slots: u64,
+    /// The maximum number of log entries in a message between replicas.
+    pub batch_entries: u64,
+    /// The maximum number of proposals that a leader has in flight. It drops further requests.
+    pub in_flight: u64,
+    /// True if each group in mode `sharded` has one replica instead of three. The shrinker tries this simplification.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub unreplicated: bool,
+}
+
+impl ClusterTuning {
+    /// The names of the fields in a plan file.
+    pub const FIELDS: &[&str] = &["reads", "compaction_slots", "batch_entries", "in_flight", "unreplicated"];
+}
+
+impl Default for ClusterTuning {
+    fn default() -> Self {
+        Self {
+            reads: ReadPath::default(),
+            compaction_slots: COMPACTION_SLOTS,
+            batch_entries: BATCH_ENTRIES as u64,
+            in_flight: IN_FLIGHT as u64,
+            unreplicated: false,
+        }
+    }
+}
+
 /// The event kinds that a trigger can wait for.
 pub const EVENT_KINDS: &[&str] = &[
     "booted",

@@ -39,7 +39,7 @@ type CopyCluster = Box<dyn Fn() -> Option<Situation>>;
 
 /// Returns a sharded cluster's layout, which assigns each group's replicas to hosts.
 fn layout(hosts: &[NodeId], run: &RunSettings) -> Layout {
-    if run.unreplicated {
+    if run.tuning.unreplicated {
         Layout::with_replicas(hosts, SHARD_GROUPS, 1)
     } else {
         Layout::spread(hosts, SHARD_GROUPS)
@@ -275,15 +275,16 @@ impl ServerSetup for Single {
 
 /// Copies the replicated log's limits from the run settings.
 fn set_limits(limits: &mut paxos::Limits, run: &RunSettings) {
-    limits.compaction_slots = run.compaction_slots;
+    limits.compaction_slots = run.tuning.compaction_slots;
     let checked = |count: u64| usize::try_from(count).expect("checked with the plan");
-    limits.batch_entries_max = checked(run.batch_entries);
-    limits.in_flight_max = checked(run.in_flight);
+    limits.batch_entries_max = checked(run.tuning.batch_entries);
+    limits.in_flight_max = checked(run.tuning.in_flight);
 }
 
 impl ServerSetup for Replica {
     fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunSettings) -> ReplicaConfig {
-        let mut config = ReplicaConfig { bugs, reads: run.reads, ..ReplicaConfig::new(id, members.to_vec()) };
+        let mut config =
+            ReplicaConfig { bugs, reads: run.tuning.reads, ..ReplicaConfig::new(id, members.to_vec()) };
         set_limits(&mut config.limits, run);
         config
     }

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use squall_model::node::NodeId;
-use squall_model::protocols::{Mode, ReadPath};
+use squall_model::protocols::{ClusterTuning, Mode, ReadPath};
 use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 use squall_workloads::{ClientScript, ScriptedStep, Workload};
 
@@ -259,11 +259,7 @@ impl From<RunConfig> for RunSettings {
             latency_max_ms,
             sync_min_ms,
             sync_max_ms,
-            reads,
-            compaction_slots,
-            batch_entries,
-            in_flight,
-            unreplicated,
+            tuning: ClusterTuning { reads, compaction_slots, batch_entries, in_flight, unreplicated },
             survives,
         }
     }
@@ -288,11 +284,7 @@ impl From<RunSettings> for RunConfig {
             latency_max_ms,
             sync_min_ms,
             sync_max_ms,
-            reads,
-            compaction_slots,
-            batch_entries,
-            in_flight,
-            unreplicated,
+            tuning: ClusterTuning { reads, compaction_slots, batch_entries, in_flight, unreplicated },
             survives,
             ..
         } = settings;

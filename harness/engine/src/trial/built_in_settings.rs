@@ -13,9 +13,9 @@ impl RunSettings {
     /// Checks that the tuning is in range, and that it and the cluster size suit the protocol.
     pub(super) fn check_built_in(&self) -> Result<(), InvalidPlan> {
         check_bounds(&[
-            ("compaction_slots", self.compaction_slots, 1, limits::COMPACTION_SLOTS_MAX),
-            ("in_flight", self.in_flight, 1, limits::IN_FLIGHT_MAX),
-            ("batch_entries", self.batch_entries, 1, limits::BATCH_ENTRIES_MAX),
+            ("compaction_slots", self.tuning.compaction_slots, 1, limits::COMPACTION_SLOTS_MAX),
+            ("in_flight", self.tuning.in_flight, 1, limits::IN_FLIGHT_MAX),
+            ("batch_entries", self.tuning.batch_entries, 1, limits::BATCH_ENTRIES_MAX),
         ])?;
         self.protocol_contradiction().map_or(Ok(()), |reason| Err(InvalidPlan::Contradiction(reason)))
     }
@@ -24,14 +24,16 @@ impl RunSettings {
     fn protocol_contradiction(&self) -> Option<String> {
         let Self { mode, nodes, .. } = self;
         let is = |other: Mode| mode.protocol() == Some(other);
-        if self.reads != ReadPath::Log && !is(Mode::Paxos) {
-            let reads = self.reads.name();
+        if self.tuning.reads != ReadPath::Log && !is(Mode::Paxos) {
+            let reads = self.tuning.reads.name();
             return Some(format!(
                 "mode {mode} has no choice of reads: use --mode paxos for {reads}, or --reads log"
             ));
         }
         // The `config` workload lists each group's replicas, and an unreplicated group is unavailable during a fault.
-        if self.unreplicated && (!is(Mode::Sharded) || self.workload == "config" || self.gap_max_ms > 0) {
+        if self.tuning.unreplicated
+            && (!is(Mode::Sharded) || self.workload == "config" || self.gap_max_ms > 0)
+        {
             return Some(
                 "unreplicated is for mode sharded, without the workload config and gap_max_ms: remove it"
                     .into(),
@@ -67,16 +69,16 @@ impl RunSettings {
     pub(super) fn vary_tuning(&mut self, decide: &Decide) {
         if matches!(self.mode.protocol(), Some(Mode::Paxos | Mode::Sharded)) {
             // A ten-second run applies a few thousand slots.
-            self.compaction_slots = *decide.at("compaction", &[]).pick(&[10, 30, 100, 300]);
-            self.batch_entries = *decide.at("batch", &[]).pick(&[4, 256, 256, 256]);
+            self.tuning.compaction_slots = *decide.at("compaction", &[]).pick(&[10, 30, 100, 300]);
+            self.tuning.batch_entries = *decide.at("batch", &[]).pick(&[4, 256, 256, 256]);
             let few = (u64::from(self.clients) * 2 / 5).max(4);
-            self.in_flight = *decide.at("in-flight", &[]).pick(&[few, 128, 128, 128]);
+            self.tuning.in_flight = *decide.at("in-flight", &[]).pick(&[few, 128, 128, 128]);
         }
     }
 
     /// Returns the maximum clock drift that the cluster tolerates, in parts per million. Only leases depend on clocks.
     pub(super) fn clock_error_ppm_max(&self) -> Option<u32> {
-        (self.reads == ReadPath::Lease).then_some(protocols::CLOCK_ERROR_PPM)
+        (self.tuning.reads == ReadPath::Lease).then_some(protocols::CLOCK_ERROR_PPM)
     }
 
     /// Returns the mode whose fault model applies. A user's system is treated as replicated.

@@ -7,7 +7,7 @@ use std::fmt::{self, Display, Formatter};
 use serde::{Deserialize, Serialize};
 use squall_model::machine::RuntimeOptions;
 use squall_model::node::NodeId;
-use squall_model::protocols::{self, DEFAULT_MODE, ReadPath};
+use squall_model::protocols::{ClusterTuning, DEFAULT_MODE};
 use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 
 use super::config::{InvalidPlan, check_bounds, limits};
@@ -18,7 +18,7 @@ use crate::nemesis::{ServerNames, ToleratedCorruption, Topology};
 
 /// The settings of a run. All times are in simulated milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, remote = "Self")]
 pub struct RunSettings {
     /// The system under test.
     pub mode: SystemMode,
@@ -55,21 +55,9 @@ pub struct RunSettings {
     pub sync_min_ms: u64,
     /// The maximum fsync latency in the absence of faults, in simulated milliseconds.
     pub sync_max_ms: u64,
-    /// How the cluster serves reads. Configurable only in mode `paxos`.
-    #[serde(default)]
-    pub reads: ReadPath,
-    /// The number of slots after which a replica takes a snapshot.
-    #[serde(default = "default_compaction_slots")]
-    pub compaction_slots: u64,
-    /// The maximum number of log entries in a message between replicas.
-    #[serde(default = "default_batch_entries")]
-    pub batch_entries: u64,
-    /// The maximum number of proposals that a leader has in flight. It drops further requests.
-    #[serde(default = "default_in_flight")]
-    pub in_flight: u64,
-    /// True if each group in mode `sharded` has one replica instead of three. The shrinker tries this simplification.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub unreplicated: bool,
+    /// The settings of the built-in cluster.
+    #[serde(flatten, skip_deserializing)]
+    pub tuning: ClusterTuning,
     /// The kinds of disk corruption that the user's system guarantees to survive.
     #[serde(default, skip_serializing_if = "ToleratedCorruption::is_none")]
     pub survives: ToleratedCorruption,
@@ -82,6 +70,8 @@ pub struct RunSettings {
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "undone")]
     pub counterfactual: Option<Counterfactual>,
 }
+
+serde_with_flattened!(RunSettings, tuning: ClusterTuning);
 
 /// Options for a system's disks, threads and clients, and its time limits for startup and the final reads. `None`
 /// selects the default limit.
@@ -223,18 +213,6 @@ impl Display for EnabledBug {
     }
 }
 
-fn default_compaction_slots() -> u64 {
-    protocols::COMPACTION_SLOTS
-}
-
-fn default_batch_entries() -> u64 {
-    protocols::BATCH_ENTRIES as u64
-}
-
-fn default_in_flight() -> u64 {
-    protocols::IN_FLIGHT as u64
-}
-
 impl Default for RunSettings {
     /// Returns a configuration with five replicas, ten clients and all faults, for ten simulated seconds.
     fn default() -> Self {
@@ -257,11 +235,7 @@ impl Default for RunSettings {
             latency_max_ms: 3,
             sync_min_ms: 1,
             sync_max_ms: 2,
-            reads: ReadPath::default(),
-            compaction_slots: default_compaction_slots(),
-            batch_entries: default_batch_entries(),
-            in_flight: default_in_flight(),
-            unreplicated: false,
+            tuning: ClusterTuning::default(),
             survives: ToleratedCorruption::default(),
             bugs: Vec::new(),
         }

@@ -99,7 +99,7 @@ impl<T> RunSpec<T> {
         }
 
         if let Some(planned) =
-            self.faults.iter().find(|one| self.config.unreplicated && one.fault.needs_replication())
+            self.faults.iter().find(|one| self.config.tuning.unreplicated && one.fault.needs_replication())
         {
             let name = planned.fault.name();
             return Err(InvalidPlan::Contradiction(format!(

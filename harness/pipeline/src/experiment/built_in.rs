@@ -10,7 +10,7 @@ use squall_engine::trial::{
     EnabledBug, OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
 };
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
-use squall_model::protocols::ReadPath;
+use squall_model::protocols::{ClusterTuning, ReadPath};
 
 use super::config::{ExperimentConfig, steps_per_client};
 use super::error::ExperimentError;
@@ -84,7 +84,7 @@ impl Subject for BuiltIn {
             selection.unwrap_or(if requested.plan.is_some() { "none".into() } else { default.nemesis });
         let nemesis: Selection = selection.parse()?;
         self.check_selection(&nemesis)?;
-        let reads = scenario.map_or(default.reads, |scenario| scenario.reads);
+        let reads = scenario.map_or(default.tuning.reads, |scenario| scenario.reads);
         let clients = requested.clients.unwrap_or(default.clients);
         let steps_per_client =
             requested.operations.map(|total| steps_per_client(total, clients)).transpose()?;
@@ -104,7 +104,10 @@ impl Subject for BuiltIn {
             keys: requested.keys.unwrap_or(default.keys),
             duration_ms: requested.duration_ms.or(duration_of_steps).unwrap_or(default.duration_ms),
             gap_max_ms: scenario.map_or(0, |scenario| scenario.gap_max_ms),
-            reads: requested.reads.as_deref().map(parse_read_path).transpose()?.unwrap_or(reads),
+            tuning: ClusterTuning {
+                reads: requested.reads.as_deref().map(parse_read_path).transpose()?.unwrap_or(reads),
+                ..default.tuning
+            },
             bugs: bugs.collect::<Result<_, UnknownName>>()?,
             recovery_ms: requested.recovery_ms.unwrap_or(recovery_ms),
             ..RunSettings::default()

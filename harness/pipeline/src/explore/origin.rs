@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde_json::Value;
 use squall_cluster::situation::{RunningServers, Situation};
 use squall_explore::ClusterStart;
-use squall_model::protocols::Mode;
 use squall_model::protocols::ReadPath;
+use squall_model::protocols::{ClusterTuning, Mode};
 use squall_model::server_view::ServerView;
 use squall_workloads::ClientScript;
 
@@ -117,8 +117,11 @@ impl SmallCluster {
         let experiment = TestedSystem::built_in().experiment(&requested)?;
         let (mut plan, usual) = (experiment.spec(0), experiment.settings().clone());
         plan.config = RunSettings {
-            compaction_slots: self.compaction_slots.unwrap_or(usual.compaction_slots),
-            unreplicated: self.unreplicated,
+            tuning: ClusterTuning {
+                compaction_slots: self.compaction_slots.unwrap_or(usual.tuning.compaction_slots),
+                unreplicated: self.unreplicated,
+                ..usual.tuning
+            },
             latency_min_ms: 1,
             latency_max_ms: 1,
             sync_min_ms: 1,
@@ -146,7 +149,7 @@ pub(super) fn explorable(plan: &RunSpec) -> Result<Experiment, OriginError> {
     )?;
     let (experiment, workload) = (TestedSystem::built_in().experiment_of(plan)?, &*plan.config.workload);
     require(
-        plan.config.reads != ReadPath::Lease,
+        plan.config.tuning.reads != ReadPath::Lease,
         "leases depend on time, which this search does not model; use `squall run --reads lease`",
     )?;
     require(

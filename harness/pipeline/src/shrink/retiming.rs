@@ -91,10 +91,10 @@ fn candidate(plan: &RunSpec, timetable: &Timetable, draw: &mut Draw) -> RunSpec 
     }
     // With fewer operations, a log or batch only fills up if its limit is lower.
     if draw.chance(400_000) {
-        small.config.compaction_slots = draw.range(1..=3).min(plan.config.compaction_slots);
+        small.config.tuning.compaction_slots = draw.range(1..=3).min(plan.config.tuning.compaction_slots);
     }
     if draw.chance(300_000) {
-        small.config.batch_entries = 1;
+        small.config.tuning.batch_entries = 1;
     }
     small.key = draw.u64();
     if draw.chance(900_000)

@@ -91,11 +91,11 @@ pub(super) fn with_fewer_nodes(plan: &RunSpec) -> Vec<RunSpec> {
 
 /// Returns copies of a sharded plan with one replica per group, using several RNG keys.
 pub(super) fn without_replication(plan: &RunSpec) -> Vec<RunSpec> {
-    if plan.config.mode.protocol() != Some(Mode::Sharded) || plan.config.unreplicated {
+    if plan.config.mode.protocol() != Some(Mode::Sharded) || plan.config.tuning.unreplicated {
         return Vec::new();
     }
     let plan = edited(plan, |plan| {
-        plan.config.unreplicated = true;
+        plan.config.tuning.unreplicated = true;
         plan.faults.retain(|planned| !planned.fault.needs_replication());
     });
     // The server count determines which groups share a server.
@@ -186,8 +186,8 @@ pub(super) fn with_more_snapshots(plan: &RunSpec, timetable: &Timetable) -> Vec<
     if steps.len() <= OPERATIONS_FEW {
         return Vec::new();
     }
-    let now = plan.config.compaction_slots;
-    let after = |slots, plan: &RunSpec| edited(plan, |plan| plan.config.compaction_slots = slots);
+    let now = plan.config.tuning.compaction_slots;
+    let after = |slots, plan: &RunSpec| edited(plan, |plan| plan.config.tuning.compaction_slots = slots);
     let powers = std::iter::successors(Some(1), |slots| Some(slots * 2));
     let mut plans: Vec<RunSpec> =
         powers.take_while(|slots| *slots < now).map(|slots| after(slots, plan)).collect();
@@ -211,8 +211,8 @@ pub(super) fn with_smaller_batches(plan: &RunSpec) -> Vec<RunSpec> {
     if steps(plan).len() <= OPERATIONS_FEW {
         return Vec::new();
     }
-    let smaller = |entries| edited(plan, |plan| plan.config.batch_entries = entries);
-    let counts = [1, 2, 4, 16, 64].into_iter().filter(|entries| *entries < plan.config.batch_entries);
+    let smaller = |entries| edited(plan, |plan| plan.config.tuning.batch_entries = entries);
+    let counts = [1, 2, 4, 16, 64].into_iter().filter(|entries| *entries < plan.config.tuning.batch_entries);
     counts.map(smaller).collect()
 }
 

@@ -104,7 +104,7 @@ fn faults_of_removed_servers_and_clients_stay_possible() {
 fn long_plan() -> (RunSpec, Timetable) {
     let experiment = experiment("--nodes 3 --duration 1500ms --nemesis none --simulator event-loop");
     let mut plan = experiment.spec(1);
-    (plan.config.compaction_slots, plan.config.batch_entries) = (30, 256);
+    (plan.config.tuning.compaction_slots, plan.config.tuning.batch_entries) = (30, 256);
     let table = Timetable::new(&plan, &experiment.execute(&plan));
     (edits::without_idle_steps(&plan, &table), table)
 }
@@ -114,8 +114,9 @@ fn snapshots_become_more_frequent_as_operations_are_removed() {
     let (plan, table) = long_plan();
     let all = edits::steps(&plan).len();
     let plans = sizes::with_more_snapshots(&plan, &table);
-    assert!(plans.iter().all(|less| less.config.compaction_slots < 30));
-    let halves: Vec<&RunSpec> = plans.iter().filter(|less| less.config.compaction_slots == 15).collect();
+    assert!(plans.iter().all(|less| less.config.tuning.compaction_slots < 30));
+    let halves: Vec<&RunSpec> =
+        plans.iter().filter(|less| less.config.tuning.compaction_slots == 15).collect();
     assert!(!halves.is_empty());
     for half in halves {
         let left = edits::steps(half).len();
@@ -136,7 +137,7 @@ fn snapshots_become_more_frequent_as_operations_are_removed() {
 fn edits_for_long_plans_leave_short_ones_unchanged() {
     let (plan, table) = long_plan();
     let all = edits::steps(&plan).len();
-    assert!(sizes::with_smaller_batches(&plan).iter().all(|less| less.config.batch_entries < 256));
+    assert!(sizes::with_smaller_batches(&plan).iter().all(|less| less.config.tuning.batch_entries < 256));
     let some = edits::with_random_steps(&plan, &table);
     assert!(
         some.len() > 100 && some.iter().all(|less| edits::steps(less).len() < all && less.key != plan.key)

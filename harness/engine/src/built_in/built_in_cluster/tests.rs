@@ -11,7 +11,7 @@ use squall_cluster::message::{Entry, PaxosMessage};
 use squall_cluster::paxos::ReadPath;
 use squall_cluster::replica::ReplicaRecord;
 use squall_cluster::session::Request;
-use squall_model::protocols::CLOCK_ERROR_PPM;
+use squall_model::protocols::{CLOCK_ERROR_PPM, ClusterTuning};
 use squall_workloads::append;
 use squall_workloads::decide::Draw;
 use squall_workloads::key_value::{Function, KeyValueStep};
@@ -121,7 +121,7 @@ impl Group {
             clients: self.clients,
             keys: KEYS,
             duration_ms: self.duration_ms,
-            reads: self.reads,
+            tuning: ClusterTuning { reads: self.reads, ..ClusterTuning::default() },
             ..RunSettings::default()
         };
         let settings = SeedSettings {
@@ -132,8 +132,8 @@ impl Group {
             open: OpenSizes::default(),
         };
         let mut plan = RunSpec::generate(&settings, &append(KEYS), seed);
-        plan.config.compaction_slots = self.compaction_slots;
-        plan.config.batch_entries = self.page_entries;
+        plan.config.tuning.compaction_slots = self.compaction_slots;
+        plan.config.tuning.batch_entries = self.page_entries;
         // Short pauses keep several proposals in flight.
         for step in plan.script.iter_mut().flat_map(|script| &mut script.steps) {
             step.pause_ms %= 16;
