@@ -369,7 +369,7 @@ impl Monitor {
         let server = self.server(node);
         let before = server.committed;
         require(slot > before, "X3", || {
-            format!("{node} moved its commit index to {} when it was already at {}", slot.0, before.0)
+            format!("{node} moved its commit index to {} after it had committed up to {}", slot.0, before.0)
         })?;
         server.committed = slot;
         Ok(())
@@ -384,7 +384,7 @@ impl Monitor {
         })?;
         require(last <= committed, "X3", || {
             format!(
-                "{node} has a snapshot up to slot {}, but its commit index is only {}",
+                "{node} has a snapshot up to slot {}, but has committed only up to {}",
                 last.0, committed.0
             )
         })?;
@@ -427,7 +427,7 @@ impl Monitor {
             format!("{node} applied slot {}, immediately followed by slot {}", before.0, slot.0)
         })?;
         require(slot <= committed, "X3", || {
-            format!("{node} applied slot {}, but its commit index is only {}", slot.0, committed.0)
+            format!("{node} applied slot {}, but has committed only up to {}", slot.0, committed.0)
         })?;
         server.applied = slot;
         let Some(observed) = self.slot(slot) else { return Ok(()) };

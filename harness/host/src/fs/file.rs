@@ -89,7 +89,7 @@ impl OpenOptions {
         let changes = self.truncate || self.create || self.create_new;
         let is_contradiction = self.append && self.truncate && !self.create_new;
         if !self.writes() && (changes || !self.read) || is_contradiction {
-            let message = "invalid open options: an access mode is required, and creating or truncating requires write access";
+            let message = "creating or truncating a file needs write access, and opening it some access";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         let (host, inode) = kernel::with(|kernel| {
@@ -277,8 +277,7 @@ impl AsyncSeek for File {
             SeekFrom::Current(offset) => (self.position.load(Relaxed), offset),
             SeekFrom::End(offset) => (self.on_disk(|disk| Ok(disk.metadata(self.inode).length))?, offset),
         };
-        let before =
-            || io::Error::new(io::ErrorKind::InvalidInput, "cannot seek before the start of the file");
+        let before = || io::Error::new(io::ErrorKind::InvalidInput, "a place before the file");
         self.position.store(base.checked_add_signed(offset).ok_or_else(before)?, Relaxed);
         Ok(())
     }

@@ -62,8 +62,7 @@ fn on_disk<R>(act: impl FnOnce(&mut Disk) -> io::Result<R>) -> io::Result<R> {
 
 /// Converts a path to a string, failing if it is not UTF-8.
 fn text(path: &Path) -> io::Result<&str> {
-    path.to_str()
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "simulated paths must be valid UTF-8"))
+    path.to_str().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "simulated paths are UTF-8"))
 }
 
 /// Reads a whole file.

@@ -46,7 +46,7 @@ impl ToSocketAddrs for str {
             io::Error::new(io::ErrorKind::InvalidInput, message)
         })?;
         let port: u16 = port.parse().map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("{port:?} in {self:?} is not a valid port"))
+            io::Error::new(io::ErrorKind::InvalidInput, format!("{port:?} in {self:?} is no port"))
         })?;
         (host, port).resolve()
     }
@@ -97,7 +97,7 @@ pub(super) fn first_that_works<T>(
     addresses: &impl ToSocketAddrs,
     mut act: impl FnMut(SocketAddr) -> io::Result<T>,
 ) -> io::Result<T> {
-    let mut last = io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address");
+    let mut last = io::Error::new(io::ErrorKind::InvalidInput, "no address to use");
     for address in addresses.resolve()? {
         match act(address) {
             Ok(done) => return Ok(done),

@@ -37,7 +37,7 @@ impl TcpStream {
     /// Returns `ConnectionRefused` if nothing is listening, and `TimedOut` if the host does not respond. Also fails for
     /// an unknown host or outside a simulation.
     pub async fn connect(address: impl ToSocketAddrs) -> io::Result<Self> {
-        let mut last = io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address");
+        let mut last = io::Error::new(io::ErrorKind::InvalidInput, "no address to use");
         for address in address.resolve()? {
             match Self::connect_from(0, address).await {
                 Ok(stream) => return Ok(stream),
@@ -178,7 +178,7 @@ impl TcpStream {
     /// Returns `Unsupported` for a real connection, which would escape the simulation.
     pub fn from_std(stream: std::net::TcpStream) -> io::Result<Self> {
         let Some((connection, side)) = CONVERTED.take().filter(|_| stream.peer_addr().is_err()) else {
-            let message = "a std::net connection cannot be simulated: use TcpStream::connect or TcpSocket";
+            let message = "a connection of std::net cannot be simulated: use TcpStream::connect or TcpSocket";
             return Err(io::Error::new(io::ErrorKind::Unsupported, message));
         };
         Ok(Self { connection, side })

@@ -56,7 +56,7 @@ impl UdpSocket {
     /// If the host name is unknown, or the socket is already connected.
     pub async fn connect(&self, address: impl ToSocketAddrs) -> io::Result<()> {
         first_that_works(&address, |address| {
-            let already = |_| io::Error::other("a simulated UDP socket can be connected only once");
+            let already = |_| io::Error::other("a simulated UDP socket is connected only once");
             self.peer.set(address).map_err(already)
         })
     }

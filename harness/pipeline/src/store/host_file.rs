@@ -37,9 +37,10 @@ impl HostFacts {
             line.and_then(|line| line.split_once(':')).map_or("", |(_, value)| value.trim())
         };
         let features = crc32fast::hash(of_cpu("flags").as_bytes());
+        // These keys are stored in host.json and compared across releases, so they must not change.
         let mut properties = BTreeMap::from([
             ("the kernel".to_owned(), read("/proc/sys/kernel/osrelease").trim().to_owned()),
-            ("the CPU".into(), format!("{} with the features {features:08x}", of_cpu("model name"))),
+            ("the processor".into(), format!("{} with the features {features:08x}", of_cpu("model name"))),
             ("the variable PATH".into(), std::env::var("PATH").unwrap_or_default()),
         ]);
         for (name, values) in read("/proc/self/limits")

@@ -166,7 +166,7 @@ class SqlClient(Client):
         # With autocommit, any statement may take effect.
         autocommit = getattr(self.connection, "autocommit_mode", getattr(self.connection, "autocommit", None))
         if autocommit is True:
-            raise TypeError("a SqlClient needs a connection without autocommit; otherwise, subclass Client")
+            raise TypeError("a SqlClient needs a connection without autocommit; else derive from Client")
         result = getattr(self, function)(*arguments)
         self._may_take_effect = True
         self.connection.commit()

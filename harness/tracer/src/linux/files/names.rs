@@ -110,7 +110,7 @@ pub(super) fn change(
             note_names(&entries, is_replacement, tracker, runner.clock())?;
         }
         None if tracker.disk().is_some() => {
-            return Err(lose_track(io::Error::other("its path goes through /proc")));
+            return Err(lose_track(io::Error::other("its path leads through /proc")));
         }
         None => {}
     }

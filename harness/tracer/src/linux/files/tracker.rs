@@ -241,7 +241,7 @@ impl DiskTracker {
 
 /// Returns the outcome that kills a program whose file change the simulated disk cannot track.
 pub(super) fn lose_track(error: io::Error) -> Handled {
-    Handled::Unsupported(format!("a file that the simulated disk cannot track ({error})"))
+    Handled::Unsupported(format!("a file that the disk cannot follow ({error})"))
 }
 
 /// Returns the wait reason for a thread whose syscall started an fsync.

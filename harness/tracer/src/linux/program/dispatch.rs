@@ -22,7 +22,7 @@ impl Program {
     pub(super) fn handle_call(&mut self, thread: &mut Thread) -> Handling {
         self.record.note_call(&thread.call);
         if thread.call.is_foreign(thread.id) {
-            return Ok(Handled::Unsupported("a 32-bit x86 system call".into()));
+            return Ok(Handled::Unsupported("a system call of 32-bit x86".into()));
         }
         match *thread.call.request() {
             // The program's own seccomp filter caused this stop.
@@ -123,7 +123,7 @@ impl Program {
             let trapped =
                 instructions.trap(thread.memory(), Address(start), &(offset..offset.saturating_add(length)));
             trapped.map_err(|error| {
-                Handled::Unsupported(format!("RDRAND in code that cannot be patched ({error})"))
+                Handled::Unsupported(format!("RDRAND in code that cannot be changed ({error})"))
             })?;
         }
         Ok(Handled::Continues)

@@ -131,7 +131,7 @@ impl From<End> for Ending {
 
 impl From<Cutoff> for Ending {
     fn from(cutoff: Cutoff) -> Self {
-        Self { cutoff: Some(cutoff), ..End::Stuck("Squall killed it".into()).into() }
+        Self { cutoff: Some(cutoff), ..End::Stuck("Squall has ended it".into()).into() }
     }
 }
 
