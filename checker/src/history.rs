@@ -168,7 +168,8 @@ pub enum Malformed {
     },
     /// A completed operation has no return timestamp.
     #[error(
-        "operation at {place}: it completed, but the time of its return is missing; add it, or mark the operation as indeterminate"
+        "operation at {place}: it completed, but its return time is missing; add it, or mark the \
+         operation as indeterminate"
     )]
     NoReturn {
         /// The line or index of the operation in its source.

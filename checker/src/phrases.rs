@@ -57,7 +57,7 @@ pub(crate) fn step(edge: &Edge) -> String {
 }
 
 /// The prefix of the explanation step that says when the history became impossible.
-pub(crate) const IMPOSSIBLE: &str = "the history is impossible once ";
+pub(crate) const IMPOSSIBLE: &str = "the history becomes impossible once ";
 
 /// Adds a step saying that the history became impossible at `stamp`, if one of the violation's operations returned
 /// then.

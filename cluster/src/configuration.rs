@@ -255,7 +255,7 @@ mod tests {
     fn impossible_changes_are_refused() {
         let empty = Configuration::empty(8);
         let two = apply(&empty, &Change::Join(groups(&[1, 2]))).expect("new groups join");
-        let refused = |change| apply(&two, &change).expect_err("refused");
+        let refused = |change| apply(&two, &change).expect_err("rejected");
         assert_eq!(refused(Change::Join(groups(&[2, 3]))), Refusal::CannotJoin);
         assert_eq!(refused(Change::Join(groups(&[0]))), Refusal::CannotJoin);
         assert_eq!(refused(Change::Join(groups(&[]))), Refusal::CannotJoin);

@@ -88,7 +88,7 @@ impl MaelstromWorkload {
     fn description(self) -> Description {
         match self {
             Self::Echo => ("echo", "send strings", "each string is echoed back"),
-            Self::UniqueIds => ("unique-ids", "ask for ids", "no id is given out twice"),
+            Self::UniqueIds => ("unique-ids", "ask for ids", "no id is issued twice"),
             Self::Broadcast => {
                 ("broadcast", "broadcast numbers and read them", "every node eventually has all numbers")
             }

@@ -296,8 +296,7 @@ impl Workload for TestCommands {
 /// Returns the violation for a command that exited with a nonzero code.
 #[doc(hidden)]
 pub fn failed_command(name: &str, end: &CommandEnd) -> Violation {
-    let errors =
-        if end.errors.is_empty() { String::new() } else { format!("; it wrote last: {}", end.errors) };
+    let errors = if end.errors.is_empty() { String::new() } else { format!("; last output: {}", end.errors) };
     Violation::of(
         CheckKind::Commands,
         ViolationKind::Exit,

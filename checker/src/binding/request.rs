@@ -86,13 +86,14 @@ impl Request {
         }
         let wrong = |error| {
             BindingError::Request(format!(
-                "the request is not understood ({error}); use the module and the command of the same release"
+                "invalid request ({error}); use a module and a squall binary from the same release"
             ))
         };
         match serde_json::from_str(line).map_err(wrong)? {
             Versioned { protocol: PROTOCOL } => serde_json::from_str(line).map_err(wrong),
             Versioned { protocol } => Err(BindingError::Request(format!(
-                "the module speaks protocol {protocol}, and this command {PROTOCOL}; install the command of the module's release"
+                "the module speaks protocol {protocol}, but this binary speaks {PROTOCOL}; install \
+                 squall from the module's release"
             ))),
         }
     }

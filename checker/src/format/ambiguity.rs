@@ -68,7 +68,7 @@ impl Ambiguity {
         );
         let mut answers = self.choices.iter().map(|choice| choice.pairs.clone());
         if !self.drops_field {
-            return rejection.with_remedies("to take its likely meaning", answers.nth(self.likely));
+            return rejection.with_remedies("to use its likely meaning", answers.nth(self.likely));
         }
         let ignored = answers.next();
         rejection.with_remedies("to use it", answers).with_remedies("to check without it", ignored)

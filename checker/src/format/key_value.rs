@@ -109,7 +109,8 @@ impl RecordedSpec for KvSpec {
             _ => match repeats_value(&op, returned_value(raw, &key)?) {
                 true => Ok(KvRet::Done),
                 false => Err(InvalidOperation::completion(format!(
-                    "the {} completes with another value than it was invoked with in line {}; expected the same value, or nil",
+                    "the {} completes with a different value than it was invoked with in line {}; \
+                     expected the same value, or nil",
                     raw.function,
                     raw.invocation.line()
                 ))),

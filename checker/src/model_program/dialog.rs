@@ -130,10 +130,14 @@ impl Dialog {
         let successors = self.exchange(&question, &["states", "why"], |dialog, answer| {
             let states = dialog.states_of(answer)?;
             if is_read_only && states.iter().any(|next| *next != state) {
-                return Err("the program had called this operation read-only, so it must return the same state or none");
+                return Err(
+                    "the program declared this operation read-only, so it must return the same state or none",
+                );
             }
             let why = field(answer, "why").map(serde_json::from_str::<Option<String>>).transpose();
-            let why = why.or(Err("in the model program's response, the field `why` must be a JSON string"))?.flatten();
+            let why = why
+                .or(Err("in the model program's response, the field `why` must be a JSON string"))?
+                .flatten();
             Ok(Successors { states, why: why.map(|why| shortened(&why, SHOWN_CHARS).into()) })
         })?;
         self.bytes += ENTRY_BYTES + successors.why.as_ref().map_or(0, |why| why.len());

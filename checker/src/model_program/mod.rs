@@ -36,7 +36,7 @@ const PROGRAM: ModelDefinition = ModelDefinition {
     functions: &[],
     recognizes: |_| false,
     read: |recorded, _| {
-        let message = "this model needs its program; give it with --model-command";
+        let message = "this model needs its program; specify it with --model-command";
         let (line, column, excerpt) = (1, 1, String::new());
         Err(FormatError {
             file: recorded.name().to_owned(),
@@ -60,7 +60,7 @@ pub enum ModelProgramError {
     #[error(transparent)]
     Format(#[from] FormatError),
     /// The program did not respond, or its response violates the protocol.
-    #[error("the model program {cause}\n    the question was {question}")]
+    #[error("the model program {cause}\n    the query was {question}")]
     Answer {
         /// The query, truncated if it is long.
         question: String,

@@ -97,7 +97,7 @@ pub(super) fn withheld_outputs(recording: &Recording<'_>) -> Option<String> {
     });
     let (first, count) = (lines.next()?, lines.count() + 1);
     let operations = match count {
-        1 => format!("the operation of line {first}"),
+        1 => format!("the operation in line {first}"),
         _ => format!("{count} operations from line {first} on"),
     };
     Some(format!(

@@ -180,7 +180,7 @@ impl ProgramHistory {
             None if outcome.verdict == Verdict::Unknown && is_full() => {
                 let bound = bounds.memory_bytes_max;
                 outcome.reason = Some(format!(
-                    "the responses of the model program reached the bound of {bound} bytes of memory"
+                    "the responses of the model program reached the limit of {bound} bytes of memory"
                 ));
             }
             None => {}

@@ -91,7 +91,7 @@ fn shorten(operations: &DescribedHistory<'_>, violation: &mut Violation, stuck: 
     let words = operations.by;
     let (begin, end) = (brief(&hidden[hidden.len() - 1].state), brief(&shown[STEPS_SHOWN - 1].state));
     violation.message = format!(
-        "no order is possible: {} does not fit when the state is {end}, where the longest legal order ends",
+        "no order is possible: {} is not legal when the state is {end}, where the longest legal order ends",
         words(stuck)
     );
     violation.steps =
@@ -105,6 +105,6 @@ fn shorten(operations: &DescribedHistory<'_>, violation: &mut Violation, stuck: 
         }
     };
     violation.steps.extend(shown.iter().map(|shown| step(shown.operation, &shown.state)));
-    violation.steps.push(format!("{} does not fit: the state is {end}", words(stuck)));
+    violation.steps.push(format!("{} is not legal: the state is {end}", words(stuck)));
     violation.operations = sorted(shown.iter().map(|step| step.operation).chain([stuck]));
 }

@@ -36,7 +36,7 @@ pub(super) fn draw(text: &mut String, lanes: &[Lane]) {
         text.push('\n');
     }
     if lanes.iter().any(|lane| lane.returned.is_none()) {
-        *text += "  ?  how it ended is not known: it may take effect at any later time, or never\n";
+        *text += "  ?  its outcome is unknown: it may take effect at any later time, or never\n";
     }
     if lanes.iter().any(|lane| lane.failed) {
         *text += "  x  it failed: it must not take effect\n";

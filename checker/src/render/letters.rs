@@ -36,7 +36,7 @@ impl Letters {
             let Some((value, process)) = rest.rsplit_once(" by process ") else { continue };
             let returned = format!("{invocation} by process {process} returned {value}");
             message =
-                replace_first(&message, &returned, &format!("{letter} returned what is drawn"), usize::MAX);
+                replace_first(&message, &returned, &format!("{letter} returned the value shown"), usize::MAX);
         }
         self.replace(&message, None)
     }

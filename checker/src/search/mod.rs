@@ -47,9 +47,9 @@ pub enum Limit {
 impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Steps(steps) => write!(f, "the bound of {steps} steps was reached"),
-            Self::MemoryBytes(bytes) => write!(f, "the bound of {bytes} bytes of memory was reached"),
-            Self::OpenOperations(count) => write!(f, "more than {count} operations are open at once"),
+            Self::Steps(steps) => write!(f, "the limit of {steps} steps was reached"),
+            Self::MemoryBytes(bytes) => write!(f, "the limit of {bytes} bytes of memory was reached"),
+            Self::OpenOperations(count) => write!(f, "more than {count} operations are in flight at once"),
             Self::Stopped => f.write_str("the caller stopped the search"),
         }
     }

@@ -145,11 +145,12 @@ fn explain(
     }
     for id in next.iter().take(LISTED_MAX) {
         let state = brief(&operations.describe_state(states[partition_of[id.index()]]));
-        steps.push(format!("{} does not fit: the state is {state}", by(*id)));
+        steps.push(format!("{} is not legal: the state is {state}", by(*id)));
     }
     let count = (0..operations.count()).filter(|index| operations.outline(*index).ret().is_some()).count();
     let message = format!(
-        "no order of the {count} completed operations that keeps the order of each process is possible; the longest one has {} operations",
+        "no order of the {count} completed operations that respects process order is possible; the \
+         longest one has {} operations",
         longest.len()
     );
     let mut operations: Vec<OpId> = longest[hidden..].iter().chain(next).copied().collect();

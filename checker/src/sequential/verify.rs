@@ -70,7 +70,7 @@ fn verify_outcome(
     let stop = StopSignal::new(bounds);
     match (whole.verdict, whole.certificate.as_ref().map(|certificate| &certificate.proof)) {
         (Verdict::Unknown, _) => Ok(()),
-        (_, None) => Err(NotProven::NoCertificates("a bound was reached before the proof was found")),
+        (_, None) => Err(NotProven::NoCertificates("a limit was reached before the proof was found")),
         (Verdict::Valid | Verdict::Vacuous, Some(Proof::Order(order))) => replay(history, order, &stop),
         (Verdict::Invalid, Some(Proof::Reductions(reductions))) if reductions.is_empty() => {
             try_all_orders(history, &stop)

@@ -56,7 +56,7 @@ impl DebugFlags {
         let text = self.debugger.as_deref().unwrap_or(GDB);
         let words = shlex::split(text).filter(|words| !words.is_empty());
         let words = words.with_context(|| {
-            format!("--debugger {text:?} is not a command: quotes are missing, or it is empty")
+            format!("--debugger {text:?} is not a command: it is empty or has an unclosed quote")
         })?;
         let (program, (send, ended)) = (words[0].clone(), mpsc::channel());
         let node = name.clone();
@@ -79,7 +79,7 @@ impl DebugFlags {
                 bail!("cannot start {program}: {error}; install it, or name another one with --debugger")
             }
             Err(_) => bail!(
-                "{name} does not run at {} ms or later: the run ends at {} ms; give an earlier time",
+                "{name} is not running at {} ms or later: the run ends at {} ms; choose an earlier time",
                 at.as_millis(),
                 outcome.simulated_us / 1_000
             ),

@@ -324,7 +324,7 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
             let limit = match limit {
                 Limit::Time => "the time limit was reached (--budget)",
                 Limit::Memory => "the memory limit was reached (--memory)",
-                Limit::Signal => "a signal ended the search",
+                Limit::Signal => "a signal interrupted the search",
             };
             console.verdict(Verdict::Unknown, &format!("unknown: {limit}; {}", up_to.unwrap_or(nothing)));
         }
@@ -339,7 +339,7 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
         );
     }
     if let Some(fields) = &result.most_different_fields {
-        console.say(format!("  The fields of servers and clients with the most different values: {fields}."));
+        console.say(format!("  The server and client fields with the most distinct values: {fields}."));
     }
     if limit.is_some() {
         console.say("  To see all states, raise the limit or use fewer operations, servers or faults.");
@@ -437,7 +437,7 @@ fn print_explanation(console: &Console, explanation: &Explanation) {
     console.verdict(
         Verdict::Invalid,
         &format!(
-            "invalid: an invariant is broken {when}: {} ({})",
+            "invalid: an invariant is violated {when}: {} ({})",
             explanation.explanation(),
             explanation.rule()
         ),

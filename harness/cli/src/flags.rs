@@ -215,7 +215,7 @@ impl OutputFlags {
 
 fn plan_text(path: &str) -> Result<PlanText, String> {
     let unreadable =
-        |error: std::io::Error| format!("{error}; give a file with one fault per line, or a plan.json");
+        |error: std::io::Error| format!("{error}; pass a file with one fault per line, or a plan.json");
     let path = path.to_owned();
     let bytes = std::fs::metadata(&path).map_err(unreadable)?.len();
     if bytes > replay::BYTES_MAX {

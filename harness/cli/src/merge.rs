@@ -79,7 +79,7 @@ impl MergeCommand {
         }
         let merged = merge_for(system, &sources, &config, &mut directory)?;
         for path in &merged.torn {
-            console.say(format!("{}: the last line is incomplete and was left out", path.display()));
+            console.say(format!("{}: the last line is incomplete and was skipped", path.display()));
         }
         let mut soak = merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
         let known = self.known.unwrap_or_default();

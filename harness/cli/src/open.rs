@@ -64,7 +64,7 @@ fn show(path: &Path) -> anyhow::Result<()> {
     }
     let page = page
         .canonicalize()
-        .with_context(|| format!("there is no report in {}; name the directory of a run", path.display()))?;
+        .with_context(|| format!("there is no report in {}; pass a run directory", path.display()))?;
     let started = match std::env::var("BROWSER").ok().filter(|browser| !browser.is_empty()) {
         Some(browser) => std::process::Command::new(browser).arg(&page).spawn().map(drop),
         None => open::that_detached(&page),

@@ -47,7 +47,7 @@ impl ReportCommand {
         let path = self.output_file.map_or_else(|| below(directory, name), Ok)?;
         ensure_different(&path, &run.path)?;
         if let Some(exit) = run.print_difference() {
-            print_line("the report was not written, because it would show another run");
+            print_line("the report was not written, because it would show a different run");
             return Ok(exit);
         }
 

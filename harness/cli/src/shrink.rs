@@ -51,7 +51,7 @@ impl ShrinkCommand {
                 return Ok(exit);
             }
             print_error(&format!(
-                "cannot shrink {}, because it does not fail: the verdict is {}; give a plan that fails",
+                "cannot shrink {}, because it does not fail: the verdict is {}; pass a plan that fails",
                 self.path.display(),
                 outcome.verdict()
             ));

@@ -35,7 +35,7 @@ impl TestCommand {
         let of_cargo = || arguments.clone().take_while(|word| *word != "--").filter_map(|word| word.to_str());
         anyhow::ensure!(
             !of_cargo().any(|word| word.starts_with("--manifest-path")),
-            "`squall test` has no --manifest-path; run it in the directory of the project"
+            "`squall test` has no --manifest-path; run it in the project directory"
         );
         let shared = of_cargo().filter(|word| ["--locked", "--offline", "--frozen"].contains(word));
         let metadata =

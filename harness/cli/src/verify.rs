@@ -50,7 +50,7 @@ impl VerifyCommand {
         let is_over = || self.timeout.is_some_and(|timeout| stopwatch.wall() >= timeout);
         let bounds = Bounds { should_stop: &is_over, ..Bounds::default() };
         let certificate = self.certificate.display();
-        let expected = "give the file that `squall check --certificate` wrote";
+        let expected = "pass the file that `squall check --certificate` wrote";
         let text = std::fs::read(&self.certificate)
             .with_context(|| format!("cannot read {certificate}; {expected}"))?;
         let unreadable = || format!("{certificate} is not a certificate; {expected}");
@@ -58,7 +58,7 @@ impl VerifyCommand {
         let sources = find_histories(&self.history)?;
         let [source] = sources.as_slice() else {
             anyhow::bail!(
-                "{} has {} histories, but a certificate is for one; give the file of that one",
+                "{} has {} histories, but a certificate is for one; pass that history's file",
                 self.history.display(),
                 sources.len()
             )

@@ -272,9 +272,9 @@ impl Loss {
 
 impl fmt::Display for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let moment = if self.has_returned { "ends" } else { "begins" };
+        let moment = if self.has_returned { "completes" } else { "enters" };
         let file = if self.file.is_empty() { "its directory" } else { &self.file };
-        write!(f, "{moment} a call to {} {file}", self.act.verb())?;
+        write!(f, "{moment} the syscall to {} {file}", self.act.verb())?;
         if let FileOperation::Rename { to } = &self.act {
             write!(f, " to {to}")?;
         }
@@ -313,10 +313,10 @@ impl fmt::Display for WaitReason {
 impl fmt::Display for StallPlace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::ClockReading => f.write_str("a reading of the clock"),
-            Self::Waking => f.write_str("the waking of another thread"),
-            Self::Output { text } => write!(f, "the output of \"{text}\""),
-            Self::Call { name } => write!(f, "a call of {name}"),
+            Self::ClockReading => f.write_str("reading the clock"),
+            Self::Waking => f.write_str("waking another thread"),
+            Self::Output { text } => write!(f, "printing \"{text}\""),
+            Self::Call { name } => write!(f, "calling {name}"),
         }
     }
 }
@@ -325,7 +325,7 @@ impl fmt::Display for DiskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Full { call } => write!(f, "{call} fails with ENOSPC"),
-            Self::ShortWrite { call } => write!(f, "{call} writes only a part, because the disk is full"),
+            Self::ShortWrite { call } => write!(f, "{call} does a short write, because the disk is full"),
             Self::FailedSync { file } => write!(f, "the fsync of {file} fails with EIO"),
         }
     }
@@ -337,9 +337,9 @@ impl fmt::Display for Loss {
             Self::Directory { name } => write!(f, "the directory {name}"),
             Self::File { name, bytes, .. } => write!(f, "the file {name} with its {bytes} bytes"),
             Self::InMemory { name, .. } => write!(f, "the file {name}, as at every boot"),
-            Self::Replacement { name, .. } => write!(f, "the new {name}, and has the one before"),
+            Self::Replacement { name, .. } => write!(f, "the new {name}, and reverts to the old one"),
             Self::Bytes { name, first, last, .. } => write!(f, "bytes {first} to {last} of {name}"),
-            Self::MoreFiles { count } => write!(f, "changes of {count} more files"),
+            Self::MoreFiles { count } => write!(f, "changes to {count} more files"),
         }
     }
 }

@@ -24,7 +24,7 @@ const CALL: &str = "call: ";
 /// The error returned when two runs of the same plan differ.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not deterministic: one plan gave digest {first}, then {second}; {difference}\nusual suspects: {}",
+    "not deterministic: one plan produced digest {first}, then {second}; {difference}\nusual suspects: {}",
     usual_suspects(difference)
 )]
 pub struct NotDeterministic {

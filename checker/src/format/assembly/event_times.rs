@@ -63,8 +63,10 @@ pub(crate) fn order_by_times(
         {
             let Some(time) = place.time.map(|time| time.ns()).filter(|time| *time >= last) else {
                 let cause = match place.time {
-                    Some(_) => format!("the time of process {} goes back", operation.process),
-                    None => format!("the event has no time, and the times go back in line {}", step.line),
+                    Some(_) => format!("the time of process {} goes backwards", operation.process),
+                    None => {
+                        format!("the event has no time, and the times go backwards in line {}", step.line)
+                    }
                 };
                 let rejection = Rejection::from(source.error(place.offset, cause));
                 return Err(

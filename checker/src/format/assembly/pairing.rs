@@ -188,16 +188,19 @@ impl<'a> Pairing<'a> {
         let (process, line) = (open.process, open.invocation.line());
         if event.process == Process::UNNAMED {
             let cause = format!(
-                "the operation of line {line} has not completed; without processes, operations cannot overlap"
+                "the operation in line {line} has not completed; without processes, operations cannot overlap"
             );
-            let advice = "add the number of the client to each event, as in :process 1";
+            let advice = "add the client number to each event, as in :process 1";
             return Rejection::from(self.source.error(event.offset, cause)).with_advice(advice.to_owned());
         }
         let cause = format!(
-            "process {process} invokes an operation, but its operation of line {line} has not completed"
+            "process {process} invokes an operation, but its operation in line {line} has not completed"
         );
         Rejection::from(self.source.error(event.offset, cause))
-            .with_remedies("if it gave that one up", [vec![("indeterminate", NO_COMPLETION.to_owned())]])
+            .with_remedies(
+                "if it abandoned that operation",
+                [vec![("indeterminate", NO_COMPLETION.to_owned())]],
+            )
             .with_advice("record the completion first".to_owned())
     }
 
@@ -222,7 +225,7 @@ impl<'a> Pairing<'a> {
             let of_key = |key: Option<&str>| key.map_or(String::new(), |key| format!(" of {key:?}"));
             let (line, asked) = (operation.invocation.line(), of_key(operation.key.as_deref()));
             let message = format!(
-                "process {process} completes {function}{}, but its operation of line {line} is {}{asked}",
+                "process {process} completes {function}{}, but its operation in line {line} is {}{asked}",
                 of_key(key),
                 operation.function
             );

@@ -109,7 +109,7 @@ pub(crate) fn interval(
     {
         let names = "name both fields with their units, such as start_ns and duration_ms";
         return Err(format!(
-            "the operation has a start and an end, but only one of them has a known unit of time; {names}"
+            "the operation has a start and an end, but only one of them has a known time unit; {names}"
         ));
     }
     if second == Part::Duration {
@@ -121,7 +121,7 @@ pub(crate) fn interval(
             Err(format!("the end ({}) is earlier than the start ({})", text(second), text(first)))
         }
         std::cmp::Ordering::Equal if start.notation == Notation::Rounded => {
-            Err("the times have lost digits, as in a spreadsheet; save them as text or as whole numbers"
+            Err("the times have lost precision, as in a spreadsheet; save them as text or as whole numbers"
                 .to_owned())
         }
         _ => Ok((start, Some(end))),
@@ -199,9 +199,7 @@ pub(crate) fn to_intervals<'a>(
 ) -> Result<Vec<IntervalOperation<'a>>, FormatError> {
     let is_date = |draft: &Draft<'_>| draft.start.notation == Notation::Date;
     if let Some(other) = drafts.iter().find(|draft| is_date(draft) != is_date(&drafts[0])) {
-        return Err(
-            source.error(other.offset, "some times are dates and others are numbers; write all in one way")
-        );
+        return Err(source.error(other.offset, "some times are dates and others are numbers; use one format"));
     }
     let mut span = TimeSpan::default();
     drafts.iter().flat_map(|draft| [Some(draft.start), draft.end]).flatten().for_each(|time| span.add(time));

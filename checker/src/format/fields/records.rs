@@ -163,8 +163,7 @@ impl<'a> RecordFile<'_, 'a> {
             usage.fields.keys().map(|(scope, name)| (*scope, name.as_str())).collect();
         misnamed(source, columns, &fields).map_or(Ok(()), Err)?;
         if survey.has_intervals() && usage.lacks(Part::End) && usage.lacks(Part::Duration) {
-            let rejection =
-                survey.no_field(source, "end, the time of the return", &given.flag_with("end=FIELD"));
+            let rejection = survey.no_field(source, "end, the return time", &given.flag_with("end=FIELD"));
             return Err(rejection.with_remedies("to use the likely one", survey.times()));
         }
         let ambiguities = usage.ambiguities(source, given, survey.has_intervals())?;

@@ -118,10 +118,10 @@ impl<'a> Survey<'a> {
                 if remedies.is_empty() {
                     remedies = self.fields_with("f", |it| it.has_word && !it.has_status);
                 }
-                ("f, the name of the operation", "f=FIELD", remedies)
+                ("f, the operation name", "f=FIELD", remedies)
             }
             () if self.has_intervals() && !has_start => {
-                ("start, the time of the call", "start=FIELD", self.times())
+                ("start, the invocation time", "start=FIELD", self.times())
             }
             () if !self.has_intervals() && !has_type => {
                 let remedies = [self.times(), self.fields_with("type", |it| it.has_status)].concat();

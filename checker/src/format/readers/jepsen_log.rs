@@ -162,7 +162,7 @@ impl<'a> LogReader<'_, 'a> {
             return Ok(());
         }
         let Some(process_word) = process_word else {
-            let message = "the number of the process is missing";
+            let message = "the process number is missing";
             return Err(self.source.error(line.offset_of(type_word), message));
         };
         if is_nemesis(process_word) {
@@ -179,7 +179,7 @@ impl<'a> LogReader<'_, 'a> {
             return Err(self.source.error(line.offset_of(process_word), message));
         };
         let Some(function_word) = function else {
-            let message = "the name of the operation is missing; expected for example :read";
+            let message = "the operation name is missing; expected for example :read";
             return Err(self.source.error(line.offset_of(type_word), message));
         };
         let name = &function_word[1..];

@@ -168,7 +168,7 @@ fn parse_saved_row<'a>(source: Source<'_>, line: SourceLine<'a>) -> Result<Cells
     };
     let at = |column: &str, message: String| source.error(line.offset_of(column), message);
     let number = |column: &str, name: &str, or_never: &str| {
-        let message = || format!("the {name} is {}; expected a whole number{or_never}", quote(column));
+        let message = || format!("the {name} is {}; expected an integer{or_never}", quote(column));
         whole_number(column).ok_or_else(|| at(column, message()))
     };
     let (process, invoked) = (number(client, "client", "")?, number(call, "call", "")?);

@@ -276,7 +276,7 @@ fn check_real_time(history: &EtcdHistory, levels: &BTreeMap<i64, Level<'_>>) -> 
         let deadline = levels.range(first_future_revision..).next().and_then(|(_, level)| level.deadline);
         if let Some((_, earlier)) = deadline.filter(|(returned, _)| *returned < operation.invoked) {
             let (late, early) = (history.by(id), history.by(earlier));
-            let message = format!("the revision goes back: {late} began after {early} had finished");
+            let message = format!("the revision goes backwards: {late} began after {early} had finished");
             return Err(CheckFailure::invalid(ViolationKind::Stale, message, [earlier, id]));
         }
     }

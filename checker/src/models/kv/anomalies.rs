@@ -31,7 +31,7 @@ impl Explanation {
     pub(super) fn duplicated(reader: &str, element: &str, written: &str) -> Self {
         Self::new(
             ViolationKind::Duplicated,
-            format!("{reader} shows {element} twice, though it was {written} once at most"),
+            format!("{reader} shows {element} twice, though it was {written} at most once"),
         )
     }
 

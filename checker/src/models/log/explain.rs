@@ -80,7 +80,7 @@ impl KeyLog<'_, '_> {
             }
             LogAnomaly::Duplicated { one, other } => {
                 let message = format!(
-                    "{key} has {} twice, at offset {one} and at offset {other}, though it was sent once at most",
+                    "{key} has {} twice, at offset {one} and at offset {other}, though it was sent at most once",
                     value_at(records, one)
                 );
                 (ViolationKind::Duplicated, message, vec![records[&one].shown_by, records[&other].shown_by])

@@ -43,7 +43,7 @@ pub(super) fn outcome(
         let is_proven = match (judged.verdict, proof) {
             (Verdict::Unknown, _) => true,
             (_, None) => {
-                return Err(NotProven::NoCertificates("a bound was reached before the proof was found"));
+                return Err(NotProven::NoCertificates("a limit was reached before the proof was found"));
             }
             (Verdict::Valid | Verdict::Vacuous, Some(Proof::Order(order))) => {
                 replay(history, uses, order) && !is_unseen(&|_| true)

@@ -184,7 +184,7 @@ impl Explainer<'_, '_, Queue> {
     fn duplicated(&self, insert: u32, one: u32, other: u32) -> Explanation {
         let (element, inserted) = (self.element(insert), self.words().inserted);
         let (one, other) = (self.by(one), self.by(other));
-        let message = format!("{one} and {other} both took {element}, which was {inserted} once at most");
+        let message = format!("{one} and {other} both took {element}, which was {inserted} at most once");
         let steps = vec![
             format!("{} is the only operation that {inserted} {element}", self.by(insert)),
             format!("it takes effect at most once, yet {one} and {other} both took {element}"),
@@ -195,7 +195,7 @@ impl Explainer<'_, '_, Queue> {
     fn out_of_order(&self, first: ElementOperations, second: ElementOperations) -> Explanation {
         let (one, other) = (self.element(first.insert), self.element(second.insert));
         let before = format!("{} finished before {} began", self.by(first.insert), self.by(second.insert));
-        let rule = "a queue hands out its elements in the order in which they were enqueued";
+        let rule = "a queue returns its elements in the order in which they were enqueued";
         if self.is_returned(first) {
             let relation = format!("{one} was enqueued before {other}");
             return self.removed_too_early(second, first, &relation, format!("{before}, and {rule}"));
@@ -278,7 +278,7 @@ impl Explainer<'_, '_, Queue> {
     fn overlaps(&self, chain: &[ElementOperations]) -> Vec<String> {
         let stay = |element: &ElementOperations| {
             let until = match element.remove {
-                NONE => "for good".to_owned(),
+                NONE => "permanently".to_owned(),
                 remove => format!("until {} began at the earliest", self.by(remove)),
             };
             let (value, insert) = (self.element(element.insert), self.by(element.insert));

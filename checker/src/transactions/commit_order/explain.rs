@@ -193,7 +193,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
             std::iter::successors(next.get(&from).copied(), |id| next.get(id).copied()).collect();
         let between = path[..path.len().saturating_sub(1)].to_vec();
         let by: Vec<String> = between.iter().map(|id| format!("T{id}")).collect();
-        let how = if by.is_empty() { String::new() } else { format!(" by way of {}", by.join(", ")) };
+        let how = if by.is_empty() { String::new() } else { format!(" via {}", by.join(", ")) };
         (format!("T{from} led to T{to}{how}"), between)
     }
 

@@ -80,7 +80,7 @@ impl BenchCheckCommand {
     }
 
     fn simulated(&self, row: &BenchHistory) -> anyhow::Result<MeasuredRow> {
-        let text = write_tsv(&row.shape.history()).context("cannot write a generated history for the benchmark; check the free space of the temporary directory")?;
+        let text = write_tsv(&row.shape.history()).context("cannot write a generated history for the benchmark; check the free space in the temporary directory")?;
         let file = below(&env::temp_dir(), &format!("squall-bench-{}.tsv", std::process::id()))?;
         write_file(&file, text.as_bytes())?;
         drop(text);

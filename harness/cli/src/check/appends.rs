@@ -46,7 +46,8 @@ pub(super) fn text(recorded: &Recording<'_>) -> String {
             if others.is_empty() { String::new() } else { format!(" and {} more keys", others.len()) };
         let _ = write!(
             text,
-            "\n    appends are not counted for {first}{others}: elements repeat, or other operations change them"
+            "\n    appends are not counted for {first}{others}: elements are not unique, or other \
+             operations change them"
         );
     }
     text

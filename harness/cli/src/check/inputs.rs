@@ -190,7 +190,7 @@ fn collect(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::
     let shown = directory.display();
     anyhow::ensure!(
         depth <= DEPTH_MAX,
-        "{shown} is more than {DEPTH_MAX} directories deep; give this directory directly"
+        "{shown} is more than {DEPTH_MAX} directories deep; pass this directory directly"
     );
     let mut entries = Vec::new();
     for entry in fs::read_dir(directory).with_context(|| format!("cannot read the directory {shown}"))? {

@@ -227,7 +227,7 @@ impl CheckCommand {
         ] {
             anyhow::ensure!(
                 file.is_none() || count <= 1,
-                "{flag} needs a single history, but {count} were found; give one of them"
+                "{flag} needs a single history, but {count} were found; pass one of them"
             );
         }
         if let Some(limit) = limit {

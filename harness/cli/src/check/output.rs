@@ -66,7 +66,7 @@ impl CheckedHistory<'_> {
         }
         text += &notes(recorded);
         for question in recorded.open_questions().filter(|_| outcome.verdict != Verdict::Unknown) {
-            text += &format!("\n  open: {question}; the verdict does not depend on it");
+            text += &format!("\n  ambiguous: {question}; the verdict does not depend on it");
         }
         if let Some(initial) = &judged.initial {
             text += &initial_value(initial);

@@ -166,7 +166,7 @@ impl Watchdog {
                     replace_process(state, limit);
                 }
                 if IS_MEMORY_REFUSED.load(Ordering::Relaxed) {
-                    replace_process(state, "the operating system has no more memory".to_owned());
+                    replace_process(state, "the operating system is out of memory".to_owned());
                 }
                 pause = pause.min(left);
             }

@@ -348,7 +348,7 @@ mod tests {
     #[test]
     fn a_tokio_that_has_changed_is_refused() {
         let tokio = SourceFiles::from([("src/lib.rs".into(), "pub mod net;".into())]);
-        let error = patched_tokio("1.999.0", tokio, &SourceFiles::new()).expect_err("a text is missing");
+        let error = patched_tokio("1.999.0", tokio, &SourceFiles::new()).expect_err("a pattern is missing");
         assert!(
             error
                 .to_string()

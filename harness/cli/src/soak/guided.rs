@@ -52,7 +52,7 @@ impl GuidedSummary<'_> {
     fn print(&self, console: &Console, directory: &Path) -> String {
         let Self { verdict, runs, corpus, states, .. } = *self;
         let text = format!(
-            "{verdict}: {runs} runs reached {states} states of the cluster; {corpus} plans were kept for mutation"
+            "{verdict}: {runs} runs reached {states} cluster states; {corpus} plans were kept for mutation"
         );
         console.verdict(verdict, &text);
         if let Some(table) = self.covered {

@@ -136,7 +136,7 @@ impl ShardFlag {
             Self::FromEnvironment(count) => count,
         };
         let index = std::env::var(INDEX_VARIABLE).with_context(|| {
-            format!("--shard {count} needs the variable {INDEX_VARIABLE}; without it, give --shard I/{count}")
+            format!("--shard {count} needs the variable {INDEX_VARIABLE}; without it, use --shard I/{count}")
         })?;
         let shard = format!("{index}/{count}").parse::<Shard>();
         shard.map_err(|error| anyhow::anyhow!("{INDEX_VARIABLE} is {index:?}: {error}"))
@@ -145,7 +145,7 @@ impl ShardFlag {
 
 pub(crate) fn known_causes(path: &str) -> Result<KnownCauses, String> {
     std::fs::read_to_string(path)
-        .map_err(|error| format!("{error}; give a file with one cause per line"))?
+        .map_err(|error| format!("{error}; pass a file with one cause per line"))?
         .parse()
 }
 
@@ -373,7 +373,7 @@ impl SoakJob<'_> {
         let (mut others, junit_path) = (pages.others, directory.path().join(JUNIT));
         let junit = others.iter_mut().find(|(name, _)| *name == JUNIT).map(|(_, xml)| {
             if caught.is_some() {
-                *xml = junit_with_error(xml, "a signal ended the soak early");
+                *xml = junit_with_error(xml, "a signal stopped the soak early");
             }
             xml.clone()
         });

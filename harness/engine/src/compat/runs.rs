@@ -298,12 +298,12 @@ mod tests {
     fn a_vacuous_run_has_its_reasons_and_a_valid_run_one_line() {
         let mut vacuous = outcome(Verdict::Vacuous, &[]);
         vacuous.outside_model = true;
-        insta::assert_snapshot!(summary(&vacuous, Some("a folder")), @r"
+        insta::assert_snapshot!(summary(&vacuous, Some("a directory")), @r"
         vacuous: append, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults; outside the fault model)
           vacuous: operations that succeeded: 0, at least 100 needed
-          report:    a folder/report.html
-          replay:    squall replay 'a folder'
-          keep it:   squall replay 'a folder' --save tests/regressions
+          report:    a directory/report.html
+          replay:    squall replay 'a directory'
+          keep it:   squall replay 'a directory' --save tests/regressions
         ");
         assert_eq!(summary(&outcome(Verdict::Valid, &[]), Some("x")).lines().count(), 1);
     }

@@ -76,21 +76,37 @@ pub fn fault(description: &str, servers: usize) -> Option<FaultSpec> {
     Some(plan.faults.into_iter().next()?.fault)
 }
 
-/// Reconstructs a server event from its kind and description.
+/// Phrases that earlier releases wrote in event descriptions: the event kind, the old phrase and the current one.
+const OLD_PHRASES: [(&str, &str, &str); 7] = [
+    ("crash", "the process ends", "the process is killed"),
+    ("crash", "loses its power", "loses power"),
+    ("lost", ", and has the one before", ", and reverts to the old one"),
+    ("stall", " ms before a reading of the clock", " ms before reading the clock"),
+    ("stall", " ms before the waking of another thread", " ms before waking another thread"),
+    ("stall", " ms before the output of ", " ms before printing "),
+    ("stall", " ms before a call of ", " ms before calling "),
+];
+
+/// Reconstructs a server event from its kind and description, in the current or an earlier release's wording.
 pub fn event_kind(kind: &'static str, detail: String) -> ServerEventKind {
+    let current = OLD_PHRASES
+        .iter()
+        .find(|(phrase_kind, old, _)| *phrase_kind == kind && detail.contains(old))
+        .map(|(_, old, new)| detail.replacen(old, new, 1));
+    let current = current.as_deref().unwrap_or(&detail);
     let decoded = match kind {
         "boot" => Some(ServerEventKind::Boot {
             incarnation: detail.rsplit(' ').next().and_then(|number| number.parse().ok()),
         }),
-        "crash" => crash(&detail),
+        "crash" => crash(current),
         "pause" => Some(ServerEventKind::Pause),
         "resume" => Some(ServerEventKind::Resume),
         "disk-failed" => Some(ServerEventKind::StoppedByDisk { reason: detail.clone() }),
-        "lost" => Some(loss(&detail).map_or_else(
+        "lost" => Some(loss(current).map_or_else(
             || ServerEventKind::LostChange { description: detail.clone() },
             ServerEventKind::Lost,
         )),
-        "sync" | "stall" => wait(&detail).map(ServerEventKind::Wait),
+        "sync" | "stall" => wait(current).map(ServerEventKind::Wait),
         "log" => Some(output(&detail).unwrap_or_else(|| ServerEventKind::Log { line: detail.clone() })),
         "show" => detail
             .split_once(" = ")
@@ -98,7 +114,7 @@ pub fn event_kind(kind: &'static str, detail: String) -> ServerEventKind {
         _ => None,
     };
     decoded
-        .filter(|decoded| decoded.detail() == detail)
+        .filter(|decoded| decoded.detail() == current)
         .unwrap_or(ServerEventKind::Reported { kind: kind.into(), detail })
 }
 
@@ -127,7 +143,7 @@ fn loss(detail: &str) -> Option<Loss> {
         let (name, bytes) = rest.strip_suffix(" bytes")?.rsplit_once(" with its ")?;
         return Some(Loss::File { name: name.into(), bytes: bytes.parse().ok()?, text });
     }
-    let name = words.strip_prefix("the new ")?.strip_suffix(", and has the one before")?;
+    let name = words.strip_prefix("the new ")?.strip_suffix(", and reverts to the old one")?;
     Some(Loss::Replacement { name: name.into(), text })
 }
 
@@ -151,8 +167,8 @@ fn wait(detail: &str) -> Option<Wait> {
 }
 
 fn stall_place(words: &str) -> Option<StallPlace> {
-    let call = words.strip_prefix("a call of ").map(|name| StallPlace::Call { name: name.into() });
-    let text = words.strip_prefix("the output of \"").and_then(|rest| rest.strip_suffix('"'));
+    let call = words.strip_prefix("calling ").map(|name| StallPlace::Call { name: name.into() });
+    let text = words.strip_prefix("printing \"").and_then(|rest| rest.strip_suffix('"'));
     let plain = || {
         [StallPlace::ClockReading, StallPlace::Waking].into_iter().find(|place| place.to_string() == words)
     };
@@ -250,6 +266,25 @@ mod tests {
         ];
         for event in events {
             assert_eq!(event_kind(event.own_kind(), event.detail()), event);
+        }
+    }
+
+    #[test]
+    fn descriptions_from_earlier_releases_are_parsed() {
+        for (kind, old) in [
+            ("crash", "the process ends"),
+            ("crash", "the machine loses its power during a write"),
+            ("lost", "the new log, and has the one before"),
+            ("stall", "thread 7 stalls for 2.5 ms before a reading of the clock, in a < b"),
+            ("stall", "thread 7 stalls for 2.5 ms before the waking of another thread"),
+            ("stall", "thread 7 stalls for 2.5 ms before the output of \"ready\""),
+            ("stall", "thread 7 stalls for 2.5 ms before a call of sendto"),
+        ] {
+            let event = event_kind(kind, old.into());
+            assert!(
+                event.is_crash() || matches!(event, ServerEventKind::Lost(_) | ServerEventKind::Wait(_)),
+                "{old}"
+            );
         }
     }
 }

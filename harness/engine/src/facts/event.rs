@@ -177,8 +177,8 @@ fn describe_crash(loss: DiskLoss, has_files: bool) -> &'static str {
         (DiskLoss::Nothing, false) => "its disk loses nothing",
         (DiskLoss::Unsynced, false) => "its disk loses unsynced records",
         (DiskLoss::Torn, false) => "its disk tears an unsynced record",
-        (DiskLoss::Nothing, true) => "the process ends",
-        (DiskLoss::Unsynced, true) => "the machine loses its power",
-        (DiskLoss::Torn, true) => "the machine loses its power during a write",
+        (DiskLoss::Nothing, true) => "the process is killed",
+        (DiskLoss::Unsynced, true) => "the machine loses power",
+        (DiskLoss::Torn, true) => "the machine loses power during a write",
     }
 }

@@ -203,8 +203,9 @@ fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<TriggerSpec>), ReadEr
     if line.takes("nth") {
         trigger.nth = line.number("the event number", NTH_MAX)?;
         if trigger.nth == 0 {
-            return Err(line
-                .error_at_last_token("events are numbered from 1: write nth 1, or leave it out".to_owned()));
+            return Err(
+                line.error_at_last_token("events are numbered from 1: write nth 1, or omit it".to_owned())
+            );
         }
     }
     let from_ms = if line.takes("from") { line.time()? } else { 0 };

@@ -22,7 +22,7 @@ const HINTS: [(&str, GapCause, &str); 7] = [
     (
         "Cannot start a runtime from within a runtime",
         GapCause::Setup,
-        " Call a function with #[tokio::main] behind spawn_blocking, or on a thread of its own.",
+        " Call a function with #[tokio::main] inside spawn_blocking, or on a separate thread.",
     ),
     ("global default trace dispatcher has already been set", GapCause::Setup, SETS_STATIC),
     ("SetGlobalDefaultError", GapCause::Setup, SETS_STATIC),
@@ -41,8 +41,8 @@ const HINTS: [(&str, GapCause, &str); 7] = [
 ];
 
 /// The hint for a panic caused by a library initializing a global twice.
-const SETS_STATIC: &str = ". All nodes and runs share static variables. Leave that call out in tests, or add .as_processes() to the trial, \
-    which gives each node a process of its own.";
+const SETS_STATIC: &str = ". All nodes and runs share static variables. Skip that call in tests, or add .as_processes() to the \
+ trial, which runs each node in its own process.";
 
 /// The hint for a panic caused by using a turmoil socket under another simulator.
 pub const NEEDS_TURMOIL: &str =
@@ -120,7 +120,7 @@ impl Panic {
                 },
                 None => Finding::Gap {
                     cause: GapCause::Setup,
-                    words: format!("error in the setup: {message}, in a client"),
+                    words: format!("setup error: {message}, in a client"),
                 },
             };
         }
@@ -131,7 +131,7 @@ impl Panic {
             None => (ViolationKind::Error.name().into(), format!("at {ms} ms, {text}")),
         };
         match mistake {
-            Some(cause) => Finding::Gap { cause, words: format!("error in the setup: {message}") },
+            Some(cause) => Finding::Gap { cause, words: format!("setup error: {message}") },
             None => Finding::Violation {
                 violation: Box::new(Violation::new(CheckKind::Panic.name(), &kind, message)),
                 server,

@@ -75,12 +75,12 @@ fn add_checks(
         let bound = if history.is_late {
             format!("within {} CPU seconds", time.as_secs())
         } else {
-            "within its bounds".into()
+            "within its limits".into()
         };
         found.push(Finding::note(format!(
-            "the checker's search for an order of {} operations did not end {bound}. Use fewer .clients(…) or a shorter \
-             .duration_ms(…), let results reveal the state soon (a queue needs more removals than additions), give the Spec \
-             partitions, or raise .check_s(…)",
+            "the checker's search for an order of {} operations did not finish {bound}. Use fewer \
+             .clients(…) or a shorter .duration_ms(…), let results reveal the state soon (a queue needs \
+             more removals than additions), give the Spec partitions, or raise .check_s(…)",
             history.operations
         )));
         outcome.is_repeatable &= !history.is_late;
@@ -168,7 +168,7 @@ fn reasons_for_vacuity<W: Workload>(
         minima.concurrent_percent,
     );
     let effective = faults.iter().filter(|fault| fault.effective > 0).count() as u64;
-    require("faults that changed something", effective, minima.effective_faults);
+    require("faults that had an effect", effective, minima.effective_faults);
     reasons
 }
 

@@ -141,12 +141,12 @@ pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Viola
         Some(CheckKind::Transactions) => " has transactions that are not isolated".into(),
         Some(CheckKind::Monitor) if workload.name == "health" => " is lost".into(),
         Some(CheckKind::Monitor) if violation.is(ViolationKind::Exit) => " makes a program exit".into(),
-        Some(CheckKind::Monitor) => " breaks an invariant".into(),
+        Some(CheckKind::Monitor) => " violates an invariant".into(),
         Some(CheckKind::Recovery | CheckKind::Availability | CheckKind::Start) => {
             " has a liveness violation".into()
         }
         Some(CheckKind::Health) => " does not return".into(),
-        Some(CheckKind::Settled) => " leaves the replicas different".into(),
+        Some(CheckKind::Settled) => " has diverged replicas".into(),
         Some(CheckKind::Panic) if violation.is(ViolationKind::Exit) => " makes a node exit".into(),
         Some(CheckKind::Panic) => " causes a panic".into(),
         _ => format!(" fails the check {check}"),

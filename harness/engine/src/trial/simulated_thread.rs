@@ -90,11 +90,13 @@ fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> RunResult {
     let place = in_place(&stall.place);
     let note = match stall.termination {
         Some(call) => format!(
-            "{node} has called {call}{place}. Only a node with threads of its own can end its process; let this code return an error"
+            "{node} called {call}{place}. Only a node with its own threads can exit its process; return \
+             an error instead"
         ),
         None => format!(
-            "{node} has kept simulated time from passing for {} s of wall time{place}. Let loops await or sleep, and let `probe` take \
-             no lock that a waiting thread may hold. If the work is only long, raise .stall_s(…)",
+            "{node} has blocked simulated time for {} s of wall time{place}. Make loops await or sleep, \
+             and in `probe` avoid locks that a waiting thread may hold. If the work is just slow, raise \
+             .stall_s(…)",
             rules.stall_max.as_secs(),
         ),
     };

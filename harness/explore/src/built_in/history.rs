@@ -67,7 +67,7 @@ impl History {
             };
             if allowed.open_operations() + scripts.iter().filter(touches).count() > OPEN_OPERATIONS_MAX {
                 return Err(format!(
-                    "more than {OPEN_OPERATIONS_MAX} operations on the same keys can be open at once"
+                    "more than {OPEN_OPERATIONS_MAX} operations on the same keys can be in flight at once"
                 ));
             }
         }

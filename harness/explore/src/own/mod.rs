@@ -205,7 +205,7 @@ pub fn check_all_schedules<T: System>(
         (End::Bound, _) => {
             Err(format!("{worlds_max} distinct states were tried, and more are left. {}", advice(&explorer)))
         }
-        (End::Closed, Some(goal)) => Err(format!("no order of events leads to the goal: {goal}")),
+        (End::Closed, Some(goal)) => Err(format!("no interleaving leads to the goal: {goal}")),
         (End::Closed, None) => Ok(search),
     }
 }

@@ -235,7 +235,7 @@ fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option
             let at = last(TraceStep::Receive, "transaction-decision", position)?;
             (
                 (earlier[at].content == Some(Content::Decision { commits: false })).then_some(at)?,
-                "the order to abort",
+                "the abort decision",
             )
         }
         "view-changed-too-early" => {
@@ -386,7 +386,7 @@ fn elections(run: &RecordedRun<'_>) -> Option<Cause> {
     let elected =
         later.clone().filter(|entry| entry.kind == "leader-elected" && entry.node == *party).count();
     let text = format!(
-        "{party} stood for election {} times after all faults had ended, and became leader {elected} times",
+        "{party} started an election {} times after all faults had ended, and became leader {elected} times",
         count(party)
     );
     let changes = later.filter(|entry| entry.is_one_of(&["candidate", "leader-elected"]));

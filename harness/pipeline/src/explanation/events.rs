@@ -150,7 +150,7 @@ fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
         ServerEventKind::Pause => format!("{node} is paused"),
         ServerEventKind::Resume => format!("{node} resumes"),
         ServerEventKind::StoppedByDisk { .. } => format!("{node} stops, because its disk failed"),
-        ServerEventKind::RestartAfterFailedSync => format!("{node} is started again {detail}"),
+        ServerEventKind::RestartAfterFailedSync => format!("{node} is restarted {detail}"),
         ServerEventKind::Lost(_) | ServerEventKind::LostChange { .. } => format!("{node} loses {detail}"),
         ServerEventKind::LockWait { .. } => format!("on {node}, {detail}"),
         ServerEventKind::CrashPoint(_) => format!("{node} {detail}"),
@@ -192,7 +192,7 @@ fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
         }
         TraceStep::Send => (EventType::Send, format!("{node} sends {message} to {other}")),
         TraceStep::Receive => (EventType::Receive, format!("{node} receives {message} from {other}")),
-        TraceStep::Drop => (EventType::Drop, format!("{node} does not get {message} from {other}")),
+        TraceStep::Drop => (EventType::Drop, format!("{node} does not receive {message} from {other}")),
         TraceStep::Event => (EventType::Step, run.in_words(entry)),
         TraceStep::Breach => (EventType::Breach, entry.detail.clone()),
         TraceStep::Answer => return None,

@@ -220,7 +220,7 @@ fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
 fn restart_without_reboot(run: &RecordedRun<'_>, to_us: u64) -> Option<Event> {
     let mut earlier = run.outcome.node_events.iter().filter(|event| event.time_us <= to_us);
     let restart = earlier.rfind(|event| event.what == ServerEventKind::RestartAfterFailedSync)?;
-    let text = format!("{} is started again {}", run.outcome.nodes[restart.server], restart.what.detail());
+    let text = format!("{} is restarted {}", run.outcome.nodes[restart.server], restart.what.detail());
     Some(Event { at_us: restart.time_us, position: usize::MAX, text })
 }
 

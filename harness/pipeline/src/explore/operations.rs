@@ -28,7 +28,7 @@ pub enum InvalidOperations {
     )]
     Unknown(String),
     /// A key number is too large.
-    #[error("{0:?} names a key that does not exist; keys have the numbers 0 to {last}", last = KEYS_MAX - 1)]
+    #[error("{0:?} refers to a key that does not exist; keys have the numbers 0 to {last}", last = KEYS_MAX - 1)]
     Key(String),
     /// There are too few or too many operations.
     #[error(

@@ -43,7 +43,7 @@ impl ModelCommand {
     pub fn start(&self, timeout: Option<Duration>) -> anyhow::Result<Ask> {
         let mut process = ModelProcess::start(&self.words, timeout).with_context(|| {
             format!(
-                "cannot start the model program {}; give a command such as 'python3 model.py'",
+                "cannot start the model program {}; pass a command such as 'python3 model.py'",
                 self.words[0]
             )
         })?;

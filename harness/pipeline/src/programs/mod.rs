@@ -68,10 +68,10 @@ pub enum ProgramError {
     #[error("{0}\n--real-time works without special privileges, but its failures may not be reproducible")]
     Machine(#[from] LaunchError),
     /// The program was not found.
-    #[error("there is no program {0}, neither as a file nor in PATH")]
+    #[error("cannot find the program {0} as a file or in PATH")]
     Missing(String),
     /// A command is empty or has an unclosed quote.
-    #[error("{0:?} is not a command: quotes are missing, or it is empty")]
+    #[error("{0:?} is not a command: it is empty or has an unclosed quote")]
     Command(String),
     /// The stored run did not test external programs.
     #[error(
@@ -90,7 +90,7 @@ pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
     let network = std::thread::spawn(isolate_network).join().expect("the examination does not panic");
     vec![
         ("programs in simulated time: ptrace and seccomp", self_check()),
-        ("servers in a network of their own: network namespaces", network),
+        ("servers in an isolated network: network namespaces", network),
         ("an address for each server: veth devices and packet sockets", check_own_addresses()),
     ]
 }

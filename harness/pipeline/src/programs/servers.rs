@@ -132,7 +132,8 @@ fn choose(
     if !lacking.is_empty() {
         let lacking = lacking.join(" and ");
         let reason = format!(
-            "[client] cannot do the workload {name}; add a request for {lacking}, or use a client of kind = \"command\""
+            "[client] does not support the workload {name}; add a request for {lacking}, or use a \
+             client of kind = \"command\""
         );
         return Err(cluster.error(reason).into());
     }

@@ -64,7 +64,7 @@ impl LoadedPlan {
 #[doc(hidden)]
 pub enum ReplayError {
     /// The file cannot be read.
-    #[error("cannot read {}: {source}; give a plan.json, or a directory that holds one", path.display())]
+    #[error("cannot read {}: {source}; pass a plan.json, or a directory that holds one", path.display())]
     Unreadable {
         /// The path of the unreadable file.
         path: PathBuf,
@@ -162,7 +162,7 @@ pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), 
     let has_record = path.file_name().is_some_and(|name| name == "plan.json");
     let record_path =
         has_record.then(|| below(directory, "run.json")).transpose()?.filter(|path| path.exists());
-    let record = record_path.map(|path| read_json(&path, "the record of a run")).transpose()?;
+    let record = record_path.map(|path| read_json(&path, "a run record")).transpose()?;
     Ok((path, plan, record))
 }
 
@@ -173,8 +173,8 @@ pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), 
 /// Panics if the plan is malformed or cannot run, or if the verdict is not valid. The message describes the problem.
 #[cfg(feature = "built-in")]
 pub fn assert_valid(plan: &str) {
-    let plan: RunSpec = serde_json::from_slice(plan.as_bytes())
-        .unwrap_or_else(|error| panic!("the text is not a plan: {error}"));
+    let plan: RunSpec =
+        serde_json::from_slice(plan.as_bytes()).unwrap_or_else(|error| panic!("invalid plan: {error}"));
     let experiment = TestedSystem::implied()
         .experiment_of(&plan)
         .unwrap_or_else(|error| panic!("the plan cannot run: {error}"));
@@ -254,7 +254,7 @@ pub fn compare_with_stored(
 /// information.
 fn host_changes(directory: &Path, outcome: &RunResult) -> Vec<String> {
     let stored =
-        below(directory, HOST).ok().and_then(|path| read_json::<HostFacts>(&path, "facts about a host").ok());
+        below(directory, HOST).ok().and_then(|path| read_json::<HostFacts>(&path, "host properties").ok());
     stored.map(|stored| HostFacts::new(&outcome.files_read).changes_since(&stored)).unwrap_or_default()
 }
 

@@ -134,7 +134,7 @@ fn read_result(directory: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError>
         return Err(StoreError::refused("read", path)(source).into());
     }
     let file: ResultFile<'_> = serde_json::from_slice(bytes)
-        .map_err(|error| ReplayError::malformed(path, &error, "the result of a run"))?;
+        .map_err(|error| ReplayError::malformed(path, &error, "a run result"))?;
     if file.plan_checksum != plan_checksum(&read_below(directory, "plan.json")?) {
         let problem =
             "the plan was changed after its run; to run it, copy it to another directory and name the copy";

@@ -163,7 +163,7 @@ impl<'a> VariantRunner<'a> {
                 outcome.faults.iter().find(|record| record.id == plan.faults[index].id)?,
                 &outcome.nodes,
             );
-            let change = format!("this fault is left out: {text}");
+            let change = format!("this fault is omitted: {text}");
             self.need(text, without_faults(plan, index..index + 1), Some(change))
         };
         (0..plan.faults.len()).filter_map(need).collect()

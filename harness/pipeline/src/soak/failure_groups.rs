@@ -15,6 +15,9 @@ use squall_engine::trial::RunSpec;
 use super::seed_line::SeedLine;
 use super::statistics::{FailureLine, insert_bounded};
 
+/// The wording of [`OPEN_CAUSE`] in soaks stored by earlier releases.
+const OLD_OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
+
 /// The maximum number of failing seeds listed in a summary.
 const FAILURES_NAMED_MAX: usize = 100;
 /// The maximum number of seeds listed per failure group.
@@ -77,7 +80,7 @@ impl FailureGroup {
             explanation
                 .cause
                 .as_ref()
-                .filter(|cause| !cause.starts_with(OPEN_CAUSE))
+                .filter(|cause| !cause.starts_with(OPEN_CAUSE) && !cause.starts_with(OLD_OPEN_CAUSE))
                 .unwrap_or(&explanation.headline)
         })
     }

@@ -40,7 +40,8 @@ pub enum MergeError {
     },
     /// Two soaks have different configurations.
     #[error(
-        "cannot merge {} with {}: they differ in {difference}; give only results of `squall soak` with the same options, made by the same build",
+        "cannot merge {} with {}: they differ in {difference}; pass only results of `squall soak` with \
+         the same options, made by the same build",
         one.display(),
         other.display()
     )]

@@ -142,7 +142,7 @@ mod tests {
             (r#"{"none":9007199254740992}"#, "bits beyond"),
             (r#"{"none":-1}"#, "invalid value"),
         ] {
-            let error = serde_json::from_str::<ReachedEvents>(wrong).expect_err("refused").to_string();
+            let error = serde_json::from_str::<ReachedEvents>(wrong).expect_err("rejected").to_string();
             assert!(error.contains(why), "{error}");
         }
         assert!(ReachedEvents::default().is_empty() && !reached.is_empty());

@@ -41,8 +41,8 @@ impl SimulatorSpeed {
 /// The error returned when two simulators produce different runs from the same plan.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{one} and {other} gave different runs of seed {seed:#x}; `squall run --check-determinism --seed {seed}` may show \
-     the first difference"
+    "{one} and {other} produced different runs of seed {seed:#x}; `squall run --check-determinism \
+     --seed {seed}` may show the first difference"
 )]
 pub struct SimulatorsDiffer {
     /// The seed that generated the plan.

@@ -17,13 +17,13 @@ pub enum StoreError {
         source: io::Error,
     },
     /// The results path is a file, not a directory.
-    #[error("cannot write results to {}, because it is a file; give another directory with --results", path.display())]
+    #[error("cannot write results to {}, because it is a file; choose another directory with --results", path.display())]
     NotAFolder {
         /// The path of this file.
         path: PathBuf,
     },
     /// A results directory contains a symlink, pipe or device.
-    #[error("{} is a link, a pipe or a device, not a file or directory of results; remove it", path.display())]
+    #[error("{} is a link, a pipe or a device, not a results file or directory; remove it", path.display())]
     Foreign {
         /// The path of the link, pipe or device.
         path: PathBuf,
@@ -37,13 +37,13 @@ pub enum StoreError {
         name: String,
     },
     /// A command's output would overwrite its input.
-    #[error("cannot write to {}, because the command reads this file; give another one", path.display())]
+    #[error("cannot write to {}, because the command reads this file; choose another one", path.display())]
     ReplacesInput {
         /// The path of the output.
         path: PathBuf,
     },
     /// A stored file is malformed.
-    #[error("{}:{line}: {message}; `squall soak` did not write this: remove the directory, or give another one", path.display())]
+    #[error("{}:{line}: {message}; `squall soak` did not write this: remove the directory, or choose another one", path.display())]
     Malformed {
         /// The path of the malformed file.
         path: PathBuf,
@@ -53,13 +53,14 @@ pub enum StoreError {
         message: String,
     },
     /// A directory does not hold the results of a soak.
-    #[error("{} holds no soak; give a directory that `squall soak` or `squall merge` wrote", path.display())]
+    #[error("{} contains no soak; pass a directory that `squall soak` or `squall merge` wrote", path.display())]
     NotASoak {
         /// The path of this directory.
         path: PathBuf,
     },
     /// Another process is already running the soak in this directory.
-    #[error("another process runs the same `squall soak`, in {}; wait until it ends, or begin a new soak with --anew", path.display())]
+    #[error("another process is running the same `squall soak`, in {}; wait until it finishes, or begin a new \
+     soak with --anew", path.display())]
     InUse {
         /// The path of the directory that is in use.
         path: PathBuf,
@@ -91,15 +92,15 @@ impl StoreError {
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "free some space, or give another directory with --results"
+            "free some space, or choose another directory with --results"
         }
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
-            "make the directory writable, or give another one with --results"
+            "make the directory writable, or choose another one with --results"
         }
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
-            "a part of this path is a file; give another directory with --results"
+            "a part of this path is a file; choose another directory with --results"
         }
         io::ErrorKind::NotFound => "create the parent directory first",
-        _ => "give another path",
+        _ => "choose another path",
     }
 }

@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn an_error_names_the_line() {
-        let error = read(b"one\nwrong\ntwo\n").expect_err("refused");
+        let error = read(b"one\nwrong\ntwo\n").expect_err("rejected");
         assert!(error.contains("lines:2: refused"), "{error}");
         assert!(read(b"\xff\xff\n").expect_err("no text").contains("lines:1: "));
         assert!(read(&vec![b'x'; 2 << 20]).expect_err("too long").contains("longer than"));

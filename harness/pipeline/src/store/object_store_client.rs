@@ -76,7 +76,7 @@ mod tests {
             ("ftp://host/folder", "\"ftp\" is not a supported kind of object store"),
             ("s3:///no-bucket", ""),
         ] {
-            let error = RemoteStore::open(address).expect_err("refused").to_string();
+            let error = RemoteStore::open(address).expect_err("rejected").to_string();
             assert!(error.contains(reason) && error.contains("such as s3://bucket/prefix"), "{error}");
         }
     }

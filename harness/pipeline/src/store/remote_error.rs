@@ -15,7 +15,9 @@ pub enum RemoteError {
         address: String,
     },
     /// The URL is not a valid object store location.
-    #[error("cannot open {address}: {message}; give an address such as s3://bucket/prefix or file:///folder")]
+    #[error(
+        "cannot open {address}: {message}; pass an address such as s3://bucket/prefix or file:///directory"
+    )]
     Address {
         /// The user-supplied URL.
         address: String,
@@ -33,7 +35,7 @@ pub enum RemoteError {
         message: String,
     },
     /// There is no soak to merge at the URL.
-    #[error("{address} holds no soak; give an address that `squall soak --upload` wrote to")]
+    #[error("{address} contains no soak; pass an address that `squall soak --upload` wrote to")]
     Empty {
         /// The user-supplied URL.
         address: String,

@@ -385,7 +385,7 @@ mod tests {
     fn requests_are_filled_in() {
         let request = http(ETCD).request(&cas(1.into())).expect("a request");
         assert_eq!(
-            String::from_utf8(request).expect("a text"),
+            String::from_utf8(request).expect("valid UTF-8"),
             "PUT /v2/keys/x?prevValue=1 HTTP/1.0\r\nHost: squall\r\nConnection: keep-alive\r\n\
              Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 7\r\n\r\nvalue=2"
         );

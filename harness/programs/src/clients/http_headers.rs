@@ -37,7 +37,7 @@ impl TryFrom<BTreeMap<String, String>> for Headers {
         for (name, value) in &headers {
             if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b':') {
                 return Err(format!(
-                    "{name:?} is not the name of a header; write it without spaces and colons"
+                    "{name:?} is not a valid header name; write it without spaces and colons"
                 ));
             }
             if value.contains(char::is_control) {

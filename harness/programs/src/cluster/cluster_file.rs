@@ -390,7 +390,10 @@ mod tests {
                 "# {n3.peer}\nnodes = 2\ncommand = 's {n3.peer}'",
                 "line 3: {n3.peer} refers to an unknown node; there are n1, n2",
             ),
-            ("nodes = 2\ncommand = 's'\nready = 'r {port}'", "line 3: {port} is unknown; known are {name}"),
+            (
+                "nodes = 2\ncommand = 's'\nready = 'r {port}'",
+                "line 3: {port} is unknown; the placeholders are {name}",
+            ),
             ("nodes = 2\ncommand = '{first:s|}'", "line 2: a command is empty on n2"),
             (
                 "nodes = 2\ncommand = 's ${HOME'",

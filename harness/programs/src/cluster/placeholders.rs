@@ -130,8 +130,9 @@ impl Placeholders<'_> {
             "client-port" => port(PortKind::Client).to_string(),
             _ => {
                 return Err(mistake(
-                    "is unknown; known are {name}, {number}, {dir}, {host}, {client}, {peer}, {client-port}, {peer-port}, \
-                     {n1.client}, {each:TEXT|SEPARATOR} and {first:TEXT|OTHER}. Write {{ and }} for braces",
+                    "is unknown; the placeholders are {name}, {number}, {dir}, {host}, {client}, \
+                     {peer}, {client-port}, {peer-port}, {n1.client}, {each:TEXT|SEPARATOR} and \
+                     {first:TEXT|OTHER}. Write {{ and }} for braces",
                 ));
             }
         })

@@ -111,15 +111,14 @@ impl Assertions {
             format!(": {details}")
         };
         let details: String = details.chars().take(SHOWN_DETAILS_MAX).collect();
-        is_broken.then(|| format!("broke its assertion {message:?}{details}"))
+        is_broken.then(|| format!("failed its assertion {message:?}{details}"))
     }
 
     /// Adds a finding for each assertion to the result of the run.
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
         if let Some(error) = &self.unreadable {
-            let words = format!(
-                "an assertion of a program cannot be read: {error}; write it as Antithesis' libraries do"
-            );
+            let words =
+                format!("cannot parse a program's assertion: {error}; write it as Antithesis' libraries do");
             outcome.findings.add(Finding::Undecided { words });
         }
         if self.wanted.len() == ASSERTIONS_MAX {
@@ -167,7 +166,7 @@ mod tests {
             assert_eq!(assertions.note(&line(kind, true, true, true)), None, "{kind} holds");
         }
         let broken = assertions.note(&line("always", true, true, false));
-        assert_eq!(broken.as_deref(), Some(r#"broke its assertion "always true": {"left":1}"#));
+        assert_eq!(broken.as_deref(), Some(r#"failed its assertion "always true": {"left":1}"#));
         assert!(assertions.note(&line("reachability", false, true, false)).is_some());
         assert_eq!(assertions.note(&line("sometimes", true, true, false)), None);
         assert_eq!(assertions.note("no JSON"), None);

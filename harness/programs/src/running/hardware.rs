@@ -334,7 +334,7 @@ impl ServerMachines for Hardware {
         };
         let (node, gaps) = (server as u64 + 1, &self.run.gaps);
         if self.run.real_time.is_some() {
-            gaps.add_note("in real time, a power loss only ends the processes, and loses no writes".into());
+            gaps.add_note("in real time, a power loss only kills the processes, and loses no writes".into());
         }
         let Some(machine) = self.machine(server) else { return Vec::new() };
         if let Some(spared) = self.run.spared() {

@@ -148,16 +148,17 @@ impl ProgramRun {
         let node = self.name(node);
         self.gaps.add_fatal(match cutoff {
             Cutoff::Disk => format!(
-                "the files of {node} have reached the limit that protects the host; raise `disk_mib` in [limits]"
+                "the files on {node} have reached the limit that protects the host; raise `disk_mib` in [limits]"
             ),
             Cutoff::Output => format!(
-                "a program of {node} has reached its output limit; make it log less, or raise \
+                "a program on {node} has reached its output limit; make it log less, or raise \
                  `output_mib` in [limits]"
             ),
             Cutoff::Threads => format!(
-                "a program of {node} has {THREADS_MAX} threads and processes, which is the limit; let it start fewer"
+                "a program on {node} has {THREADS_MAX} threads and processes, which is the limit; let \
+                 it start fewer"
             ),
-            Cutoff::Interrupt => format!("a signal has ended the run: {}", self.progress()),
+            Cutoff::Interrupt => format!("a signal interrupted the run: {}", self.progress()),
             Cutoff::Loop(_) => format!(
                 "threads wait in more than {LOOPS_MAX} different loops without a system call, the last on {node}; use --real-time"
             ),
@@ -173,7 +174,8 @@ impl ProgramRun {
     pub(crate) fn note_unsupported(&self, node: u64, what: &str) {
         let node = self.name(node);
         self.gaps.add_fatal(format!(
-            "a program of {node} uses {what}, which Squall does not simulate; turn that off in the program, or use --real-time"
+            "a program on {node} uses {what}, which Squall does not simulate; turn that off in the \
+             program, or use --real-time"
         ));
     }
 

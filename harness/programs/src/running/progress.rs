@@ -69,6 +69,8 @@ impl fmt::Display for RunProgress {
             Stage::Work => write!(f, "in the current run, {node} is at")?,
         }
         write!(f, " {:.3} s of simulated time, after {calls} system calls", time.as_secs_f64())?;
-        last_line.iter().try_for_each(|(node, line)| write!(f, "; {} wrote last: {line}", names.of(*node)))
+        last_line
+            .iter()
+            .try_for_each(|(node, line)| write!(f, "; last output from {}: {line}", names.of(*node)))
     }
 }

@@ -273,7 +273,7 @@ impl Machine {
 
     /// Starts a test command, either in this node's container or on the client machine.
     pub(crate) fn start_test(&mut self, name: &str) -> Result<MachineProgram, String> {
-        let path = self.cluster().test_command(self.number, name).expect("other commands are refused");
+        let path = self.cluster().test_command(self.number, name).expect("other commands are rejected");
         let side = if self.cluster().has_test_directory() { Side::Clients } else { Side::Server };
         let command = self.command(side, &[literal(&path.to_string_lossy())])?;
         let command = self.site(side)?.with_python_module(command)?;

@@ -214,7 +214,7 @@ impl Processes {
                 }
                 return is_first;
             }
-            machine.add_note(&format!("did not end within {STOP_MAX:?} after `stop`, and was killed"));
+            machine.add_note(&format!("did not exit within {STOP_MAX:?} after `stop`, and was killed"));
         }
         (self.stopping, self.operator) = (None, HelperCommand::default());
         self.services.fill_with(|| Process::Due(now));
@@ -256,7 +256,7 @@ impl Processes {
             {
                 return Some((kind, text + &running.program.stop()));
             }
-            machine.add_note(&format!("{text}, and was started again"));
+            machine.add_note(&format!("{text}, and was restarted"));
             if !has_succeeded {
                 let output_tail = running.program.output_tail();
                 machine.health(|health| {

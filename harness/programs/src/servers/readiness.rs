@@ -61,7 +61,7 @@ impl UnmetCondition {
     fn words(&self, task: Task) -> String {
         match self {
             Self::Listener(missing) => format!("it has not {missing}"),
-            Self::Success(None) => format!("the command `{}` has not ended", task.key()),
+            Self::Success(None) => format!("the command `{}` has not finished", task.key()),
             Self::Success(Some(last)) => format!("the command `{}` has not succeeded ({last})", task.key()),
         }
     }
@@ -146,7 +146,7 @@ impl NodeHealth {
             None if !self.has_answered
                 && self.requests >= if has_faults { SILENT_REQUESTS_MIN } else { 1 } =>
             {
-                Some(format!("it has answered none of {} requests", self.requests))
+                Some(format!("it has responded to none of {} requests", self.requests))
             }
             None => None,
         }
@@ -327,7 +327,7 @@ impl State {
         let missing = if self.has_refused_writes() {
             "it has not accepted any write"
         } else {
-            "no request was answered"
+            "no request got a response"
         };
         let last_error =
             self.nodes.values().find_map(|health| health.last_error.as_deref()).unwrap_or("none");

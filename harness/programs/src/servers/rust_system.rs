@@ -16,7 +16,7 @@ use crate::cluster::rust_nodes::RustNodes;
 use crate::running::program_run::ProgramRun;
 
 /// The note reported when a system defines `probe` or `settled` checks, which cannot run across processes.
-pub const WITHOUT_CHECKS: &str = "`probe` and `settled` are not called, because the nodes are processes of their own, and share nothing with them";
+pub const WITHOUT_CHECKS: &str = "`probe` and `settled` are not called, because the nodes run in separate processes and share nothing with them";
 
 /// A Rust system under test whose nodes run as separate processes.
 #[derive(Clone, Debug)]

@@ -187,8 +187,8 @@ fn run(
             (Some(squall_tracer::End::Exited(0)), _) => return Ok(()),
             _ if programs.is_cut_off() => format!("was ended: {}", programs.gaps.first().unwrap_or_default()),
             (Some(end), _) => end.to_string(),
-            (None, None) => "waits for something that never comes".into(),
-            (None, Some(next)) if next > SETUP_MAX => format!("did not end within {SETUP_MAX:?}"),
+            (None, None) => "is blocked forever".into(),
+            (None, Some(next)) if next > SETUP_MAX => format!("did not finish within {SETUP_MAX:?}"),
             (None, Some(next)) => {
                 programs.begin_time_slice(node, next);
                 now.steady = next;

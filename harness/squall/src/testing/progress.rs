@@ -26,7 +26,7 @@ impl Stage {
         let search = match activity.checks.load(Relaxed) {
             0 => String::new(),
             _ => format!(
-                "; the checker searches for an order of the operations, {} steps so far",
+                "; the checker is searching for an order of the operations, {} steps so far",
                 activity.search.steps()
             ),
         };

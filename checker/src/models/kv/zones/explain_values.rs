@@ -135,8 +135,8 @@ impl<'h> Explainer<'_, '_, 'h> {
         let (first, second) = if is_later { (other, one) } else { (one, other) };
         let (element, first_read, second_read) = (self.written(append), self.by(first), self.by(second));
         let sentence = format!(
-            "{second_read} shows {element} again though the list was overwritten since {first_read}, and {element} \
-             was appended once at most"
+            "{second_read} shows {element} again though the list was overwritten since {first_read}, \
+             and {element} was appended at most once"
         );
         let steps = vec![
             format!("{} is the only append of {element}", self.by(append)),
@@ -181,7 +181,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         let value = self.seen_text(one);
         let replaced = |first: u32, second: u32| {
             let reason =
-                format!("{} found {value}, which {} replaced for good", self.by(first), self.by(second));
+                format!("{} found {value}, which {} replaced permanently", self.by(first), self.by(second));
             self.must_precede(first, second, reason, &[])
         };
         let edges = vec![replaced(one, other), replaced(other, one)];
@@ -213,8 +213,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         let [cas_id, after_id] = [cas, after].map(|operation| self.indexed(operation).0);
         let (failed, last) = (self.by(cas), self.by(after));
         let since = before.map_or_else(|| "it is the initial value".to_owned(), |before| self.by(before));
-        let sentence =
-            format!("{failed} although the value was {expected} all the time: {since}; then {last}");
+        let sentence = format!("{failed} although the value was {expected} throughout: {since}; then {last}");
         let operations: Vec<u32> = before.into_iter().chain([cas, after]).collect();
         let mut steps = vec![
             format!("{cas_id} {failed} finished before {after_id} {last} began"),

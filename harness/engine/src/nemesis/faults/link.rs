@@ -169,7 +169,7 @@ impl FaultDefinition for LinkFault {
             }
             Self::Filter { links, kinds } if !kinds.is_empty() => check.links(*links, kinds),
             Self::Filter { .. } => {
-                Err(check.problem("the fault's list `kinds` is empty: name the kinds of messages to drop"))
+                Err(check.problem("the fault's list `kinds` is empty: list the message kinds to drop"))
             }
             Self::Swizzle { cut, restore, .. } => {
                 check.servers_min(2)?;

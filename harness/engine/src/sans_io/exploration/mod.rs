@@ -213,7 +213,7 @@ impl<N: Explorable> System for Cluster<N> {
             Fact::Invoked(operation) => history::invoke(history, node.0, operation.clone()),
             Fact::Answered(ending) if !history::complete(&self.spec, history, node.0, ending.clone()) => {
                 return Err(format!(
-                    "not linearizable: no order of the operations explains that {node} gets {ending:?}"
+                    "not linearizable: no order of the operations explains why {node} gets {ending:?}"
                 ));
             }
             Fact::Event(failure) => return Err(format!("{node} fails: {failure}")),

@@ -21,13 +21,13 @@ impl Run {
             let node =
                 escape.node.and_then(|node| self.names.get(node)).map_or("the software", String::as_str);
             let (act, place, remedy) = (escape.act, in_place(&escape.place), escape.remedy);
-            let words = format!("{node} leaves the simulation: it {act}{place}. {remedy}");
+            let words = format!("{node} escapes the simulation: it {act}{place}. {remedy}");
             let cause = if escape.is_of_thread_local { GapCause::ThreadLocal } else { GapCause::Escape };
             return Some(Finding::Gap { cause, words });
         }
         self.findings.iter().find_map(|finding| match finding.violation() {
             Some(violation) => {
-                let words = format!("error in the setup: {}", self.mistake(violation)?);
+                let words = format!("setup error: {}", self.mistake(violation)?);
                 Some(Finding::Gap { cause: GapCause::Setup, words })
             }
             None => finding.is_gap().then(|| finding.clone()),
@@ -40,11 +40,12 @@ impl Run {
         let is_starting = self.phases.last().is_some_and(|(phase, _)| *phase == RunPhase::Start);
         match (CheckKind::named(check), ViolationKind::named(kind)) {
             (Some(CheckKind::Panic), Some(ViolationKind::Error)) if is_own && is_starting => Some(format!(
-                "{message}. That was before the first operation and the first fault: check the paths, ports and names in `serve`"
+                "{message}. This happened before the first operation and the first fault: check the \
+                 paths, ports and names in `serve`"
             )),
             (Some(CheckKind::Panic), _) if is_own && self.now() <= FIRST_STEP => Some(format!(
-                "{message}. That was before the first operation and the first fault. If `serve` sets a static variable that an \
-                 earlier node or run has set, {OWN_PROCESSES}"
+                "{message}. This happened before the first operation and the first fault. If `serve` \
+                 sets a static variable that an earlier node or run has set, {OWN_PROCESSES}"
             )),
             (_, Some(ViolationKind::Hang)) if is_own && squall_libc_shim::has_met_static_thread() => {
                 Some(format!(

@@ -105,7 +105,7 @@ fn crash_at_call(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent)
     let call = call.filter(|_| is_at_call)?;
     let moment = if call.has_returned { "after" } else { "before" };
     let file = if call.file.is_empty() { "its directory" } else { &call.file };
-    let text = format!("{server} crashed right {moment} a call to {} {file}", call.act.verb());
+    let text = format!("{server} crashed right {moment} the syscall to {} {file}", call.act.verb());
     Some(FaultSuspect {
         counterfactual: Counterfactual::Moment { id: fault.id, later_ms: LATER_MS },
         cause: Cause::new(server.into(), text, fault_event.time_us),

@@ -28,7 +28,7 @@ pub use proof::{PROOF_FILE, counterfactual_plan, prove};
 pub(super) use witnesses::add_history_evidence;
 
 /// The sentence added to an explanation when no counterfactual run has confirmed a cause.
-pub const OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
+pub const OPEN_CAUSE: &str = "The cause is unconfirmed: no counterfactual run identified one.";
 /// The names of causes that are confined to one machine, for which log lines add nothing.
 pub(super) const LOCAL_CAUSES: [&str; 7] = [
     losses::BEFORE_SYNC,

@@ -56,8 +56,8 @@ fn crash_after_stall(
     let place = stall.wait.stack.first().map_or(String::new(), |function| format!(" in {function}"));
     let files = syncs.iter().filter_map(|sync| sync.synced()).collect::<Vec<_>>().join(" and ");
     let text = format!(
-        "after {call} had begun, a thread of {server} stalled{place}; {server} then synced {files}, crashed, and \
-         started again without that write"
+        "after {call} had begun, a thread of {server} stalled{place}; {server} then synced {files}, \
+         crashed, and restarted without that write"
     );
     let cause = Cause { name: AFTER_STALL.into(), ..Cause::new(server.clone(), text, crash.time_us) };
     let shown = [stall].into_iter().chain(syncs.iter().copied().take(SHOWN_MAX));

@@ -37,7 +37,7 @@ pub fn annotations_for(invocation: &Invocation, summary: &SoakSummary) -> String
     }
     if !summary.not_deterministic.is_empty() {
         let seeds = seed_list(&summary.not_deterministic);
-        let message = format!("the same plan gave different runs for these seeds: {seeds}");
+        let message = format!("the same plan produced different runs for these seeds: {seeds}");
         let _ =
             writeln!(text, "::error title=squall soak%3A not deterministic::{}", escape_message(&message));
     }

@@ -103,7 +103,7 @@ fn soak_cases(soak: &SoakResult) -> Vec<Case> {
         [] => CaseResult::Passed,
         seeds => CaseResult::failure(
             "determinism",
-            format!("the same plan gave different runs for these seeds: {}", seed_list(seeds)),
+            format!("the same plan produced different runs for these seeds: {}", seed_list(seeds)),
         ),
     };
     let activity = match summary.verdict {

@@ -75,7 +75,8 @@ pub(super) fn check_sharing(project: &Project) -> Result<Option<String>, String>
         if kind == VolumeKind::Volume {
             let names = users.iter().map(|(name, ..)| *name).collect::<Vec<_>>().join(" and ");
             return Err(format!(
-                "the machines of {names} share the volume {source}, but each has a disk of its own; give each its own volume, or bind a directory that has the files"
+                "the machines of {names} share the volume {source}, but each has its own disk; give \
+                 each its own volume, or bind a directory that has the files"
             ));
         }
         if !project.directory.join(source).is_file() {

@@ -236,7 +236,7 @@ fn resolve(path: &Path) -> Result<Vec<u8>, String> {
     let output = compose.args(["config", "--format", "json"]).output().map_err(|error| error.to_string())?;
     if !output.status.success() {
         let errors = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("`{} config` has failed: {}", words.join(" "), errors.trim()));
+        return Err(format!("`{} config` failed: {}", words.join(" "), errors.trim()));
     }
     Ok(output.stdout)
 }

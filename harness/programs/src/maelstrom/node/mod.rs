@@ -249,7 +249,7 @@ impl ProgramNode {
             Stage::Initializing(since) if self.now.steady - since > limit => {
                 self.fail(
                     ViolationKind::Init,
-                    format!("has not answered the message `init` within {limit:?}"),
+                    format!("did not respond to the message `init` within {limit:?}"),
                     io,
                 );
             }
@@ -257,7 +257,7 @@ impl ProgramNode {
             Stage::Connecting(since) if self.now.steady - since > limit && self.restarts == 0 => {
                 self.fail(
                     ViolationKind::Init,
-                    format!("has not answered the message `topology` within {limit:?}"),
+                    format!("did not respond to the message `topology` within {limit:?}"),
                     io,
                 );
             }
