@@ -121,7 +121,7 @@ const SHAPES: [Shape; 32] = [
         let seen = joined(n, |key| format!("[\"r\",{key},{}]", if key + 1 == n { "[]" } else { "[1,2]" }));
         concurrent([transaction(appends.clone(), appends), transaction(reads, seen)])
     }),
-    ("a circle of all transactions", "list-append", |n| {
+    ("a cycle of all transactions", "list-append", |n| {
         concurrent((0..n).map(|id| {
             let (own, other) = (format!("[\"append\",{id},1]"), (id + 1) % n);
             transaction(format!("{own},[\"r\",{other},null]"), format!("{own},[\"r\",{other},[1]]"))
@@ -159,7 +159,7 @@ const SHAPES: [Shape; 32] = [
         };
         sequential(0, [transaction(steps(false), steps(true))])
     }),
-    ("a circle of register transactions", "rw-register", |n| {
+    ("a cycle of register transactions", "rw-register", |n| {
         concurrent((0..n).map(|id| {
             let (own, other) = (format!("[\"w\",{id},1]"), (id + 1) % n);
             transaction(format!("{own},[\"r\",{other},null]"), format!("{own},[\"r\",{other},1]"))
@@ -212,7 +212,7 @@ const SHAPES: [Shape; 32] = [
         let cas = (0..n).map(|value| ("cas", format!("[{value},{}]", value + 1), End::Never));
         concurrent([done("write", 0), done("write", 0), read("read", n)].into_iter().chain(cas))
     }),
-    ("a circle of compare-and-sets", "kv", |n| {
+    ("a cycle of compare-and-sets", "kv", |n| {
         concurrent((0..n).map(|value| done("cas", format!("[{value},{}]", (value + 1) % n))))
     }),
     ("all compare-and-sets between some values", "kv", |n| {
@@ -232,7 +232,7 @@ const SHAPES: [Shape; 32] = [
             (0..n).map(|element| done("append", element)).chain([read("read", list((0..n).chain([n - 1])))]),
         )
     }),
-    ("texts of many lengths", "kv", |n| {
+    ("strings of many lengths", "kv", |n| {
         let texts: Vec<String> =
             (1..=n.isqrt()).map(|length| "a".repeat(usize::try_from(length).unwrap()) + "b").collect();
         let all = texts.concat();

@@ -150,10 +150,10 @@ fn an_undecided_history_is_never_valid() {
     }
     let bounds = Bounds { steps_max: 1_000, ..Bounds::default() };
     let outcome = verified::linearizable(&KvSpec::default(), &history(&lines), &bounds);
-    insta::assert_snapshot!(outcome.reason.unwrap(), @"partition x is undecided: the bound of 1000 steps over all partitions was reached");
+    insta::assert_snapshot!(outcome.reason.unwrap(), @"partition x is undecided: the limit of 1000 steps over all partitions was reached");
     let bounds = Bounds { memory_bytes_max: 10_000, ..Bounds::default() };
     let outcome = verified::linearizable(&KvSpec::default(), &history(&lines), &bounds);
-    insta::assert_snapshot!(outcome.reason.unwrap(), @"partition x is undecided: the bound of 10000 bytes of memory was reached");
+    insta::assert_snapshot!(outcome.reason.unwrap(), @"partition x is undecided: the limit of 10000 bytes of memory was reached");
     let bounds = Bounds { should_stop: &|| true, ..Bounds::default() };
     let outcome = verified::linearizable(&KvSpec::default(), &history(&lines), &bounds);
     insta::assert_snapshot!(outcome.reason.unwrap(), @"partition x is undecided: the caller stopped the search");

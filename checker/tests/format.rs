@@ -124,11 +124,11 @@ fn errors_in_json_lines() {
         {"process":[4],"type":"invoke","f":"write","key":"x","value":4}
     "#);
     assert_snapshot!(one(r#"{"process":4,"type":"invoke","f":"write","key":"x","value":18446744073709551616}"#), @r#"
-    h.jsonl:2:1: the value has an unsupported type; expected nil, a number, a boolean, a text, a list, a map or a set
+    h.jsonl:2:1: the value has an unsupported type; expected nil, a number, a boolean, a string, a list, a map or a set
         {"process":4,"type":"invoke","f":"write","key":"x","value":18446744073709551616}
     "#);
     assert_snapshot!(one(r#"{"process":4,"type":"invoke","f":"write","key":{"x":1},"value":4}"#), @r#"
-    h.jsonl:2:1: the key has an unsupported type; expected a text or a number
+    h.jsonl:2:1: the key has an unsupported type; expected a string or a number
         {"process":4,"type":"invoke","f":"write","key":{"x":1},"value":4}
     "#);
     assert_snapshot!(one(r#"{"process":4,"type":"invoke","f":"cas","key":"x","value":4}"#), @r#"
@@ -144,7 +144,7 @@ fn errors_in_json_lines() {
         {"process":4,"type":"invoke","f":"read","value":null}
     "#);
     assert_snapshot!(one(invoke), @r#"
-    h.jsonl:2:1: process 3 invokes an operation, but its operation of line 1 has not completed; if it gave that one up, add --map 'indeterminate=no completion'
+    h.jsonl:2:1: process 3 invokes an operation, but its operation in line 1 has not completed; if it abandoned that operation, add --map 'indeterminate=no completion'
         {"process":3,"type":"invoke","f":"write","key":"x","value":4}
     "#);
     assert_snapshot!(one(r#"{"process":4,"type":"ok","f":"write","key":"x","value":4}"#), @r#"
@@ -152,11 +152,11 @@ fn errors_in_json_lines() {
         {"process":4,"type":"ok","f":"write","key":"x","value":4}
     "#);
     assert_snapshot!(one(r#"{"process":3,"type":"ok","f":"read","key":"x","value":4}"#), @r#"
-    h.jsonl:2:1: process 3 completes read of "x", but its operation of line 1 is write of "x"
+    h.jsonl:2:1: process 3 completes read of "x", but its operation in line 1 is write of "x"
         {"process":3,"type":"ok","f":"read","key":"x","value":4}
     "#);
     assert_snapshot!(one(r#"{"process":3,"type":"ok","f":"write","key":"x","value":5}"#), @r#"
-    h.jsonl:2:1: the write completes with another value than it was invoked with in line 1; expected the same value, or nil
+    h.jsonl:2:1: the write completes with a different value than it was invoked with in line 1; expected the same value, or nil
         {"process":3,"type":"ok","f":"write","key":"x","value":5}
     "#);
     assert_snapshot!(one(r#"[{"process":3}]"#), @r#"
@@ -259,7 +259,7 @@ fn errors_in_edn() {
         {:process 1 :type :invoke :f :read :value}
     ");
     assert_snapshot!(one(&format!("{invoke}\n{{:process 1 :process 1}}")), @"
-    h.edn:2:1: the field `process` is there twice; remove one of them
+    h.edn:2:1: the field `process` appears twice; remove one of them
         {:process 1 :process 1}
     ");
     assert_snapshot!(one(&format!("{invoke}\nok")), @r#"
@@ -288,7 +288,7 @@ fn errors_in_operations_of_edn() {
         {:process 1 :type :invoke :f :dequeue}
     "#);
     assert_snapshot!(one("{:process 1 :type :invoke :f :write :value #inst 1}"), @r"
-    h.edn:1:1: the value has an unsupported type; expected nil, a number, a boolean, a text, a list, a map or a set
+    h.edn:1:1: the value has an unsupported type; expected nil, a number, a boolean, a string, a list, a map or a set
         {:process 1 :type :invoke :f :write :value #inst 1}
     ");
     assert_snapshot!(one("{:process 1 :type :invoke :f :write :value 9x9}"), @"
@@ -355,7 +355,7 @@ fn errors_in_logs() {
         INFO  jepsen.util - 1\t:invoke\t:read
     ");
     assert_snapshot!(one("INFO  jepsen.util - 1\t:invoke"), @r"
-    etcd.log:2:23: the name of the operation is missing; expected for example :read
+    etcd.log:2:23: the operation name is missing; expected for example :read
         INFO  jepsen.util - 1\t:invoke
     ");
     assert_snapshot!(one("INFO  jepsen.util - 1\t:inv"), @r"
@@ -420,7 +420,7 @@ fn errors_in_rows() {
         0\t20\t30\tq\tx\t1
     "#);
     assert_snapshot!(one("0\t20\t-2\tw\tx\t1"), @r"
-    h.tsv:2:6: the return is `-2`; expected a whole number, or -1 if it never returned
+    h.tsv:2:6: the return is `-2`; expected an integer, or -1 if it never returned
         0\t20\t-2\tw\tx\t1
     ");
     assert_snapshot!(one("0\t20\t19\tw\tx\t1"), @r"
@@ -428,7 +428,7 @@ fn errors_in_rows() {
         0\t20\t19\tw\tx\t1
     ");
     assert_snapshot!(one("a\t20\t30\tw\tx\t1"), @r"
-    h.tsv:2:1: the client is `a`; expected a whole number
+    h.tsv:2:1: the client is `a`; expected an integer
         a\t20\t30\tw\tx\t1
     ");
     assert_snapshot!(one("1\t20\t30\tc\tx\t1"), @r"
@@ -459,7 +459,7 @@ fn errors_name_the_bound_that_was_reached() {
         0\t20\t30\tw\tx\t1234567890
     ");
     assert_snapshot!(error("h.edn", events, short), @r"
-    h.edn:1:1: the event has more than 20 bytes, the largest size (line_bytes_max)
+    h.edn:1:1: the event has more than 20 bytes, the maximum size (line_bytes_max)
         {:process 0, :type :invoke, :f :read}
     ");
     assert_snapshot!(error("h.tsv", rows, few), @r"

@@ -110,7 +110,7 @@ proptest! {
             // If all values happen to be pairs, they parse as key-value pairs, and a completion's key may not match. If
             // only some are pairs, the keys are ambiguous.
             Err(error) => {
-                let is_about_keys = [" completes ", "is no pair"].iter().any(|text| error.message.contains(text));
+                let is_about_keys = [" completes ", "is not a [key value] pair"].iter().any(|text| error.message.contains(text));
                 prop_assert!(is_about_keys, "{}", error);
                 return Ok(());
             }
@@ -237,18 +237,22 @@ fn operations_that_a_table_cannot_hold_are_errors() {
     };
     assert_snapshot!(error(&event("write", "a\\tb", "1")), @"h.jsonl:1: tsv cannot hold this operation: its key contains a tab or a line break");
     assert_snapshot!(error(&event("delete", "a", "1")), @"h.jsonl:1: tsv cannot hold this operation: it is a delete");
-    assert_snapshot!(error(&event("append", "a", "1")), @"h.jsonl:1: tsv cannot hold this operation: its key also has values that are not texts, to which TSV cannot append");
+    assert_snapshot!(error(&event("append", "a", "1")), @"h.jsonl:1: tsv cannot hold this operation: its key also has values that are not strings, to which \
+     TSV cannot append");
     assert_snapshot!(error(&event("write", "a", "[1]")), @"h.jsonl:1: tsv cannot hold this operation: its value is a list");
-    assert_snapshot!(error(&event("cas", "a", "[\"7\",1]")), @"h.jsonl:1: tsv cannot hold this operation: its value is a text that would be read as a number");
+    assert_snapshot!(error(&event("cas", "a", "[\"7\",1]")), @"h.jsonl:1: tsv cannot hold this operation: its value is a string that would be read as a number");
     assert_snapshot!(error(&event("cas", "a", "[\"a:b\",1]")), @"h.jsonl:1: tsv cannot hold this operation: the value that the cas expects contains a colon");
-    assert_snapshot!(error(&event("cas", "a", "[\"\",1]")), @"h.jsonl:1: tsv cannot hold this operation: its value is an empty text, which TSV cannot distinguish from nil");
+    assert_snapshot!(error(&event("cas", "a", "[\"\",1]")), @"h.jsonl:1: tsv cannot hold this operation: its value is an empty string, which TSV cannot \
+     distinguish from nil");
     assert_snapshot!(error(&event("enqueue", "a", "1")), @"h.jsonl:1: tsv cannot hold this operation: it is not an operation of a key-value store: unknown operation `enqueue`; expected read (get), write (put), cas, append, delete or txn");
 }
 
 #[test]
 fn operations_of_a_process_that_touch_cannot_be_written_as_events() {
     let touching = "0\t0\t10\tw\tx\t1\n0\t10\t20\tw\tx\t2\n";
-    assert_snapshot!(recorded("h.tsv", touching).converted(Format::JSON_LINES).unwrap_err(), @"h.tsv:2: jsonl cannot hold this operation: it is invoked at the stamp at which another operation of its process returns, so the two are concurrent; in a list of events, one would come after the other");
+    assert_snapshot!(recorded("h.tsv", touching).converted(Format::JSON_LINES).unwrap_err(), @"h.tsv:2: jsonl cannot hold this operation: it is invoked at the timestamp at which another \
+     operation of its process returns, so the two are concurrent; in a list of events, one would come \
+     after the other");
     let instants = "0\t0\t0\tw\tx\t1\n0\t0\t0\tw\tx\t2\n";
     assert!(recorded("h.tsv", instants).converted(Format::JSON_LINES).is_err());
     let text =

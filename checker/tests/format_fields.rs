@@ -67,9 +67,11 @@ fn an_unknown_field_is_named_or_refused_with_the_map_that_settles_it() {
         ["invalid", "valid", "valid"]
     );
     assert_snapshot!(summary("op,key,start,end\nwrite,x,0,5\nread,x,8,9\n", ""), @"h:1:1: no field holds the values that are written; name it: --map value=FIELD");
-    assert_snapshot!(summary("op,value,start,until\nwrite,3,0,5\n", ""), @"h:2:1: no field is known for end, the time of the return; the fields are op, value, start, until; to use the likely one, add --map end=until");
+    assert_snapshot!(summary("op,value,start,until\nwrite,3,0,5\n", ""), @"h:2:1: no field is known for end, the return time; the fields are op, value, start, until; to use \
+     the likely one, add --map end=until");
     let lease = porcupine(&[(r#""Op":"put","Value":3,"Lease":9"#, ""), (r#""Op":"get""#, r#""Value":3"#)]);
-    assert_snapshot!(summary(&lease, ""), @"h:2:1: the field `Input.Lease` is not known, and may change the verdict, because no built-in model has it; to judge without it, add --map ignore=Input.Lease");
+    assert_snapshot!(summary(&lease, ""), @"h:2:1: the field `Input.Lease` is not known, and may change the verdict, because no built-in model \
+     has it; to check without it, add --map ignore=Input.Lease");
     assert_eq!(summary(&lease, "ignore=Input.Lease"), "valid");
 }
 
@@ -80,7 +82,7 @@ fn the_result_of_a_write_is_understood_or_refused() {
     };
     assert_eq!(["ok", "4", "true", ""].map(|result| verdict(&table(result))), ["invalid"; 4]);
     assert_eq!(["ErrMaybe", "false", "rejected"].map(|result| verdict(&table(result))), ["valid"; 3]);
-    assert_snapshot!(summary(&table("fine"), ""), @r#"h:3:1: the write returns `"fine"`, which no built-in model checks; to judge without it, add --map ignore=result-of-write"#);
+    assert_snapshot!(summary(&table("fine"), ""), @r#"h:3:1: the write returns `"fine"`, which no built-in model checks; to check without it, add --map ignore=result-of-write"#);
     assert_eq!(summary(&table("fine"), "ignore=result-of-write"), "invalid");
     let acknowledged = ["0 invoke write 3", "0 ok write \"OK\"", "0 invoke cas [3 4]", "0 ok cas false"];
     assert_eq!(verdict(&events(&acknowledged)), "invalid", "the cas saw 3");
@@ -125,7 +127,7 @@ fn numbers_name_operations_only_if_the_file_agrees() {
             .map(|(op, value)| format!(r#""Op":{op},"Value":"{value}""#));
         porcupine(&[(&inputs[0], ""), (&inputs[1], ""), (&inputs[2], &format!(r#""Value":"{read}""#))])
     };
-    assert_snapshot!(summary(&history([1, 2, 0], "ab"), ""), @"valid; operation 0 is read, 1 is write, 2 is append, as in Porcupine's examples; --map decides otherwise");
+    assert_snapshot!(summary(&history([1, 2, 0], "ab"), ""), @"valid; operation 0 is read, 1 is write, 2 is append, as in Porcupine's examples; override with --map");
     assert_snapshot!(summary(&history([1, 2, 0], "b"), ""), @"h:3:1: the operation is named 2, and the file does not show what that means; to give each number its likely meaning, add --map read=0,write=1,append=2; to exchange write and append, add --map read=0,write=2,append=1");
     assert_snapshot!(summary(&history([0, 0, 1], "b"), ""), @"h:2:1: the operation is named 0, and the file does not show what that means; to give each number its likely meaning, add --map read=1,write=0");
     assert_eq!(summary(&history([0, 0, 1], "b"), "write=0,read=1"), "valid");
@@ -165,8 +167,9 @@ fn times_may_be_dates_fractions_and_durations() {
         ["6001;1", "6000;1"].map(|read| stale("start_us;latency_ms", "1000;5", read)),
         ["invalid", "valid"]
     );
-    assert_snapshot!(stale("start;latency_ms", "1000;5", "6001;1"), @"h:2:1: the operation has a start and an end, but only one of them has a known unit of time; name both fields with their units, such as start_ns and duration_ms");
-    assert_snapshot!(stale("start;end", "1.7E+18;1.7E+18", "1.7E+18;1.7E+18"), @"h:2:1: the times have lost digits, as in a spreadsheet; save them as text or as whole numbers");
+    assert_snapshot!(stale("start;latency_ms", "1000;5", "6001;1"), @"h:2:1: the operation has a start and an end, but only one of them has a known time unit; name both \
+     fields with their units, such as start_ns and duration_ms");
+    assert_snapshot!(stale("start;end", "1.7E+18;1.7E+18", "1.7E+18;1.7E+18"), @"h:2:1: the times have lost precision, as in a spreadsheet; save them as text or as whole numbers");
 }
 
 #[test]
@@ -177,10 +180,11 @@ fn times_that_contradict_the_lines_decide_unless_they_only_jitter() {
             lines.iter().zip(times).map(|(line, time)| format!("{line} :time {time}")).collect();
         events(&timed.iter().map(String::as_str).collect::<Vec<_>>())
     };
-    assert_snapshot!(summary(&log([50, 60, 10, 20]), ""), @"invalid; the times are those of one clock and order the events, because they go back in line 3; --map ignore=time lets the lines decide");
+    assert_snapshot!(summary(&log([50, 60, 10, 20]), ""), @"invalid; the timestamps come from one clock and order the events, because they go backwards in \
+     line 3; --map ignore=time uses line order");
     assert_eq!(summary(&log([50, 60, 10, 20]), "ignore=time"), "valid");
     assert_eq!(summary(&log([1_000, 2_000, 1_990, 3_000]), ""), "valid");
-    assert_snapshot!(summary(&log([50, 10, 60, 70]), ""), @"h:2:1: the time of process 0 goes back; to let the lines decide, add --map ignore=time");
+    assert_snapshot!(summary(&log([50, 10, 60, 70]), ""), @"h:2:1: the time of process 0 goes backwards; to use line order, add --map ignore=time");
 }
 
 #[test]
@@ -194,7 +198,8 @@ fn a_single_event_without_its_key_does_not_switch_keys_off() {
     ];
     let then = |more: &[&str]| verdict(&events(&[&writes, more].concat()));
     assert_eq!([then(&["0 ok read 5"]), then(&["0 ok read nil"])], ["valid", "invalid"]);
-    assert_snapshot!(then(&["0 ok read [1 5]", "0 invoke read nil"]), @"h:7:1: the value is no pair [key value], but that of line 5 is; give a key to all or to none");
+    assert_snapshot!(then(&["0 ok read [1 5]", "0 invoke read nil"]), @"h:7:1: the value is not a [key value] pair, but the value in line 5 is; give a key to all \
+     operations or to none");
 }
 
 #[test]
@@ -268,9 +273,9 @@ fn tables_are_read_as_they_are_saved() {
             Some(Default::default())
         );
     }
-    assert_snapshot!(summary(&format!("{plain}\n#REF!,read,x,3,10,11\n"), ""), @"h:5:1: the cell shows #REF!, the error of a formula; restore its value");
+    assert_snapshot!(summary(&format!("{plain}\n#REF!,read,x,3,10,11\n"), ""), @"h:5:1: the cell shows #REF!, a formula error; restore its value");
     assert_snapshot!(summary(&format!("{plain}\n\n1,cas,x,[3,4],10,11\n"), ""), @"h:6:1: the row has `11` beyond the 6 columns of the header; put a value with a separator in quotes");
-    assert_snapshot!(summary("0\t0\t5\tw\tx\t3\n#REF!\t8\t9\tr\tx\t\n", ""), @"h:2:1: the client is `#REF!`; expected a whole number");
+    assert_snapshot!(summary("0\t0\t5\tw\tx\t3\n#REF!\t8\t9\tr\tx\t\n", ""), @"h:2:1: the client is `#REF!`; expected an integer");
     assert_snapshot!(summary("JEPSEN\0\0\0\u{1}", ""), @"h:1:1: this is the binary store of a Jepsen test; check history.edn in the same directory");
 }
 

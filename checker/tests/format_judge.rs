@@ -102,11 +102,11 @@ fn a_verdict_of_a_monitor_needs_no_search_steps() {
 fn empty_histories_are_vacuous() {
     assert_snapshot!(summary("h.jsonl", ""), @r#"
     vacuous (jsonl, register): 0 ok, 0 fail, 0 info
-    the history is empty: nothing to judge
+    the history is empty: nothing to check
     "#);
     assert_snapshot!(summary("h.log", "INFO  jepsen.util - 0\t:invoke\t:read\tnil"), @r#"
     vacuous (jepsen-log, register): 0 ok, 0 fail, 1 info
-    none of 1 operations completed: nothing to judge
+    none of 1 operations completed: nothing to check
     "": vacuous, 1 operations
     "#);
     let faults = r#"{"process":"nemesis","type":"info","f":"kill","value":null}"#;

@@ -77,7 +77,7 @@ fn imports(file: &str, text: &str) -> Vec<String> {
 
 /// Returns the imports in a file that are not from a lower layer.
 fn upward(file: &str, text: &str) -> Vec<String> {
-    let Some(own) = height(file) else { return vec![format!("{file} stands in no layer")] };
+    let Some(own) = height(file) else { return vec![format!("{file} belongs to no layer")] };
     let goes_up = |path: &String| {
         let mut ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
         ends.find_map(|end| height(&path[..end])).is_none_or(|height| height >= own)

@@ -176,11 +176,11 @@ fn a_completion_must_have_the_function_and_key_of_its_invocation() {
         error_for("h.edn", &format!("{{:process 0 :type :invoke :f :enqueue :key 7 :value 1}}\n{end}"))
     };
     assert_snapshot!(ends("{:process 0 :type :fail :f :enqueue :key 8 :value 1}"), @r#"
-    h.edn:2:1: process 0 completes enqueue of "8", but its operation of line 1 is enqueue of "7"
+    h.edn:2:1: process 0 completes enqueue of "8", but its operation in line 1 is enqueue of "7"
         {:process 0 :type :fail :f :enqueue :key 8 :value 1}
     "#);
     assert_snapshot!(ends("{:process 0 :type :info :f :dequeue :key 7}"), @r#"
-    h.edn:2:1: process 0 completes dequeue of "7", but its operation of line 1 is enqueue of "7"
+    h.edn:2:1: process 0 completes dequeue of "7", but its operation in line 1 is enqueue of "7"
         {:process 0 :type :info :f :dequeue :key 7}
     "#);
 }

@@ -187,7 +187,9 @@ fn a_violation_must_hold_whether_lines_are_ends_or_beginnings() {
 fn a_remedy_names_the_guess_on_which_its_verdict_depends() {
     let text = table("op,key,value,answer,error", &["put,a,ash,,", "get,a,,ash,", "get,a,,,6"]);
     assert!(
-        attempt(&text, "").unwrap_err().contains("that flag has a guess about line 4: `6` may mean absent")
+        attempt(&text, "")
+            .unwrap_err()
+            .contains("that flag includes a guess about line 4: `6` may mean absent")
     );
     assert!(verdicts(&text).starts_with("refused: valid valid invalid"));
 }

@@ -66,7 +66,7 @@ fn thousands_of_operations_may_be_open_at_once() {
         (0..5000).map(|process| (process, None, 1)).chain([(1, Some(Completion::Ok(9)), 0)]).collect();
     let outcome = linearizable(&Counter, &history(&events), &Bounds::default());
     assert_eq!(outcome.verdict, Verdict::Unknown);
-    insta::assert_snapshot!(outcome.reason.unwrap(), @"the history is undecided: more than 4096 operations are open at once");
+    insta::assert_snapshot!(outcome.reason.unwrap(), @"the history is undecided: more than 4096 operations are in flight at once");
 }
 
 #[test]

@@ -124,7 +124,7 @@ fn a_large_counterexample_is_cut_and_says_so() {
     assert!(!graph(&cycle(100, "x"), "x").contains("only the first"));
     let words = "&".repeat(100_000);
     let wide = graph(&cycle(2, &words), &words);
-    assert!(wide.lines().all(|line| line.len() < 16_000), "Graphviz refuses longer texts");
+    assert!(wide.lines().all(|line| line.len() < 16_000), "Graphviz rejects longer strings");
     // Each of the first 50 operations precedes each of the last 50.
     let violation = Violation { edges: Vec::new(), ..cycle(100, "linearizable") };
     let dense = PrecedenceGraph::new(&violation, &|id| lane(OpId(id.0 / 50), 1, "x")).to_dot();

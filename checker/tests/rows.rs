@@ -68,7 +68,7 @@ fn rows_are_judged_like_their_operations() {
         let observes = |line: &str| matches!(line.split('\t').collect::<Vec<_>>()[..], [_, _, end, "r" | "g" | "c", ..] if end != "-1");
         if expected.verdict == Verdict::Valid && !text.lines().any(observes) {
             expected.verdict = Verdict::Vacuous;
-            expected.reason = Some("no read completed, so nothing was observed: nothing to judge".to_owned());
+            expected.reason = Some("no read completed, so nothing was observed: nothing to check".to_owned());
         }
         for threads in [1, 3] {
             let bounds = Bounds { threads, ..bounds.clone() };

@@ -9,7 +9,7 @@ fn faults_that_change_nothing_make_a_run_vacuous() {
     // Servers without leases never read their clocks.
     let outcome = trial(squall::paxos(3), append(2)).nemesis("clock-jump").seed(1).duration_ms(1_500).run();
     assert_eq!(outcome.verdict, Verdict::Vacuous);
-    assert!(outcome.remarks.iter().any(|note| note.contains("faults that changed something: 0")));
+    assert!(outcome.remarks.iter().any(|note| note.contains("faults that had an effect: 0")));
 }
 
 #[test]

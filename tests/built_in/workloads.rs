@@ -150,7 +150,7 @@ fn impossible_steps_are_refused() {
         let experiment = experiment("paxos", workload, &[]);
         let mut plan = experiment.plan(1);
         plan.script[0].steps[1].step = serde_json::from_str(step).expect("JSON");
-        Experiment::from_plan(&plan).expect_err("it is refused").to_string()
+        Experiment::from_plan(&plan).expect_err("it is rejected").to_string()
     };
     let mut text = String::new();
     for (workload, step) in [

@@ -93,7 +93,7 @@ fn a_model_of_the_caller_answers_by_numbers() {
         (&json!("invalid"), &json!([1, 2]), 1)
     );
     assert!(
-        answer["violations"][0]["text"].as_str().expect("a text").contains(r#"the {"input":0}"#),
+        answer["violations"][0]["text"].as_str().expect("a string").contains(r#"the {"input":0}"#),
         "{answer}"
     );
     let (answer, violations) = check(0);

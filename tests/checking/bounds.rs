@@ -188,8 +188,7 @@ fn no_history_exceeds_the_limits() {
                 let limits = format!("{bomb} --memory {MEMORY_MB}M --timeout 1s");
                 let Ended { code, text, peak_mb } = check(path, &bomb, &limits);
                 println!("{bomb:45} {peak_mb:4} MB  exit {code:?}");
-                let is_named =
-                    ["limit of", "bound of", "no more memory"].iter().any(|name| text.contains(name));
+                let is_named = ["limit of", "out of memory"].iter().any(|name| text.contains(name));
                 let is_right = code.is_some_and(|code| code <= 4 && (code != 3 || is_named));
                 if !is_right || peak_mb > MEMORY_MB + 20 {
                     let text: String = text.chars().take(1_000).collect();
@@ -215,7 +214,7 @@ fn the_histories_after_a_limit_are_checked() {
     assert!(Command::new("mkfifo").arg(path.join("b.tsv")).status().expect("it runs").success());
     let output = done(path, "check none a.tsv b.tsv c.tsv --timeout 2s");
     insta::assert_snapshot!(stderr(&output), @"
-    error: cannot read none; give the file of a recorded history: No such file or directory (os error 2)
+    error: cannot read none; pass the path of a recorded history: No such file or directory (os error 2)
     valid: register, a.tsv (2 operations, 1 key, format tsv, model register, guessed)
     unknown: b.tsv
       the time limit of 2s was reached

@@ -47,11 +47,11 @@ fn a_certificate_is_verified_or_refused() {
     let honest = std::fs::read_to_string(directory.join("c.json")).expect("written");
     let changes = [
         ("[0,1]", "[1,0]", "#1 is not allowed in the state nil", 1),
-        ("[0,1]", "[0]", "linearization lacks #1, although it completed", 1),
+        ("[0,1]", "[0]", "linearization is missing #1, although it completed", 1),
         (
             r#""verdict":"valid""#,
             r#""verdict":"invalid""#,
-            "does not follow from the certificate's verdicts on its single keys",
+            "does not follow from the certificate's per-key verdicts",
             1,
         ),
         (
@@ -61,7 +61,7 @@ fn a_certificate_is_verified_or_refused() {
             3,
         ),
         ("register", "regster", "unknown model `regster`", 2),
-        (&*honest, "{}", "c.json is not a certificate; give the file", 2),
+        (&*honest, "{}", "c.json is not a certificate; pass the file", 2),
     ];
     for (from, to, reason, code) in changes {
         put(directory, "c.json", &honest.replace(from, to));
@@ -90,7 +90,7 @@ fn a_proof_that_is_too_large_names_the_bound() {
         "{text}"
     );
     let text = result(directory.path(), "verify h.tsv c.json --timeout 0s");
-    assert!(text.contains("a limit of time or memory was reached") && text.ends_with("exit 3"), "{text}");
+    assert!(text.contains("a time or memory limit was reached") && text.ends_with("exit 3"), "{text}");
 }
 
 #[test]

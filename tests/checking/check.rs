@@ -68,7 +68,7 @@ fn a_directory_is_searched_for_histories_and_the_worst_exit_code_counts() {
       Read x -> 2 by process 1 returned 2, which no operation wrote (line 2).
     valid: register, all/b.tsv (2 operations, 1 key, format tsv, model register, guessed)
     vacuous: register, all/empty.edn (0 operations, 0 keys, format edn, model register, guessed)
-      the history is empty: nothing to judge
+      the history is empty: nothing to check
     valid: register, all/z.tsv.gz (2 operations, 1 key, format tsv, gzip, model register, guessed)
     5 histories, 6 operations: 1 invalid, 1 unreadable, 1 vacuous, 2 valid
     exit 1
@@ -106,13 +106,13 @@ fn the_result_directory_of_a_test_holds_one_history() {
     put(&directory, "store/lin-kv/20260101T000000/node-logs/n0.log", "started");
     insta::assert_snapshot!(terminal(&directory, &["check", "store/lin-kv/20260101T000000"]), @"
     vacuous: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
-      no read completed, so nothing was observed: nothing to judge
+      no read completed, so nothing was observed: nothing to check
     1 history, 1 operation: 1 vacuous
     exit 4
     ");
     insta::assert_snapshot!(terminal(&directory, &["check", "store"]), @"
     vacuous: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
-      no read completed, so nothing was observed: nothing to judge
+      no read completed, so nothing was observed: nothing to check
     1 history, 1 operation: 1 vacuous
     exit 4
     ");
@@ -205,7 +205,7 @@ fn histories_are_converted_between_formats() {
     exit 2
     ");
     insta::assert_snapshot!(terminal(&directory, &["check", "h.tsv", "h.edn", "--convert", "tsv"]), @"
-    error: --convert needs a single history, but 2 were found; give one of them
+    error: --convert needs a single history, but 2 were found; pass one of them
     exit 2
     ");
     put(&directory, "queue.jsonl", r#"{"process":0,"type":"invoke","f":"enqueue","value":1}"#);

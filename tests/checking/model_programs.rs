@@ -70,7 +70,7 @@ fn a_program_that_fails_gets_an_error_or_an_unknown_verdict() {
     for (flags, model, expected_code, expected) in [
         ("", "no-such-model", 2, "cannot start the model program no-such-model"),
         ("", "'unclosed", 2, "expected a command such as"),
-        ("", "sh -c 'echo oops >&2; exit 7'", 2, "ended without an answer (exit status: 7)"),
+        ("", "sh -c 'echo oops >&2; exit 7'", 2, "exited without responding (exit status: 7)"),
         ("", "sh -c 'read line; echo hello'", 2, "answered `hello`"),
         ("--timeout 300ms", "sleep 1000", 3, "unknown"),
         ("--timeout 300ms", "sh -c 'while printf .; do sleep 0.01; done'", 3, "unknown"),
@@ -86,7 +86,7 @@ fn a_program_that_fails_gets_an_error_or_an_unknown_verdict() {
 fn a_program_that_hangs_gets_an_error() {
     let (code, text) = check(PUTS, "", r#"sh -c 'read line; echo {\"states\":[0]}; exec sleep 1000'"#);
     assert!(
-        code == 2 && text.contains("did not answer within 10s") && text.contains(r#"was {"key":"#),
+        code == 2 && text.contains("did not respond within 10s") && text.contains(r#"was {"key":"#),
         "{text}"
     );
 }
@@ -144,7 +144,7 @@ fn a_model_program_judges_runs_of_servers() {
     let (code, text) = run("python3 forgetful.py");
     assert!(code == 1 && text.contains("--model-command 'python3 forgetful.py'"), "{text}");
     let (code, text) = run("python3 -c pass");
-    assert!(code == 2 && text.contains("ended without an answer"), "{text}");
+    assert!(code == 2 && text.contains("exited without responding"), "{text}");
 }
 
 #[test]
@@ -164,7 +164,6 @@ fn the_files_of_a_report_of_etcd_are_one_history() {
     let whole = check("results");
     assert!(whole.status.success() && stderr(&whole).contains("2 operations"), "{}", stderr(&whole));
     assert!(
-        stderr(&check("results/test/client-2/operations.json"))
-            .contains("give the directory of the whole report")
+        stderr(&check("results/test/client-2/operations.json")).contains("pass the whole report directory")
     );
 }

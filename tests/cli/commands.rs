@@ -135,7 +135,7 @@ fn a_failure_is_shrunk_and_a_fixed_bug_is_reported() {
     let plan = std::fs::read_to_string(shrunk.join("plan.json")).expect("valid UTF-8");
     assert!(test.contains("squall::replay::assert_valid(PLAN)") && test.contains(&plan), "{test}");
     let panic = std::panic::catch_unwind(|| squall::replay::assert_valid(&plan)).expect_err("it still fails");
-    let text = panic.downcast_ref::<String>().expect("a text");
+    let text = panic.downcast_ref::<String>().expect("a string");
     assert!(text.starts_with("invalid: append "), "{text}");
 
     let shrunk = shrunk.to_str().expect("text");
@@ -203,7 +203,7 @@ fn a_replay_is_compared_with_the_stored_run() {
     // A failure that this build cannot reproduce is loaded from its files, which contain no reason for that verdict.
     let output = squall(&directory, &["report", path]);
     assert!(
-        code(&output) == 0 && stderr(&output).contains("this build gives another run"),
+        code(&output) == 0 && stderr(&output).contains("this build produces a different run"),
         "{}",
         stderr(&output)
     );
@@ -415,7 +415,7 @@ fn errors_say_what_would_be_right() {
     refused(&["run", "--scenario", "deaf-lead"], &["did you mean deaf-leader?"]);
     refused(
         &["run", "--bug", "local-reads", "--mode", "single"],
-        &["cannot act in mode single: use --mode paxos"],
+        &["has no effect in mode single: use --mode paxos"],
     );
     refused(&["run", "--nodes", "0"], &["nodes is 0; it must be between 1 and 16"]);
     refused(&["run", "--nodes", "4"], &["odd number of replicas, not 4"]);
@@ -435,7 +435,7 @@ fn errors_say_what_would_be_right() {
     refused(&["soak", "--jobs", "0"], &["expected 1 to 256 threads"]);
     refused(&["soak", "--vacuous-max", "101"], &["0 to 100 percent"]);
     refused(&["mutants", "--workload", "kv"], &["remove --workload"]);
-    refused(&["replay", "nowhere"], &["cannot read nowhere", "give a plan.json"]);
+    refused(&["replay", "nowhere"], &["cannot read nowhere", "pass a plan.json"]);
     refused(&["check", "nowhere"], &["cannot read nowhere", "No such file"]);
     refused(&["frobnicate"], &["unrecognized subcommand"]);
 }
@@ -558,7 +558,7 @@ fn an_unusable_results_directory_is_an_error() {
     let output = squall(&directory, &[&["run"], &TINY[..]].concat());
     assert_eq!(code(&output), 2);
     let text = stderr(&output);
-    assert!(text.contains("because it is a file; give another directory with --results"), "{text}");
+    assert!(text.contains("because it is a file; choose another directory with --results"), "{text}");
 }
 
 #[test]

@@ -66,8 +66,8 @@ fn a_pasted_cause_is_known_and_an_unused_line_gets_a_warning() {
     let (code, warnings, summary) = with_known(soak, "single executed-twise\n\npaxos missed-write");
     assert_eq!(code, Some(1));
     insta::assert_snapshot!(warnings.join("\n"), @r"
-    warning: no seed failed with `single executed-twise`, which line 1 of --known names; did you mean `single executed-twice`?
-    warning: no seed failed with `paxos missed-write`, which line 3 of --known names; remove it if the bug is fixed
+    warning: no seed failed with `single executed-twise`, listed on line 1 of --known; did you mean `single executed-twice`?
+    warning: no seed failed with `paxos missed-write`, listed on line 3 of --known; remove it if the bug is fixed
     ");
     let pasted = summary.lines().find(|line| line.trim_start().starts_with("cause")).expect("a cause");
     let (code, warnings, _) =

@@ -16,9 +16,9 @@ pub(crate) fn between<'a>(page: &'a str, open: &str, close: &str) -> &'a str {
 /// Returns a report's embedded data, with its compressed sections expanded.
 pub(crate) fn embedded(page: &str) -> Value {
     let mut data: Map<String, Value> = serde_json::from_str(between(page, DATA, "</script>")).expect("JSON");
-    let packed = data.remove("packed").expect("packed parts");
+    let packed = data.remove("packed").expect("compressed parts");
     let bytes =
-        base64::engine::general_purpose::STANDARD.decode(packed.as_str().expect("a text")).expect("base64");
+        base64::engine::general_purpose::STANDARD.decode(packed.as_str().expect("a string")).expect("base64");
     let json = std::io::read_to_string(flate2::read::ZlibDecoder::new(bytes.as_slice())).expect("zlib");
     data.append(&mut serde_json::from_str(&json).expect("JSON"));
     data.into()

@@ -83,17 +83,17 @@ fn a_bad_archive_gets_an_error_and_leaves_nothing_in_the_cache() {
     let good = String::from_utf8(of(Layer::new().file("a", "content"))).unwrap();
     let cases = [
         (of(Layer::new().file("../../x", "")), "layer 1: the entry \"../../x\": a path with `..`"),
-        (of(Layer::new().link(Link, "x", "/etc/passwd")), "a hard link to no file of the image"),
+        (of(Layer::new().link(Link, "x", "/etc/passwd")), "a hard link whose target is not in the image"),
         (of(Layer::new().link(Symlink, "x", "x").file("x/y", "")), "more than 40 symbolic links"),
-        (of(Layer::new().link(Symlink, ".", "/")), "the root is no directory"),
+        (of(Layer::new().link(Symlink, ".", "/")), "the root is not a directory"),
         (of(Layer::new().file("a/.wh...", "")), "a whiteout without a name"),
         (of(Layer::new().entry(Regular, "x", b"", |header| header.set_size(1 << 50))), "too large"),
         (of(Layer::new().entry(GNULongName, "x", &vec![b'x'; 5 << 20], |_| ()).file("y", "")), "too large"),
-        (good.replace("content", "contend").into(), "does not have the digest"),
+        (good.replace("content", "contend").into(), "does not match the digest"),
         (good.replace("amd64", "arm64").into(), "--platform linux/amd64"),
-        (good.replace("\"0/layer.tar", "\"/etc/passwd").into(), "lacks the file \"/etc/passwd\""),
-        (good[..good.len() - 2_000].into(), "cut short"),
-        (vec![b'x'; 2_000], "no tar archive"),
+        (good.replace("\"0/layer.tar", "\"/etc/passwd").into(), "the file \"/etc/passwd\" is missing"),
+        (good[..good.len() - 2_000].into(), "truncated"),
+        (vec![b'x'; 2_000], "not a tar archive"),
         (Layer::new().file("bin/sh", "").bytes(), "neither manifest.json nor index.json"),
     ];
     for (bytes, words) in cases {
@@ -108,7 +108,7 @@ fn a_bad_archive_gets_an_error_and_leaves_nothing_in_the_cache() {
 fn an_image_comes_from_a_compressed_archive_or_once_from_an_engine() {
     let Some(project) = project("true", Vec::new()) else { return };
     fs::rename(project.path("images.tar"), project.path("saved")).unwrap();
-    assert!(project.run(2, "").contains("there is no image app; get it by `docker compose pull a`"));
+    assert!(project.run(2, "").contains("there is no image app; run `docker compose pull a` to get it"));
 
     let mut compressed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
     compressed.write_all(&fs::read(project.path("saved")).unwrap()).unwrap();

@@ -111,7 +111,7 @@ fn a_key_that_is_not_honoured_is_named() {
         (
             json!({"network_mode": "host", "new_key": 1}),
             2,
-            "cannot honour `network_mode` of a, `new_key` of a",
+            "does not support `network_mode` of a, `new_key` of a",
         ),
         (
             json!({"scale": 2, "volumes": [{"type": "volume", "source": "v", "target": "/v"}]}),
@@ -121,7 +121,7 @@ fn a_key_that_is_not_honoured_is_named() {
         (
             json!({"volumes": [{"type": "bind", "source": "engine.sock", "target": "/v"}]}),
             2,
-            "is no plain file or directory",
+            "is not a regular file or directory",
         ),
         (json!({"tmpfs": ["/proc/x"]}), 2, "nothing can be mounted at"),
         (json!({"user": "nobody"}), 2, "service a: the image has no user \"nobody\""),
@@ -147,5 +147,5 @@ fn init_lets_clients_ask_the_service_that_publishes_a_port() {
         &["compose = \"compose.json\"", "port = 81", "\"db\".clients = false", "\"web.v2\".clients = true"],
     );
     // The cluster file is parsed before the client's executable is looked up.
-    assert!(project.squall(2, "run cluster.toml").contains("there is no program python3"));
+    assert!(project.squall(2, "run cluster.toml").contains("cannot find the program python3"));
 }

@@ -94,7 +94,7 @@ fn decoded(data: &Value) -> Vec<ReportOperation> {
     for id in 0..columns["process"].as_array().expect("a column").len() {
         time += number("invoke_us", id);
         sequence += number("invoke_sequence", id);
-        let process = columns["process"][id].as_str().expect("a text").parse::<u64>();
+        let process = columns["process"][id].as_str().expect("a string").parse::<u64>();
         processes.extend(process.map(|process| (number("client", id), process)));
         let key = word("key", id);
         let position = outputs.iter().position(|(of, _)| *of == key).unwrap_or_else(|| {
@@ -113,7 +113,7 @@ fn decoded(data: &Value) -> Vec<ReportOperation> {
                 Ok(shared) => outputs[position].1.truncate(shared),
                 Err(_) => outputs[position].1 = written[&key].encode_utf16().collect(),
             }
-            outputs[position].1.extend(columns["output_rest"][id].as_str().expect("a text").encode_utf16());
+            outputs[position].1.extend(columns["output_rest"][id].as_str().expect("a string").encode_utf16());
             String::from_utf16(&outputs[position].1).expect("whole characters")
         });
         let after = number("complete_us", id);

@@ -123,7 +123,7 @@ fn mistakes_in_the_protocol_are_named() {
     }
     for (options, case, expected) in [
         ("-w echo --nodes 1", "wrong-client", "sent a message to \"c999\", which does not exist"),
-        ("-w echo --nodes 1", "asserts", "broke its assertion \"all is well\""),
+        ("-w echo --nodes 1", "asserts", "failed its assertion \"all is well\""),
         ("-w lin-kv --nodes 2", "forwards", "with --node-count 2 from n0"),
         (
             "-w lin-kv --node-count 1 --time-limit 1 --rate 30 --availability total",
@@ -209,7 +209,9 @@ fn the_graded_figures_follow_from_the_exported_events() {
     );
     let per_operation = sent.count() as f64 / operations.len() as f64;
     assert!((figures["messages_per_operation"].as_f64().expect("a number") - per_operation).abs() < 1e-9);
-    assert!(operations.iter().all(|operation| !["failed", "no answer"].contains(&operation.result.as_str())));
+    assert!(
+        operations.iter().all(|operation| !["failed", "no response"].contains(&operation.result.as_str()))
+    );
     assert_eq!(figures["availability"], json!(1.0));
     let report = fs::read_to_string(directory.path().join("results/latest/report.html")).expect("a report");
     assert!(report.contains(&format!("median {median} ms, largest {max} ms</h3>")));

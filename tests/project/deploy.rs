@@ -10,7 +10,7 @@ fn document(text: &str) -> Value {
 }
 
 fn words(list: &Value) -> Vec<String> {
-    let word = |word: &Value| word.as_str().expect("quoted, or plainly a text").to_owned();
+    let word = |word: &Value| word.as_str().expect("a quoted or bare string").to_owned();
     list.as_sequence().expect("a list").iter().map(word).collect()
 }
 

@@ -211,7 +211,7 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
             continue;
         }
         let Some(own) = heights.get(module) else {
-            found.push(format!("{name} stands in no layer"));
+            found.push(format!("{name} belongs to no layer"));
             continue;
         };
         for import in imports(text)

@@ -68,7 +68,7 @@ fn a_soak_ends_although_its_store_does_not_answer() {
     assert!(
         output.status.code() == Some(2)
             && text.contains("3 seeds of paxos")
-            && text.contains("no answer within"),
+            && text.contains("no response within"),
         "{text}"
     );
     let junit = fs::read_to_string(directory.path().join("results/latest/junit.xml")).expect("JUnit");

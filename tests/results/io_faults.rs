@@ -156,7 +156,7 @@ fn complaint(
     let trace = fs::read(directory.path().join("trace")).expect("a trace");
     let trace = String::from_utf8_lossy(&trace).into_owned();
     let failed = trace.lines().find(|line| line.contains("INJECTED")).unwrap_or_default();
-    Some(format!("{command}: {failed}\n  {:?}, damaged: {corrupt:?}, {text}", output.status.code()))
+    Some(format!("{command}: {failed}\n  {:?}, corrupt: {corrupt:?}, {text}", output.status.code()))
 }
 
 #[test]

@@ -155,7 +155,7 @@ fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
 fn a_wrong_address_is_refused() {
     let (store, results) = (directory(), directory());
     for (address, reason) in [
-        ("s3://", "such as s3://bucket/prefix or file:///folder"),
+        ("s3://", "such as s3://bucket/prefix or file:///directory"),
         ("gs://bucket/prefix", "\"gs\" is not a supported kind of object store"),
         ("results", "relative URL without a base"),
     ] {
@@ -166,7 +166,7 @@ fn a_wrong_address_is_refused() {
     make_bucket(&store);
     let output = done(results.path(), &format!("merge {}", bucket(&store)));
     assert_eq!(output.status.code(), Some(2));
-    assert!(stderr(&output).contains("holds no soak"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("contains no soak"), "{}", stderr(&output));
 }
 
 /// Returns the directories of the soaks in a directory.

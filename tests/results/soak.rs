@@ -269,7 +269,7 @@ fn a_soak_runs_in_one_process_at_a_time() {
     let output = done(directory.path(), &format!("{arguments} --budget 1s"));
     assert_eq!(output.status.code(), Some(2));
     assert!(
-        stderr(&output).contains("another process runs the same `squall soak`, in results/soak-"),
+        stderr(&output).contains("another process is running the same `squall soak`, in results/soak-"),
         "{}",
         stderr(&output)
     );

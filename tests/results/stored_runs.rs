@@ -78,7 +78,9 @@ fn a_failure_of_servers_is_shown_after_the_server_and_its_cluster_file_are_delet
     assert!(page::embedded(&read(&report)) == page::embedded(&written), "the report is the same");
     let (events, notes) = expect(directory, "export results/latest --to jsonl", 0);
     assert!(
-        events.contains(r#""kind":"sync""#) && events.contains(r#""type":"send""#) && !notes.contains("lack")
+        events.contains(r#""kind":"sync""#)
+            && events.contains(r#""type":"send""#)
+            && !notes.contains("are missing")
     );
     assert_in_order(
         &expect(directory, "diff results/latest results/latest", 0).0,
@@ -99,13 +101,13 @@ fn a_run_without_its_result_is_read_as_far_as_its_files_go() {
     fs::remove_file(directory.join("results/latest/result.json.zst")).expect("a result");
     assert_in_order(
         &expect(directory, "report results/latest", 0).1,
-        &["files of this run lack", "report-partial.html"],
+        &["files of this run are missing", "report-partial.html"],
     );
     assert!(fs::read(&report).expect("a report") == written, "the fuller report stays");
     let (events, _) = expect(directory, "export results/latest --to jsonl", 0);
-    assert_in_order(&events, &["syncs data for", "n1 crashes without its unsynced writes"]);
+    assert_in_order(&events, &["syncs data for", "n1 crashes, loses its unsynced writes"]);
     // If the servers are available, the run is replayed and nothing is missing.
-    assert!(!expect(directory, "report results/latest --programs cluster.toml", 0).1.contains("lack"));
+    assert!(!expect(directory, "report results/latest --programs cluster.toml", 0).1.contains("are missing"));
 }
 
 #[test]
@@ -125,11 +127,11 @@ fn corrupt_run_files_are_reported() {
     type Corruption<'a> = &'a dyn Fn(&[u8]) -> Vec<u8>;
     let damages: [(&str, Corruption<'_>, &str); 6] = [
         ("plan.json", &without_bug, "the plan was changed after its run"),
-        ("result.json.zst", &half, "result.json.zst:1:1: it is damaged"),
+        ("result.json.zst", &half, "result.json.zst:1:1: it is corrupt"),
         ("result.json.zst", &|_| b"text".to_vec(), "result.json.zst:1:1: it is not compressed"),
-        ("trace.jsonl.zst", &half, "trace.jsonl.zst:1:1: it is damaged"),
+        ("trace.jsonl.zst", &half, "trace.jsonl.zst:1:1: it is corrupt"),
         ("history.jsonl", &|bytes| [b"{}\n", bytes].concat(), "history.jsonl:1:2: missing field"),
-        ("history.jsonl", &first_lines, "its files are not of one run"),
+        ("history.jsonl", &first_lines, "its files are not from the same run"),
     ];
     for (name, corruption, words) in damages {
         let path = directory.join("results/latest").join(name);

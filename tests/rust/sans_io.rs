@@ -195,9 +195,11 @@ fn the_log_is_printed_with_the_steps_of_clients() {
         "SQUALL_LOG",
         "info",
     ));
-    for part in
-        [" ms  client 0 begins ", " ms  n1 logs: INFO all::driven: executes", " ms  n1 shows: keys = 1"]
-    {
+    for part in [
+        " ms  client 0 begins ",
+        " ms  n1 logs: INFO all::rust::sans_io: executes",
+        " ms  n1 shows: keys = 1",
+    ] {
         assert!(printed.contains(part), "{part}: {printed}");
     }
     let refused = stdout(&run_test(

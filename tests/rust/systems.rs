@@ -131,7 +131,7 @@ fn a_failure_that_cannot_be_repeated_is_stored() {
     let report = Path::new(line(&message, "report:"));
     assert!(report.exists(), "{message}");
     let read = |name| std::fs::read_to_string(report.with_file_name(name)).expect("a stored file");
-    assert!(read("run.json").contains("not deterministic: one plan gave digest"), "{}", read("run.json"));
+    assert!(read("run.json").contains("not deterministic: one plan produced digest"), "{}", read("run.json"));
     assert!(read("plan.json").contains("script") && read("history.jsonl").contains("append"));
 }
 
@@ -217,7 +217,7 @@ fn a_socket_of_turmoil_selects_its_simulator() {
     assert_eq!(trial.run().violations, []);
     let message = &trial.simulator(Simulator::Tokio).run().remarks[0];
     assert!(
-        message.starts_with("error in the setup: n1 panicked") && message.contains("Simulator::Turmoil"),
+        message.starts_with("setup error: n1 panicked") && message.contains("Simulator::Turmoil"),
         "{message}"
     );
 }
@@ -247,7 +247,7 @@ fn the_log_and_the_state_of_a_node_are_recorded() {
         outcome.node_events.into_iter().map(|event| (event.kind, event.detail)).collect::<Vec<_>>()
     };
     let first = events(1);
-    let logged = "INFO all::own_systems: start{boot=0 term=2}: listens port=7 (tests/rust/systems.rs:";
+    let logged = "INFO all::rust::systems: start{boot=0 term=2}: listens port=7 (tests/rust/systems.rs:";
     assert!(first[0].0 == "log" && first[0].1.starts_with(logged), "{first:?}");
     assert!(first[1].0 == "show" && first[1].1.starts_with("lot = "), "{first:?}");
     assert_eq!(first.len(), 2, "{first:?}");
@@ -285,7 +285,7 @@ impl System for Replicas {
         tracing::info!(is_wrong, "has read its file");
         self.files.borrow_mut().insert(context.node, file);
         if is_wrong && self.checks_its_file {
-            return Err("the file is damaged".into());
+            return Err("the file is corrupt".into());
         }
         std::future::pending().await
     }
@@ -312,17 +312,14 @@ fn corrupt_replicas(checks_its_file: bool) -> Trial<impl SystemUnderTest<KeyValu
 fn a_server_with_corrupt_data_may_exit() {
     corrupt_replicas(true).assert_valid();
     let events = corrupt_replicas(true).run().node_events;
-    assert!(events.iter().any(|event| event.detail.contains("its disk was damaged")), "{events:?}");
+    assert!(events.iter().any(|event| event.detail.contains("its disk was corrupted")), "{events:?}");
 }
 
 #[test]
 fn the_contents_of_replicas_are_compared_and_the_report_has_their_logs_and_roles() {
     let directory = command::directory();
     let message = failure(|| corrupt_replicas(false).results(directory.path()).assert_valid());
-    assert!(
-        message.contains("leaves the replicas different") && message.contains(" has `the same`"),
-        "{message}"
-    );
+    assert!(message.contains("has diverged replicas") && message.contains(" has `the same`"), "{message}");
     let page = std::fs::read_to_string(line(&message, "report:")).expect("a stored report");
     let report = page::embedded(&page).to_string();
     assert!(

@@ -156,10 +156,10 @@ fn test_commands_judge_the_servers() {
     let valid = commands("test $(wc -l < work) -ge 20");
     assert!(valid.starts_with("valid: commands"), "{valid}");
     let failed = commands("echo something is lost >&2; exit 3");
-    assert!(failed.contains("finally_look exited with code 3; it wrote last: something is lost"), "{failed}");
+    assert!(failed.contains("finally_look exited with code 3; last output: something is lost"), "{failed}");
     let assertion = r#"{"antithesis_assert":{"hit":true,"must_hit":true,"assert_type":"always","condition":false,"message":"all is well"}}"#;
     let broken = commands(&format!("echo '{assertion}' >> \"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl\""));
-    assert!(broken.contains("broke its assertion \"all is well\""), "{broken}");
+    assert!(broken.contains("failed its assertion \"all is well\""), "{broken}");
 }
 
 #[test]

@@ -110,15 +110,14 @@ fn a_server_that_ignores_failed_syncs_is_not_said_to_make_none() {
 fn a_sync_that_fails_after_the_answer_is_named() {
     let Some(server) = Server::new("syncs-late", "") else { return };
     let mut runs = (0..12).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
-    assert!(runs.any(|text| text.contains("fsync of log had failed on n1, and a power loss then took")));
+    assert!(runs.any(|text| text.contains("fsync of log had failed on n1, and a power loss then discarded")));
 }
 
 #[test]
 fn a_server_that_starts_again_without_a_reboot_trusts_pages_that_were_never_written() {
     let Some(server) = Server::new("pages", "") else { return };
     let runs: Vec<_> = (0..6).map(|seed| server.run("at 200ms: failed-sync n1 for 200ms", seed)).collect();
-    let has_restarted =
-        |text: &str| text.contains("n1 is started again after a failed fsync, without a reboot");
+    let has_restarted = |text: &str| text.contains("n1 is restarted after a failed fsync, without a reboot");
     assert!(runs.iter().any(|(code, text)| *code == 1 && has_restarted(text)), "{runs:?}");
     assert!(runs.iter().all(|(code, text)| *code != 1 || has_restarted(text)), "{runs:?}");
 }
@@ -173,14 +172,14 @@ fn clients_wait_for_the_first_write() {
         "ready_timeout_s = 1",
         "",
         3,
-        &["never became ready", "it has taken no write", "status 503"],
+        &["never became ready", "it has not accepted any write", "status 503"],
     );
 }
 
 #[test]
 fn limits_protect_the_host_and_count_shared_memory_once() {
-    expect("fills-disk", "limits = { disk_mib = 20 }", "", 3, &["the files of n1", "`disk_mib`"]);
-    expect("floods", "limits = { output_mib = 1 }", "", 3, &["a program of n1", "`output_mib`"]);
+    expect("fills-disk", "limits = { disk_mib = 20 }", "", 3, &["the files on n1", "`disk_mib`"]);
+    expect("floods", "limits = { output_mib = 1 }", "", 3, &["a program on n1", "`output_mib`"]);
     for (behavior, code) in [("shares-memory", 0), ("hoards", 1)] {
         let Some(server) = Server::new(behavior, "limits = { memory_mib = 200 }") else { return };
         let (found, text) = server.finish(server.command("run --nemesis none --duration 10s --shrink 0s"));
@@ -220,13 +219,15 @@ fn a_long_boot_shows_progress_and_a_signal_stores_its_log() {
     let mut run = server.command("run --nemesis none").stderr(Stdio::piped()).spawn().expect("it starts");
     let mut errors = BufReader::new(run.stderr.take().expect("a pipe"));
     let mut text = String::new();
-    while !text.contains("wrote last: loading") && errors.read_line(&mut text).expect("a text") > 0 {}
+    while !text.contains("last output from n1: loading")
+        && errors.read_line(&mut text).expect("valid UTF-8") > 0
+    {}
     assert!(Command::new("kill").arg(run.id().to_string()).status().expect("it runs").success());
     errors.read_to_string(&mut text).expect("valid UTF-8");
     assert_eq!(run.wait().expect("it ends").code(), Some(143), "{text}");
     assert_in_order(
         &text,
-        &["the cluster is starting, and n1 is at", "unknown", "a signal has ended the run"],
+        &["the cluster is starting, and n1 is at", "unknown", "a signal interrupted the run"],
     );
     assert!(server.read("results/latest/log.txt").contains("stdout: loading"));
 }

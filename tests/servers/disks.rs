@@ -108,7 +108,13 @@ fn crashes_target_fsyncs() {
     assert_in_order(&explanation, &[cause, "syncs data for", ", in ", "of data, which held write"]);
     expect("rewrite", "", &crashes("sync-begun"), 1, "not linearizable");
     expect("correct", "", "on sync-begun nth 9: crash it losing unsynced for 50ms", 0, "valid");
-    expect("correct", "", "on sync-begun before send: crash it for 1s", 2, "a fault begins after sync-begun");
+    expect(
+        "correct",
+        "",
+        "on sync-begun before send: crash it for 1s",
+        2,
+        "a fault can only start after sync-begun",
+    );
 }
 
 #[test]

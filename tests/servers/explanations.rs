@@ -18,7 +18,7 @@ fn a_checkpoint_during_a_stall_is_named() {
         &[
             "a thread of n1 stalled",
             "The same plan passes without that stall.",
-            "before the output of \"applying\", in ",
+            "before printing \"applying\", in ",
             "syncs checkpoint",
             "n1 crashes",
         ],
@@ -50,7 +50,7 @@ fn an_unsynced_directory_is_distinguished_from_an_unsynced_file() {
     let (_, text) = failing.expect("a failing seed");
     assert_in_order(
         &text,
-        &["The data directory was not synced", "passes if the names in", "rename log.new to log"],
+        &["The data directory was not synced", "passes if the entries in", "rename log.new to log"],
     );
     assert!(server.file("run.json").contains("directory-not-synced"));
 }
@@ -70,19 +70,24 @@ fn an_early_one_of_many_renames_is_not_shown_as_the_lost_one() {
 fn a_loss_that_is_not_the_cause_is_not_blamed() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
     let (_, text) = server.run("at 500ms: crash n1 losing unsynced for 50ms\nat 551ms: wipe n1 for 50ms", "");
-    assert!(text.contains("The cause is open") && !text.contains("not synced"), "{text}");
+    assert!(
+        text.contains("The cause is unconfirmed")
+            && !text.contains("not synced")
+            && !text.contains("discarded unsynced"),
+        "{text}"
+    );
 }
 
 #[test]
 fn other_reads_tell_a_late_write_from_a_lost_and_a_doubled_one() {
     for (mode, words) in [
-        ("replicates-late", &[" have ", " once through n1, n2. No fault had begun."][..]),
-        ("drops-long", &[" lack ", " through n2, and have ", " once through n1."]),
-        ("forwards-twice", &[" repeat ", " through n1, n2."]),
+        ("replicates-late", &[" appears once on n1, n2. No fault had begun."][..]),
+        ("drops-long", &[" is missing on n2, and ", " appears once on n1."]),
+        ("forwards-twice", &[" appears more than once on n1, n2."]),
     ] {
         let Some(servers) = Replicas::new(2, mode, "") else { return };
         let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "");
-        assert_in_order(&text, &[&["The last reads of k"], words].concat());
+        assert_in_order(&text, &[&["In the final reads of k"], words].concat());
     }
 }
 
@@ -122,7 +127,7 @@ fn a_repeated_message_and_a_new_line_of_the_log_are_named() {
     let Some(servers) = Replicas::new(2, "loops", "recovery_timeout_s = 7") else { return };
     let (_, text) = servers.run("at 0s: crash-all for 2s", "--ops 4");
     assert_in_order(&text, &["the same 226 bytes", "logs: ERROR the snapshot was refused"]);
-    assert_in_order(&text, &["for the first of these times: GET /snapshot!"]);
+    assert_in_order(&text, &["first sends this message to n", ": GET /snapshot!"]);
 }
 
 #[test]
@@ -150,7 +155,7 @@ fn the_errors_of_final_reads_are_named_and_large_heartbeats_are_not() {
     let Some(servers) = Replicas::new(2, "loads-late", "") else { return };
     let (_, text) = servers.run("at 1800ms: crash-all for 50ms", "");
     let error = "clients still got \"the server closed the connection\"";
-    assert_in_order(&text, &["the final reads did not end", error, "read k0"]);
+    assert_in_order(&text, &["the final reads did not complete", error, "read k0"]);
 }
 
 #[test]
@@ -159,7 +164,7 @@ fn the_loss_before_an_exit_is_named() {
     let (_, text) = servers.run("at 300ms: crash-all losing unsynced for 100ms", "");
     assert_in_order(
         &text,
-        &["no table", "The data directory was not synced", " loses the directory table", " ends"],
+        &["no table", "The data directory was not synced", " loses the directory table", " exits"],
     );
 }
 
@@ -182,7 +187,7 @@ fn a_debugger_gets_the_stopped_process() {
     let text = replay(&["--debug", "n2", "--at", "300ms", "--debugger", "sh debugger"]);
     assert_in_order(&text, &["n2 is stopped at 3", "correct n2 n1 n2", "T (stopped)"]);
     assert_in_order(&replay(&["--debug", "n3", "--at", "1s"]), &["the run has 2 nodes"]);
-    assert_in_order(&replay(&["--debug", "n1", "--at", "1h"]), &["n1 does not run at 3600000 ms or later"]);
+    assert_in_order(&replay(&["--debug", "n1", "--at", "1h"]), &["n1 is not running at 3600000 ms or later"]);
     assert_in_order(
         &replay(&["--debug", "n1", "--at", "1s", "--debugger", "no-such"]),
         &["cannot start no-such"],
@@ -209,7 +214,7 @@ fn gdb_shows_the_stack_of_a_server() {
 #[test]
 #[ignore = "slow: .ci/long servers"]
 fn a_soak_leaves_the_proof_of_a_very_costly_run_to_other_commands() {
-    for (thousands, words) in [(1, "passes if log survives"), (1_001, "The cause is open")] {
+    for (thousands, words) in [(1, "passes if log survives"), (1_001, "The cause is unconfirmed")] {
         let Some(server) = Replicas::of_command(1, "sh start.sh", "") else { return };
         let calls = format!(
             "import os, time\nfor _ in range({thousands} * 4): [os.urandom(1) for _ in range(250)]; time.sleep(0.001)"
@@ -221,6 +226,6 @@ fn a_soak_leaves_the_proof_of_a_very_costly_run_to_other_commands() {
         let (_, text) = server.squall("soak --seed 0 --plan faults --clients 4 --duration 2s --shrink 0s");
         assert_in_order(&text, &[words]);
         let stored = server.file("failures/servers-0x0/run.json");
-        assert_eq!(stored.contains("a soak proves no cause"), thousands > 1, "{stored}");
+        assert_eq!(stored.contains("a soak skips counterfactual runs"), thousands > 1, "{stored}");
     }
 }

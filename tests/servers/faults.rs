@@ -24,7 +24,7 @@ fn a_line_of_the_log_triggers_a_fault() {
     let (_, text) = servers.run(plan, "");
     assert!(servers.file("history.jsonl").contains("\"pause n3\""), "{text}");
     let (code, text) = servers.run("on log /a(/: crash it for 1s", "");
-    assert!(code == 2 && text.contains("1:8: \"/a(/\" is no regular expression"), "{text}");
+    assert!(code == 2 && text.contains("1:8: \"/a(/\" is not a valid regular expression"), "{text}");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn a_server_that_does_not_stop_is_killed_and_a_missing_command_is_named() {
     let (_, text) = servers.run("at 100ms: stop n1 for 100ms\nat 1s: upgrade n1 for 100ms", "");
     assert_in_order(&text, &["the fault upgrade did not happen"]);
     let (_, text) = servers.squall("run --plan faults --clients 2 --duration 6s --ops 10");
-    assert_in_order(&text, &["n1 did not end within 5s after `stop`, and was killed"]);
+    assert_in_order(&text, &["n1 did not exit within 5s after `stop`, and was killed"]);
 }
 
 #[test]

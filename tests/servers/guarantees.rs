@@ -32,7 +32,7 @@ fn versions_show_a_second_application_and_a_removal_without_effect() {
 fn watches_show_a_missing_and_a_repeated_event() {
     assert_finds(
         "watch",
-        &[(1, "drops-event", "left out the put of"), (1, "repeats-event", "when it was already at")],
+        &[(1, "drops-event", "skipped the put of"), (1, "repeats-event", "when it was already at")],
     );
 }
 
@@ -40,7 +40,7 @@ fn watches_show_a_missing_and_a_repeated_event() {
 fn leases_show_an_early_end_and_a_token_that_does_not_fence() {
     assert_finds(
         "lease",
-        &[(1, "renews-milliseconds", "ms into the 2 s"), (1, "keeps-token", "got the token 1")],
+        &[(1, "renews-milliseconds", "ms into the 2 s"), (1, "keeps-token", "got token 1")],
     );
 }
 

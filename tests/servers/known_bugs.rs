@@ -185,7 +185,7 @@ fn known_bug_etcd_revokes_renewed_leases_after_a_hanging_sync() {
         "servers/etcd-guarantees.toml --workload lease",
         "gallery",
         200,
-        "while other servers kept answering",
+        "while other servers kept responding",
         None,
     );
 }

@@ -48,7 +48,7 @@ fn nodes_have_names_addresses_and_the_same_ports() {
     if can_run() {
         let Ended { code, text, log, .. } = probe("calm", "", "--seed 1 --duration 1s --check-determinism");
         assert!(log.contains("all is as on a network"), "{text}\n{log}");
-        assert!(code == 0 && text.contains("n2 has tried to reach 10.0.0.77"), "{text}");
+        assert!(code == 0 && text.contains("n2 tried to reach 10.0.0.77"), "{text}");
     }
 }
 
@@ -116,12 +116,13 @@ fn a_cluster_that_never_forms_is_unknown_and_says_why() {
     }
     let server = format!("command = '{SCRIPT} idle n1'");
     let cases = [
-        (format!("command = '{SCRIPT} local n1'"), "it has not listened at 10.0.0.1:80, only at localhost"),
+        (format!("command = '{SCRIPT} local n1'"), "it has not listened on 10.0.0.1:80, only on localhost"),
         (
             format!("{server}\nready = 'ls missing'"),
-            "within 1s (`ready_timeout_s`): the command `ready` has not succeeded (it exited with code 2; it wrote last: ls:",
+            "within 1s (`ready_timeout_s`): the command `ready` has not succeeded (it exited with code \
+             2; it wrote last: ls:",
         ),
-        (format!("{server}\nafter_start = 'sleep 9'"), "the command `after_start` has not ended"),
+        (format!("{server}\nafter_start = 'sleep 9'"), "the command `after_start` has not finished"),
         (
             "command = \"sh -c 'echo bad flag; exit 2'\"".into(),
             "the cluster never became ready: n1 exited with code 2; it wrote last: bad flag",
@@ -141,7 +142,10 @@ fn a_client_whose_writes_never_succeed_is_no_bug_of_the_server() {
         let keys = "nodes = 1\nport = 80\nready_timeout_s = 3\ncommand = 'python3 -m http.server 80'";
         let Ended { code, text, history, .. } = run(keys, "", "--duration 100ms");
         assert_eq!(history, "", "clients begin when the cluster takes writes");
-        assert!(code == 3 && text.contains("it has taken no write") && text.contains("status 501"), "{text}");
+        assert!(
+            code == 3 && text.contains("it has not accepted any write") && text.contains("status 501"),
+            "{text}"
+        );
     }
 }
 
@@ -152,7 +156,7 @@ fn a_file_that_cannot_run_is_an_error() {
     }
     let cases = [
         ("setup = 'ls missing'", "", "cluster.toml: the setup of n1 exited with code 2; it wrote last: ls:"),
-        ("setup = 'sleep 999'", "", "the setup of n1 did not end within 600s"),
+        ("setup = 'sleep 999'", "", "the setup of n1 did not finish within 600s"),
         ("port = 80", "--real-time", "`port` needs simulated time"),
     ];
     for (keys, options, expected) in cases {
@@ -173,7 +177,7 @@ fn a_process_that_ends_is_a_failure_unless_it_starts_again() {
     assert!(code == 1 && text.contains("n1 has a sidecar that exited with code 7"), "{code} {text}");
     let Ended { text, log, .. } = run(&format!("{keys}\nrestart = true"), "", "--duration 2s");
     assert!(
-        text.contains("exited with code 7, and was started again") && log.matches("stdout: up").count() > 1,
+        text.contains("exited with code 7, and was restarted") && log.matches("stdout: up").count() > 1,
         "{text}"
     );
 }

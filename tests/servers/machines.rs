@@ -74,10 +74,10 @@ fn a_run_with_a_gap_is_unknown_and_names_it() {
     let (tcp, unix) = (server("tcp"), server("unix"));
     let silent = "python3 -S -c 'import socket, sys, time; s = socket.create_server((\"\", int(sys.argv[1]))); time.sleep(99)' {client-port}";
     let cases: [(&[&str], _); 4] = [
-        (&[&unix, &unix], "a program of n2 uses the Unix socket \"/tmp/link\" of another node"),
-        (&[&tcp, "sleep 99"], "n2 never became ready: it has not listened at any port"),
-        (&[&tcp, silent], "n2 never became ready: it has answered none of"),
-        (&["sh -c 'echo starting; sleep 99' {client}"], "for clients, 22001; it wrote last: starting"),
+        (&[&unix, &unix], "a program on n2 uses the Unix socket \"/tmp/link\" of another node"),
+        (&[&tcp, "sleep 99"], "n2 never became ready: it has not listened on any port"),
+        (&[&tcp, silent], "n2 never became ready: it has responded to none of"),
+        (&["sh -c 'echo starting; sleep 99' {client}"], "its client port, 22001; it wrote last: starting"),
     ];
     for (commands, expected) in cases {
         let outcome = trial(commands, "none").run();

@@ -23,7 +23,7 @@ fn a_crash_falls_between_two_calls_without_a_wait() {
                     "n1 crashed right",
                     "passes if that crash comes 300 ms later",
                     "runs compact on n1",
-                    "ends a call to remove log",
+                    "completes the syscall to remove log",
                     &trigger,
                 ],
             );
@@ -57,7 +57,7 @@ fn crashes_at_new_calls_get_one_step_further_each_time_and_the_harmful_one_is_pr
     assert_eq!(harmless.0, 0, "{}", harmless.1);
     assert_in_order(
         &harmful.1,
-        &["n1 crashed right before a call to rename log.new. The same plan passes if"],
+        &["n1 crashed right before the syscall to rename log.new. The same plan passes if"],
     );
     assert_eq!(server.squall("run --plan results/latest/proof.json").0, 0);
 }
@@ -70,7 +70,7 @@ fn crash_timing_is_not_blamed_if_any_crash_causes_the_failure() {
         let plan = format!(
             "at {at_ms}ms: maintain n1 with compact for 1ms\non after-rare-call from {at_ms}ms: crash it for 20ms"
         );
-        assert_in_order(&server.run(&plan, "").1, &["The cause is open", "n1 crashes"]);
+        assert_in_order(&server.run(&plan, "").1, &["The cause is unconfirmed", "n1 crashes"]);
     }
 }
 
@@ -102,10 +102,10 @@ fn seeds_find_a_mistake_in_maintenance_and_say_what_they_have_reached() {
     assert_eq!(code, 0, "{text}");
     assert_in_order(
         &text,
-        &["servers crashed ", " faults began at rare calls; maintenance succeeded ", "crashes struck "],
+        &["servers crashed ", " faults began at crash points; maintenance succeeded ", "crashes hit "],
     );
     let (code, text) = soak("removes-first").expect("it has run before");
-    assert!(code == 1 && text.contains("a call to remove log"), "{text}");
+    assert!(code == 1 && text.contains("the syscall to remove log"), "{text}");
 }
 
 #[test]
@@ -129,11 +129,11 @@ fn an_error_of_the_disk_excuses_an_exit_and_no_defect() {
                 &text,
                 &[
                     words,
-                    "after an error of its disk",
-                    "passes without that fault",
-                    "a call to create log.new",
+                    "after a disk error",
+                    "passes without that disk fault",
+                    "the syscall to create log.new",
                     "ENOSPC",
-                    "n1 ends",
+                    "n1 exits",
                 ],
             );
         }

@@ -64,10 +64,13 @@ fn a_failure_that_only_a_snapshot_causes_does_not_count() {
     let Some(server) = stateful("needs-its-ttl", "") else { return };
     let lines = soak(&server, "--jobs 1");
     assert_in_order(&lines[1].to_string(), &["the run from a snapshot differed"]);
-    assert_in_order(&lines[2].to_string(), &["boots the servers anew, because seed 1 gave another run"]);
+    assert_in_order(
+        &lines[2].to_string(),
+        &["boots the servers from scratch, because seed 1 ran differently"],
+    );
     let bench =
         squall(server.0.path(), &format!("bench --servers cluster.toml --seeds 0..2 {NO_FAULTS}")).output();
-    assert_in_order(&stderr(&bench.expect("it runs")), &["the seeds [1] gave two different runs"]);
+    assert_in_order(&stderr(&bench.expect("it runs")), &["seeds [1] produced two different runs"]);
 }
 
 #[test]
@@ -79,7 +82,7 @@ fn servers_that_cannot_be_saved_boot_each_time_and_the_soak_says_why() {
         assert_eq!(count_resumed(&soak(&server, "--jobs 2")), 0);
         assert_in_order(
             &server.file("summary.json"),
-            &["boots the servers anew", reason, "some seeds had no snapshot"],
+            &["boots the servers from scratch", reason, "some seeds had no snapshot"],
         );
     }
 }
@@ -127,7 +130,7 @@ fn a_failure_is_shrunk_from_its_end_and_has_a_point_of_no_return() {
     assert_eq!(time_ms("ms  n1 crashes").map(|at_ms| at_ms + 1), time_ms("no return"), "{text}");
     assert_in_order(
         &server.file("shrunk/report.html"),
-        &["The moment of no return", " ms: 0 of 4", " ms: 4 of 4"],
+        &["The point of no return", " ms: 0 of 4", " ms: 4 of 4"],
     );
 }
 

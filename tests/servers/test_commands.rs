@@ -218,7 +218,7 @@ fn the_libraries_for_python_and_rust_are_understood() {
         format!("PYTHONPATH={} python3 -c 'from antithesis.assertions import *; {code}'", at.display())
     };
     for (script, code, expected) in [
-        (format!("{rust} wrong; {rust} right"), 1, "broke its assertion \"in Rust\""),
+        (format!("{rust} wrong; {rust} right"), 1, "failed its assertion \"in Rust\""),
         (format!("{rust} right"), 0, "the assertion \"far\" was never reached"),
         (format!("{}; {rust} right", python("always(False, \"in Python\", {})")), 1, "\"in Python\""),
         (python("sometimes(False, \"rare\", {})"), 0, "the assertion \"rare\" never held"),

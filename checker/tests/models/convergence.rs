@@ -90,10 +90,11 @@ fn a_final_sum_has_all_acknowledged_additions() {
     assert_eq!(judge(&[(2, done.clone()), (3, Completion::Info)], 5), "valid");
     insta::assert_snapshot!(
         judge(&[(2, done.clone()), (3, done.clone())], 2),
-        @"lost: the final read by process 2 shows 2, but the acknowledged additions make 5"
+        @"lost: the final read by process 2 shows 2, but the acknowledged additions sum to 5"
     );
     insta::assert_snapshot!(
         judge(&[(2, done), (3, Completion::Info)], 7),
-        @"duplicated: the final read by process 2 shows 7, but the acknowledged additions make 2, and with some of the indeterminate ones 2 to 5"
+        @"duplicated: the final read by process 2 shows 7, but the acknowledged additions sum to 2, or 2 \
+         to 5 with indeterminate ones included"
     );
 }

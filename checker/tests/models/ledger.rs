@@ -174,7 +174,7 @@ fn the_ledger_agrees_with_the_exactly_once_check() {
             assert!(has || !kinds.contains(&kind) || graver || tied, "{kind}: {}", case());
         }
         let texts = Ledger::new(&common::history(&as_strings(&operations)));
-        assert_eq!(statuses(&texts), statuses(&ledger), "texts have the same ledger as lists: {}", case());
+        assert_eq!(statuses(&texts), statuses(&ledger), "strings have the same ledger as lists: {}", case());
         for (status, count) in ledger.count() {
             *seen.entry(status).or_default() += u64::try_from(count).unwrap();
         }
@@ -265,7 +265,7 @@ fn skipped_keys_are_listed() {
         let ledger = Ledger::new(&history(&[append(values[0], 0), append(values[1], 1)]));
         assert_eq!(ledger.skipped_keys(), ["x"], "{values:?}");
         assert!(ledger.entries().is_empty() && ledger.is_clean());
-        assert_eq!(ledger.to_string(), "0 appends (key x could not be judged)");
+        assert_eq!(ledger.to_string(), "0 appends (key x could not be checked)");
     }
     assert_eq!(Ledger::new(&history(&[append("a", 0), append("ba", 1)])).skipped_keys(), [""; 0]);
 }

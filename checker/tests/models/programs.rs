@@ -261,7 +261,7 @@ fn a_program_may_judge_failures() {
     assert_eq!(judged(asking, definite), (Verdict::Invalid, String::new()));
     assert_eq!(judged(asking, r#"{"key":null}"#), (Verdict::Valid, String::new()));
     let (verdict, assumption) = judged(r#"{"states":[0]}"#, definite);
-    assert!(verdict == Verdict::Valid && assumption.contains("the operation of line 3"), "{assumption}");
+    assert!(verdict == Verdict::Valid && assumption.contains("the operation in line 3"), "{assumption}");
 }
 
 #[test]
@@ -287,12 +287,12 @@ fn nonsense_is_an_error_and_no_verdict() {
     };
     assert!(judged("none", "").unwrap().violations[0].message.ends_with("at first: not so"));
     for (prefix, answer, expected) in [
-        (r#"{"init"#, r#"{"states":[]}"#, "must answer with the initial state"),
+        (r#"{"init"#, r#"{"states":[]}"#, "must respond with the initial state"),
         (r#"{"init"#, "hello", "write other output to stderr"),
         (r#"{"init"#, r#"{"states":[0],"ignores":["time"]}"#, r#"a list of "process" and "times""#),
         (r#"{"key"#, "{}", r#"expected {"key": ...}"#),
         (r#"{"key"#, r#"{"key":1,"read_only":1}"#, "true or false"),
-        (r#"{"state"#, r#"{"state":[0]}"#, "the fields of this answer are: states, why"),
+        (r#"{"state"#, r#"{"state":[0]}"#, "the fields of this response are: states, why"),
         (r#"{"state"#, r#"{"states":0}"#, r#"expected {"states": [...]}"#),
         (r#"{"state"#, r#"{"states":[0]} {}"#, "one JSON object"),
         (r#"{"state"#, r#"{"states":[1]}"#, "read-only"),

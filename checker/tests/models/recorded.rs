@@ -98,7 +98,7 @@ fn recorded_sets_and_counters_are_judged() {
         events("0 invoke increment\n0 ok increment\n0 invoke dec 3\n0 ok dec 3\n1 invoke read\n1 ok read -2");
     insta::assert_snapshot!(judged(None, &counter), @"counter: valid");
     insta::assert_snapshot!(judged(Some("counter"), &set), @r"
-    history.edn:4:1: a read of a counter returns a whole number, not [1]
+    history.edn:4:1: a counter read must return an integer, not [1]
         {:process 1, :type :ok, :f :read, :value #{1}}
     ");
     insta::assert_snapshot!(judged(Some("set"), &counter), @"history.edn:1: the model set does not support the operation `increment`; use the model counter");
@@ -112,7 +112,7 @@ fn recorded_ids_and_mutexes_are_judged() {
     insta::assert_snapshot!(judged(None, &ids), @"unique-ids: valid");
     insta::assert_snapshot!("same_id", judged(None, &ids.replace("8", "7")));
     insta::assert_snapshot!(judged(None, &ids.replace("8", "nil")), @r"
-    history.edn:6:1: generate returns the id that it gave out, not nil
+    history.edn:6:1: generate must return the new id, not nil
         {:process 2, :type :ok, :f :generate, :value nil}
     ");
     let mutex = events(
@@ -142,7 +142,7 @@ fn recorded_banks_are_judged() {
     insta::assert_snapshot!(judged(Some("strict-bank"), &bank), @"strict-bank: valid");
     insta::assert_snapshot!("bank_old", judged(Some("strict-bank"), &old));
     insta::assert_snapshot!(judged(None, &bank.replace("{0 3, 1 7}", "8")), @r"
-    history.edn:6:1: a read of a bank returns a map from accounts to balances, not 8
+    history.edn:6:1: a bank read must return a map from accounts to balances, not 8
         {:process 0, :type :ok, :f :read, :value 8}
     ");
 }
@@ -159,7 +159,7 @@ fn recorded_registers_are_judged() {
     );
     insta::assert_snapshot!(judged(Some("multi-register"), &registers.replace("[:r :y 1]", "[:r :z 1]")), @r#"
     multi-register: invalid
-    malformed: txn [[":r", ":x", nil], [":r", ":y", nil]] by process 1 got the reply [[":r", ":x", 1], [":r", ":z", 1]], which is no answer to it
+    malformed: txn [[":r", ":x", nil], [":r", ":y", nil]] by process 1 got the reply [[":r", ":x", 1], [":r", ":z", 1]], which does not match the request
     operations #1
     "#);
     let maps = events(

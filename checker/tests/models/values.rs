@@ -66,7 +66,11 @@ fn values_of_locks_are_names_holders_or_tokens() {
         ("named-mutex", "0 acquire a; 1 acquire b", "named-mutex valid"),
         ("fenced-mutex", "0 acquire a; 1 acquire b", "fenced-mutex invalid"),
         ("", "0 acquire a; 1 acquire a", "mutex invalid"),
-        ("", "0 acquire a; 1 acquire b; 0 release a; 2 acquire a", "mutex valid  assumed: values are names"),
+        (
+            "",
+            "0 acquire a; 1 acquire b; 0 release a; 2 acquire a",
+            "mutex valid  assumed: values are lock names",
+        ),
         ("", "0 acquire a; 0 release b", "mutex invalid"),
         ("", "0 acquire 0; 1 acquire 1", "mutex invalid"),
         ("", "0 acquire a; 0 release a; 1 acquire b", "mutex valid"),
@@ -78,7 +82,7 @@ fn values_of_locks_are_names_holders_or_tokens() {
         ("named-mutex", "0 acquire a -> 7; 1 acquire b -> 3; 0 release a; 2 acquire a -> 8", "mutex valid"),
         ("", "0 acquire -> true; 1 acquire -> false; 0 release -> :ok", "mutex valid"),
         ("", "0 acquire -> 1; 0 release; 1 acquire -> 1", "flags or fencing tokens"),
-        ("", "0 acquire -> [1 2 3]", "cannot judge the result [1, 2, 3]"),
+        ("", "0 acquire -> [1 2 3]", "cannot check the result [1, 2, 3]"),
     ]);
 }
 
@@ -106,7 +110,7 @@ fn results_of_additions_are_judged() {
         ("", "0 increment -> 1; 1 increment -> 1; 1 read -> 2", "the sum or a flag"),
         ("", "0 increment -> 1; 1 increment -> 1; 1 read -> 1", "counter invalid"),
         ("counter", "0 add 5 -> false; 1 read -> 0", "counter valid"),
-        ("counter", "0 add 5 -> [5 5]; 1 read -> 5", "cannot judge the result"),
+        ("counter", "0 add 5 -> [5 5]; 1 read -> 5", "cannot check the result"),
     ]);
     let stale = events("0 invoke increment\n0 ok increment 2\n1 invoke increment\n1 ok increment 1");
     let sequential =
@@ -131,7 +135,7 @@ fn results_of_banks_are_judged() {
             &format!("1 read -> {{0 5, 1 5}}; {transfer} -> false; 1 read -> {{0 5, 1 5}}"),
             "bank valid",
         ),
-        ("", &format!("{transfer} -> [3 7]; 1 read -> {{0 3, 1 7}}"), "cannot judge the result"),
+        ("", &format!("{transfer} -> [3 7]; 1 read -> {{0 3, 1 7}}"), "cannot check the result"),
     ]);
 }
 

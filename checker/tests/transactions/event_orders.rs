@@ -276,7 +276,7 @@ fn histories_of_formulas_have_an_order_if_the_formula_has_a_solution() {
         solvable.insert(has_solution);
         let unknown = transactions::check_level(&history, level, &Bounds { steps_max: 20, ..bounds }).outcome;
         assert_eq!(unknown.verdict, Verdict::Unknown);
-        assert!(unknown.reason.unwrap().contains("bound of 20 steps"));
+        assert!(unknown.reason.unwrap().contains("limit of 20 steps"));
     }
     assert_eq!(solvable.len(), 2, "both answers occur");
 }

@@ -39,7 +39,7 @@ const FAILING: [&str; 4] = ["splices", "closing_all", "selects", "bad_addresses"
 /// Runs the named case inside a node, by calling `main` in `calls.so`.
 fn run_in_node(library: &Path, name: &str) {
     let [library, name] =
-        [library.to_str().expect("a text"), name].map(|text| CString::new(text).expect("a text"));
+        [library.to_str().expect("valid UTF-8"), name].map(|text| CString::new(text).expect("no NUL byte"));
     // SAFETY: the library has no constructor, and its `main` has this signature.
     let main: unsafe extern "C" fn(c_int, *const *const c_char) -> c_int = unsafe {
         let main = libc::dlsym(libc::dlopen(library.as_ptr(), libc::RTLD_NOW), c"main".as_ptr());
@@ -97,7 +97,8 @@ fn calls_return_what_they_return_natively_or_leave_the_simulation() {
             .status();
         assert!(status.expect("a C compiler").success());
     }
-    let names = String::from_utf8(Command::new(&program).output().expect("it runs").stdout).expect("a text");
+    let names =
+        String::from_utf8(Command::new(&program).output().expect("it runs").stdout).expect("valid UTF-8");
     assert!(names.lines().count() > ESCAPING.len() + FAILING.len(), "{names}");
     let mut wrong = Vec::new();
     for name in names.lines().filter(|name| !FAILING.contains(name)) {

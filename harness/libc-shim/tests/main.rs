@@ -75,7 +75,7 @@ fn runs_of_a_seed_are_equal_in_two_processes() {
         .env(CHILD, "1")
         .output()
         .expect("this program runs again");
-    let output = String::from_utf8(child.stdout).expect("a text");
+    let output = String::from_utf8(child.stdout).expect("valid UTF-8");
     let (_, observed) = output.split_once("<<").expect("the run of the child");
     assert_eq!(observed.split_once(">>").expect("the whole run").0, run(7));
 }

@@ -40,7 +40,8 @@ fn finish(mut program: Program) -> Program {
 fn calls_return_what_they_return_natively() {
     let directory = tempfile::tempdir().expect("a directory");
     let Some(calls) = compile(directory.path()) else { return };
-    let names = String::from_utf8(Process::new(&calls).output().expect("it runs").stdout).expect("a text");
+    let names =
+        String::from_utf8(Process::new(&calls).output().expect("it runs").stdout).expect("valid UTF-8");
     assert!(names.lines().count() > 15, "{names}");
     for name in names.lines() {
         let directories = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
@@ -95,7 +96,7 @@ fn random_numbers_of_the_cpu_follow_from_the_seed() {
     let Some(calls) = compile(directory.path()) else { return };
     let [first, again, other] = [1, 1, 2].map(|seed| {
         let program = Program::launch(&Command::new(&calls).arg("random"), seed, 0).expect("it starts");
-        String::from_utf8(finish(program).take_output()).expect("a text")
+        String::from_utf8(finish(program).take_output()).expect("valid UTF-8")
     });
     assert!(first.starts_with("f0c70f 1 "), "{first}");
     assert_eq!(first, again);

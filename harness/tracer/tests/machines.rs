@@ -37,7 +37,7 @@ fn run(machine: &Sandbox, command: &Command) -> (String, u64) {
         "{}",
         String::from_utf8_lossy(&program.take_errors())
     );
-    (String::from_utf8(program.take_output()).expect("a text"), now_ns)
+    (String::from_utf8(program.take_output()).expect("valid UTF-8"), now_ns)
 }
 
 fn machine_for(command: &Command) -> Sandbox {

@@ -29,7 +29,7 @@ fn run(command: &Command, seed: u64) -> (String, u64, Option<End>) {
         program.run(now_ns);
     }
     let text = [program.take_output(), program.take_errors()].concat();
-    (String::from_utf8(text).expect("a text"), now_ns, program.end().cloned())
+    (String::from_utf8(text).expect("valid UTF-8"), now_ns, program.end().cloned())
 }
 
 fn shell(script: &str) -> Command {
@@ -80,7 +80,7 @@ fn threads() {
 fn lines() {
     for line in std::io::stdin().lock().lines() {
         std::thread::sleep(Duration::from_secs(1));
-        println!("got {}", line.expect("a text"));
+        println!("got {}", line.expect("valid UTF-8"));
         std::io::stdout().flush().expect("a pipe");
     }
 }
@@ -199,8 +199,8 @@ fn a_program_that_cannot_start_is_an_error() {
         "cannot start /no/such/program: No such file or directory (os error 2)"
     );
     assert_eq!(
-        error(Command::new("true").directory("/no/such/folder")),
-        "cannot start true: its directory /no/such/folder: No such file or directory (os error 2)"
+        error(Command::new("true").directory("/no/such/directory")),
+        "cannot start true: its directory /no/such/directory: No such file or directory (os error 2)"
     );
     assert!(matches!(Program::launch(&Command::new("a\0b"), 1, 0), Err(LaunchError::ZeroByte { .. })));
 }

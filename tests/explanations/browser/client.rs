@@ -168,7 +168,7 @@ impl Page<'_> {
     /// Evaluates a JavaScript expression that returns a string.
     pub(crate) fn text(&self, expression: &str) -> String {
         let value = self.evaluate(expression);
-        value.as_str().unwrap_or_else(|| panic!("{expression} is {value}, not a text")).to_owned()
+        value.as_str().unwrap_or_else(|| panic!("{expression} is {value}, not a string")).to_owned()
     }
 
     /// Waits until a condition holds.

@@ -19,7 +19,7 @@ fn a_file_that_was_opened_outside_the_node_is_an_escape() {
     let path = log.path().to_owned();
     let trial = servers(1, async move |_| Ok(log.as_file().write_all(b"x")?));
     let outcome = trial.run();
-    let expected = format!("n1 leaves the simulation: it writes to the real file {}, in ", path.display());
+    let expected = format!("n1 escapes the simulation: it writes to the real file {}, in ", path.display());
     assert!(unknown_reason(&outcome).starts_with(&expected), "{:?}", outcome.remarks);
     assert!(
         unknown_reason(&outcome).contains("escapes") && unknown_reason(&outcome).contains(".allow_escape(")
@@ -97,7 +97,7 @@ fn a_program_is_an_escape() {
         );
         Ok(())
     });
-    assert!(unknown_reason(&trial.run()).starts_with("n1 leaves the simulation: it starts a program"));
+    assert!(unknown_reason(&trial.run()).starts_with("n1 escapes the simulation: it starts a program"));
     assert_eq!(shown(&trial.allow_escape("process").run()), ["output = x"]);
 }
 
@@ -105,7 +105,7 @@ fn a_program_is_an_escape() {
 fn a_node_cannot_replace_the_program_of_the_test() {
     use std::os::unix::process::CommandExt;
     let outcome = servers(1, async |_| Err(std::process::Command::new("false").exec().into())).run();
-    assert!(unknown_reason(&outcome).starts_with("n1 leaves the simulation: it starts a program"));
+    assert!(unknown_reason(&outcome).starts_with("n1 escapes the simulation: it starts a program"));
 }
 
 #[test]
@@ -178,13 +178,16 @@ fn a_sans_io_node_has_no_files_sockets_and_threads() {
     };
     assert_valid(&run(|| assert!(std::fs::read("Cargo.toml").is_ok())));
     let cases: [(fn(), &str); 3] = [
-        (|| drop(std::fs::write("no-such-folder/log", "x")), "changes the real file no-such-folder/log"),
+        (
+            || drop(std::fs::write("no-such-directory/log", "x")),
+            "changes the real file no-such-directory/log",
+        ),
         (|| drop(std::net::UdpSocket::bind("127.0.0.1:0")), "opens a real socket"),
         (|| drop(std::thread::spawn(|| {})), "starts a thread"),
     ];
     for (act, words) in cases {
         assert!(
-            unknown_reason(&run(act)).starts_with(&format!("n1 leaves the simulation: it {words}")),
+            unknown_reason(&run(act)).starts_with(&format!("n1 escapes the simulation: it {words}")),
             "{words}"
         );
     }
@@ -192,8 +195,8 @@ fn a_sans_io_node_has_no_files_sockets_and_threads() {
 
 #[test]
 fn an_error_before_the_first_operation_is_a_mistake_in_the_setup() {
-    let outcome = servers(1, async |_| Ok(tokio::fs::write("/no/such/folder", "x").await?)).run();
-    assert!(unknown_reason(&outcome).starts_with("error in the setup: at "), "{:?}", outcome.remarks);
+    let outcome = servers(1, async |_| Ok(tokio::fs::write("/no/such/directory", "x").await?)).run();
+    assert!(unknown_reason(&outcome).starts_with("setup error: at "), "{:?}", outcome.remarks);
 }
 
 /// A server that listens only on the loopback address.
@@ -236,10 +239,7 @@ fn software_that_keeps_time_from_passing_is_named() {
         Ok(())
     });
     let outcome = spinning.stall_s(1).run();
-    assert!(
-        unknown_reason(&outcome)
-            .starts_with("n2 has kept simulated time from passing for 1 s of wall time, in ")
-    );
+    assert!(unknown_reason(&outcome).starts_with("n2 has blocked simulated time for 1 s of wall time, in "));
     assert!(
         unknown_reason(&outcome).contains("escapes") && unknown_reason(&outcome).ends_with(".stall_s(…)")
     );

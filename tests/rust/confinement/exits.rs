@@ -67,7 +67,7 @@ fn a_node_may_exit_after_an_error_of_its_disk_and_starts_again() {
 #[test]
 fn an_exit_on_the_thread_of_the_run_gives_no_verdict() {
     let outcome = servers(1, async |_| process::exit(0)).simulator(squall::Simulator::Turmoil).run();
-    assert!(unknown_reason(&outcome).contains("has called exit"), "{:?}", outcome.remarks);
+    assert!(unknown_reason(&outcome).contains("called exit"), "{:?}", outcome.remarks);
 }
 
 /// The standard library lets only one thread call `exit`. The test binary must still be able to exit after nodes have

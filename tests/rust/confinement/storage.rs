@@ -116,7 +116,10 @@ fn synced_writes_survive_and_stay_off_the_real_disk() {
 fn a_destructor_saves_nothing_in_a_crash() {
     let message = failure(counter(Way::InDestructor).nemesis("crash"));
     assert!(message.contains("of counter, which was still in its memory"), "{message}");
-    assert!(message.contains("the file was opened in all::confinement::storage::open_counter"), "{message}");
+    assert!(
+        message.contains("the file was opened in all::rust::confinement::storage::open_counter"),
+        "{message}"
+    );
 }
 
 #[test]

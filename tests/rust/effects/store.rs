@@ -149,7 +149,7 @@ impl State {
                 Ok(format!("{sequence} done"))
             }
             [beat] => Ok(format!("{beat} {}", self.boot)),
-            _ => Ok("? damaged".into()),
+            _ => Ok("? corrupt".into()),
         }
     }
 
@@ -180,10 +180,10 @@ async fn serve_datagrams(mut state: State) -> Result<(), Box<dyn Error>> {
                 state.handle(request).await.unwrap_or_else(|error| match error.downcast::<io::Error>() {
                     // The log's contents are unknown until the server restarts.
                     Ok(error) => panic!("the log failed: {error}"),
-                    Err(_) => "? damaged".into(),
+                    Err(_) => "? corrupt".into(),
                 })
             }
-            None => "? damaged".into(),
+            None => "? corrupt".into(),
         };
         socket.send_to(with_checksum(&reply).as_bytes(), client).await?;
     }
@@ -344,7 +344,7 @@ impl StoreClient {
             let text = String::from_utf8_lossy(&buffer[..received?.0]).into_owned();
             match verified(&text, self.has(Mistake::NoChecksum)).and_then(|text| text.split_once(' ')) {
                 Some((first, reply)) if first == tag => return Ok(Some(reply.into())),
-                Some(("?", "damaged")) | None => self.corrupt += 1,
+                Some(("?", "corrupt")) | None => self.corrupt += 1,
                 Some(_) => {}
             }
         }

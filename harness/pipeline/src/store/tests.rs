@@ -61,7 +61,7 @@ fn every_run_gets_its_own_directory_with_all_files() {
         assert!(html.starts_with("<p>squall replay "));
         let compressed = fs::read(first.join("trace.jsonl.zst")).expect("a trace");
         let mut trace = Vec::new();
-        let mut frame = ruzstd::decoding::StreamingDecoder::new(compressed.as_slice()).expect("packed");
+        let mut frame = ruzstd::decoding::StreamingDecoder::new(compressed.as_slice()).expect("compressed");
         frame.read_to_end(&mut trace).expect("whole");
         assert_eq!(trace.iter().filter(|byte| **byte == b'\n').count(), run.outcome.trace.len());
     });
@@ -135,7 +135,7 @@ fn a_soak_is_resumed_if_it_has_the_same_configuration_and_has_not_ended() {
     let path = soak.path().to_owned();
     soak.add_line("one").expect("written");
     let error = store.resume_soak("config").expect_err("it is running").to_string();
-    assert!(error.starts_with("another process runs the same `squall soak`, in "), "{error}");
+    assert!(error.starts_with("another process is running the same `squall soak`, in "), "{error}");
     drop(soak);
     assert!(store.resume_soak("another config").expect("readable").is_none());
 
@@ -161,7 +161,7 @@ fn a_file_in_the_place_of_a_directory_is_an_error() {
     let file = root.path().join("results");
     fs::write(&file, "").expect("written");
     let error = Store::open(&file).expect_err("a file").to_string();
-    assert!(error.ends_with("because it is a file; give another directory with --results"), "{error}");
+    assert!(error.ends_with("because it is a file; choose another directory with --results"), "{error}");
     let error = Store::open(&file.join("below")).expect_err("below a file").to_string();
     assert!(error.contains("a part of this path is a file"), "{error}");
 }
@@ -173,8 +173,8 @@ fn the_error_of_a_full_disk_says_what_to_do() {
     let error = write_file(Path::new("/dev/full"), b"x").expect_err("full").to_string();
     assert_eq!(
         error,
-        "cannot write /dev/full: No space left on device (os error 28); free some space, or give another directory with \
-         --results"
+        "cannot write /dev/full: No space left on device (os error 28); free some space, or choose \
+         another directory with --results"
     );
 }
 

@@ -138,7 +138,7 @@ impl Surface for Mock {
     fn disk(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
         match effect {
             DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe => {
-                assert!(!self.up[server], "damaged while up");
+                assert!(!self.up[server], "corrupted while up");
                 self.calls.push(format!("{effect:?} n{}", server + 1));
             }
             _ => self.last(fault, LastingEffect::Disk(server, effect)),

@@ -158,7 +158,7 @@ fn github_gets_an_annotation_per_cause_and_a_table() {
     assert_eq!(commands.lines().filter(|line| line.starts_with("::error title=")).count(), 3, "{commands}");
     assert_eq!(commands.lines().count(), 3, "a message cannot begin a command of its own: {commands}");
     assert!(
-        commands.contains("not deterministic::the same plan gave different runs for these seeds: 0x42"),
+        commands.contains("not deterministic::the same plan produced different runs for these seeds: 0x42"),
         "{commands}"
     );
     assert_eq!(annotations(&summary(0)), "");
