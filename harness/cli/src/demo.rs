@@ -33,7 +33,7 @@ const NEXT_STEPS: &str = "  \
   squall maelstrom         test a program of your own, in any language
   squall check HISTORY     check a history that you have recorded";
 
-/// Runs the demonstration: the search for a planted bug, and a soak without it.
+/// Runs the demo, which searches for a planted bug and soaks the bug-free cluster.
 pub(super) fn run_demo() -> anyhow::Result<Exit> {
     let console = Console::new(false, false);
     let results = std::env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from);

@@ -274,7 +274,7 @@ fn verdict(result: &Exploration, limit: Option<Limit>) -> Verdict {
     }
 }
 
-/// Describes the cluster and its clients in a line.
+/// Returns a one-line description of the cluster and its clients.
 fn cluster(origin: &Origin) -> String {
     let config = origin.settings();
     let clients = origin.script().iter().enumerate().filter(|(_, script)| !script.steps.is_empty());

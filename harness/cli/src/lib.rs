@@ -129,7 +129,7 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
     let cli = match Cli::try_parse_from(&line) {
         Ok(cli) => cli,
         Err(error) => {
-            // A closed pipe is not an error: its reader has seen enough.
+            // A closed pipe is not an error: the reader does not need the remaining output.
             let _ = error.print();
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
@@ -171,7 +171,7 @@ fn exit_code(execute: impl FnOnce() -> anyhow::Result<Exit>) -> Exit {
             Ok(panicked) => panicked.to_string(),
             Err(error) => {
                 console::print_error(&console::error_text(&error));
-                // A violation decides the exit code even if its run cannot be stored.
+                // A violation determines the exit code even if the run cannot be stored.
                 return if error.is::<soak::UnstoredFailure>() { Exit::Invalid } else { Exit::Usage };
             }
         },

@@ -62,7 +62,7 @@ impl Topic {
         self.to_possible_value().expect("no topic is hidden").get_name().to_owned()
     }
 
-    /// Returns the names with their descriptions.
+    /// Returns the names listed under this topic, each with its description.
     fn entries(self) -> Vec<(&'static str, &'static str)> {
         match self {
             Self::Modes => MODES.iter().map(|(_, name, about)| (*name, *about)).collect(),

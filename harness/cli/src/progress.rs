@@ -8,9 +8,9 @@ use squall_pipeline::clocks::Stopwatch;
 
 use super::console::Console;
 
-/// The number of progress lines that are printed for a known total, if there is no terminal.
+/// The number of progress lines to print when the total is known and the output is not a terminal.
 const LINES: u64 = 10;
-/// The longest time between two progress lines, if there is no terminal.
+/// The maximum interval between progress lines when the output is not a terminal.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// Counts the completed steps of a long task, and reports them with a progress bar or log lines.
@@ -26,7 +26,7 @@ pub(crate) struct ProgressMeter<'a> {
 }
 
 impl<'a> ProgressMeter<'a> {
-    /// Starts the count at 0. A `total` of 0 means that the number of steps is unknown.
+    /// Creates a progress meter. A `total` of 0 means that the number of steps is unknown.
     pub(crate) fn new(console: &'a Console, noun: &'static str, total: u64) -> Self {
         let bar = console.has_progress_bar().then(|| {
             let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr());
@@ -69,7 +69,7 @@ impl<'a> ProgressMeter<'a> {
         }
     }
 
-    /// Runs `print` while the bar is hidden, so that the two do not mix.
+    /// Hides the progress bar while `print` runs, so that the bar does not garble its output.
     pub(crate) fn suspend(&self, print: impl FnOnce()) {
         match &self.bar {
             Some(bar) => bar.suspend(print),

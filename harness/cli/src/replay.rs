@@ -91,7 +91,7 @@ impl ReplayCommand {
         Ok(print_difference(comparison).unwrap_or(run.outcome.verdict().into()))
     }
 
-    /// Runs the plan with other builds of the program, and prints for each whether it fails like the stored run.
+    /// Runs the plan against other builds of the program, and prints whether each build reproduces the stored failure.
     fn compare_builds(&self, console: &Console) -> anyhow::Result<Exit> {
         let (path, plan, record) = replay::read_files(&self.path)?;
         let cause = record.and_then(|record| Cause::from_line(&record.run));
@@ -130,7 +130,7 @@ impl ReplayCommand {
     }
 }
 
-/// Prints the difference between a run and the stored one. Returns its exit code, or `None` if there is no difference.
+/// Prints how a replay differs from the stored run. Returns the exit code to use, or `None` if nothing differs.
 pub(super) fn print_difference(comparison: Comparison) -> Option<Exit> {
     let (exit, text) = match comparison {
         Comparison::NothingStored | Comparison::Same => return None,

@@ -131,7 +131,7 @@ impl RunCommand {
             }
             Err(error) => {
                 print_run(console, &run, None, None);
-                // A violation decides the exit code even if the run cannot be stored.
+                // A violation determines the exit code even if the run cannot be stored.
                 if run.outcome.verdict() != Verdict::Invalid {
                     return Err(error.into());
                 }
@@ -142,7 +142,7 @@ impl RunCommand {
     }
 }
 
-/// Prints the difference between two runs of a plan. Returns its exit code, or `None` if there is no difference.
+/// Prints how two runs of the same plan differ. Returns the exit code to use, or `None` if nothing differs.
 pub(super) fn print_not_deterministic(run: &FinishedRun) -> Option<Exit> {
     print_error(&run.difference.as_ref()?.to_string());
     Some(Exit::NotDeterministic)

@@ -91,7 +91,7 @@ impl ShownRun {
         })
     }
 
-    /// Prints an error and returns its exit code if the run differs from the stored one.
+    /// If the replay differs from the stored run, prints an error and returns the exit code to use.
     pub(super) fn print_difference(&self) -> Option<Exit> {
         print_difference(self.comparison.clone())
     }

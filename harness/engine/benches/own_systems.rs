@@ -1,7 +1,7 @@
 //! Compares the CPU time of the same system under turmoil, on Squall's hosts, and as sans-IO nodes.
 //!
-//! `cargo bench -p squall-engine` runs it. With `squall test --release -p squall-engine --bench own_systems`, tokio is patched, and
-//! idle hosts are skipped.
+//! Run this benchmark with `cargo bench -p squall-engine`. To use the patched tokio, which skips idle hosts, run
+//! `squall test --release -p squall-engine --bench own_systems`.
 //!
 //! Five servers run without faults. The first server replicates each operation to the other four and responds once all
 //! have acknowledged it. The variants run alternately, with the same clients and operations.
@@ -23,7 +23,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 const SERVERS: u32 = 5;
 const KEYS: u32 = 3;
 const ROUNDS: u64 = 21;
-/// The pause of a client between two operations. Ten clients then issue about 90 operations per second.
+/// How long a client pauses between operations. At this rate, ten clients issue about 90 operations per second.
 const PAUSE_MS: u32 = 120;
 
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl Lists {
     }
 }
 
-/// Defines the system on the sockets of one simulator.
+/// Defines the benchmarked system using the given simulator's socket types.
 macro_rules! tcp_system {
     ($module:ident, $($net:ident)::+) => {
         mod $module {

@@ -109,7 +109,8 @@ pub(crate) fn has_checks<S: System>(system: &S) -> bool {
 /// [`serve`](Self::serve) is dropped along with everything it owns. The node's synced file data survives, as does
 /// everything in `self`.
 ///
-/// On Linux each node has threads of its own, so nodes, clients and [`probe`](Self::probe) share no thread-local variables.
+/// On Linux, each node runs on its own threads, so nodes, clients and [`probe`](Self::probe) do not share thread-local
+/// variables.
 pub trait System: 'static {
     /// A client's connection to a node. Must implement [`Client`](squall_workloads::Client).
     type Client: 'static;

@@ -14,7 +14,7 @@ pub trait Model {
     type Message: Clone + Eq + Hash + Debug;
     /// The state of an observer.
     type Observer: Clone + Eq + Hash + Debug;
-    /// An observation that a step reports.
+    /// An observable event that a step reports to the observers.
     type Fact: Clone + Eq + Hash + Debug;
 
     /// Returns the initial global state.

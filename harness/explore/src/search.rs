@@ -34,7 +34,7 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// Returns the limits for schedules with one fault, on one thread.
+    /// Returns the default limits: one fault per schedule, and a single search thread.
     fn default() -> Self {
         Self {
             faults: 1,
@@ -50,7 +50,7 @@ impl Default for Limits {
 /// Statistics for the global states that take a given number of faults to reach.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultLevel {
-    /// The number of faults.
+    /// The number of faults per schedule at this search level.
     pub faults: u8,
     /// The number of states first reached with exactly this many faults.
     pub worlds: usize,
@@ -294,7 +294,7 @@ impl<M: Model> SearchState<'_, M> {
             let mut frontier = std::mem::take(&mut self.later[usize::from(faults)]).0;
             while frontier.len() > 0 {
                 frontier = self.visit(&frontier)?;
-                // A wrong guess costs less the earlier it is noticed.
+                // Verify the dead message guesses early, because a wrong guess restarts the search.
                 if self.explorer.steps_computed() >= 2 * checked_steps {
                     checked_steps = self.explorer.steps_computed();
                     if !self.explorer.check_dead_messages() {

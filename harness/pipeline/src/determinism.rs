@@ -129,7 +129,7 @@ pub(crate) fn has_simulated_time(outcome: &RunResult) -> bool {
     outcome.is_repeatable || outcome.calls_digest != 0
 }
 
-/// Returns true if both runs fail the same check first.
+/// Returns true if both runs are invalid and their first violations come from the same check.
 fn fail_alike(one: &RunResult, other: &RunResult) -> bool {
     let check = |outcome: &RunResult| {
         outcome
@@ -194,7 +194,7 @@ fn compare(
     }))
 }
 
-/// Returns a copy of an outcome without its trace, because only one of two runs may have one.
+/// Returns a copy of `outcome` without its trace, so that a traced run can be compared with an untraced one.
 fn without_trace(outcome: &RunResult) -> RunResult {
     RunResult { trace: Vec::new(), ..outcome.clone() }
 }
@@ -245,7 +245,7 @@ fn history_event(line: &HistoryLine) -> DescribedEvent {
 fn divergence(one: &RunResult, other: &RunResult) -> Option<Divergence> {
     let in_traces = first_difference(&one.trace, &other.trace, traced_event);
     let in_histories = first_difference(&one.lines, &other.lines, history_event);
-    // Of two events at the same time, the event in the trace wins: `min_by_key` returns the first minimum.
+    // On a tie, the trace event wins, because `min_by_key` returns the first minimum.
     in_traces.into_iter().chain(in_histories).min_by_key(|event| event.time_us)
 }
 

@@ -1,4 +1,5 @@
-//! Worker threads that take tasks in order and hand every result to the calling thread as soon as it is ready.
+//! A pool of worker threads that start tasks in order and send each result to the calling thread as soon as it is
+//! ready.
 //!
 //! The thread count affects only the order of results. A panic in a task is caught, and its message is returned in
 //! place of the result.

@@ -99,7 +99,7 @@ impl BenchCheckCommand {
         Ok(measured)
     }
 
-    /// Measures all logs in a directory with one process.
+    /// Benchmarks all logs in `directory` together, in a single process.
     fn recorded(&self, directory: &Path) -> anyhow::Result<MeasuredRow> {
         let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.with_context(|| format!("cannot list {}", directory.display()))?;

@@ -30,7 +30,7 @@ impl Measured {
     }
 }
 
-/// The measurements of one history, each from its own process.
+/// The measurements for one history. Each is taken in a separate process.
 #[derive(Clone, Debug)]
 pub(super) struct MeasuredRow {
     pub(super) name: String,
@@ -57,7 +57,7 @@ const HEADER: [&str; 9] = [
 ];
 
 impl MeasuredRow {
-    /// Returns the time for checking, divided by the time for reading and sorting.
+    /// Returns the ratio of the checking time to the time needed just to read and sort the history.
     fn sort_ratio(&self) -> f64 {
         seconds(self.one.cpu_us) / seconds(self.sort.cpu_us).max(f64::MIN_POSITIVE)
     }

@@ -1,4 +1,4 @@
-//! Finds the reports of etcd's robustness tests: directories with a file `client-N/operations.json` for each client.
+//! Finds etcd robustness test reports, which are directories with one `client-N/operations.json` file per client.
 //!
 //! The files in a report form a single history. They are concatenated in name order, so line numbers continue across
 //! files.

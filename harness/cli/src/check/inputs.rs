@@ -64,7 +64,7 @@ pub(crate) enum HistorySource {
 }
 
 impl HistorySource {
-    /// Returns the path of the history for messages, or `stdin`.
+    /// Returns the name to show in messages: the history's path, or `stdin`.
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Stdin => "stdin".to_owned(),
@@ -72,7 +72,7 @@ impl HistorySource {
         }
     }
 
-    /// Reads the history, decompresses it and converts it to UTF-8. Also returns the compression.
+    /// Reads and decompresses the history, and converts it to UTF-8. Also returns the compression format, if any.
     pub(crate) fn read(&self) -> anyhow::Result<(Vec<u8>, Option<Compression>)> {
         let name = self.name();
         let bytes = match self {

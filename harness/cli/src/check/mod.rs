@@ -256,7 +256,7 @@ impl CheckCommand {
         Ok(state.exit)
     }
 
-    /// Prints the error that ended the check of a history, and counts the history as unreadable if it has no verdict.
+    /// Prints the error that aborted a check. If the history has no verdict yet, counts it as unreadable.
     fn report_error(
         &self,
         console: &Console,

@@ -225,7 +225,7 @@ pub(super) struct CheckJson<'a> {
     /// The assumptions that the parser made about the file.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     assumptions: &'a [String],
-    /// The fields of the file that the verdict does not cover.
+    /// The input fields that the checker ignored, and that the verdict therefore does not cover.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     unused_fields: &'a [String],
     /// The errors, statuses and flags found in the file, and how each was interpreted.
@@ -275,7 +275,7 @@ pub(super) struct UnreadableJson<'a> {
     pub(super) error: &'a str,
 }
 
-/// The number of histories by verdict: the last line of the JSON output for several histories.
+/// History counts by verdict. Printed as the last line of JSON output when several histories are checked.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct CheckTotals {
     pub(super) schema: u32,
@@ -291,7 +291,7 @@ pub(super) struct CheckTotals {
 }
 
 impl CheckTotals {
-    /// Counts a history by its verdict and number of operations; `None` for an unreadable one.
+    /// Adds a history to the totals. `judged` is its verdict and operation count, or `None` if it was unreadable.
     pub(super) fn count(&mut self, judged: Option<(Verdict, usize)>) {
         self.files += 1;
         let Some((verdict, operations)) = judged else {

@@ -41,7 +41,8 @@ impl<'a> CheckProgress<'a> {
         Self { stopwatch: Stopwatch::start(), watchdog, counters: watchdog.begin(name), line }
     }
 
-    /// Returns true if a limit is reached. The checker calls this often, so it also updates the shown progress.
+    /// Returns true if a limit has been reached. Also refreshes the progress display, since the checker polls this
+    /// often.
     pub(super) fn is_over(&self) -> bool {
         let elapsed = self.stopwatch.wall();
         if let Some(line) = self.line.as_ref().filter(|_| elapsed >= SHOWN_AFTER) {

@@ -1,4 +1,4 @@
-//! Checks the proofs of verdicts with a verifier that shares no code with the checker.
+//! Verifies each verdict's proof, using a verifier that shares no code with the checker.
 
 use squall_checker::judge::RecordingVerdict;
 use squall_checker::{Bounds, Proof, Verdict};

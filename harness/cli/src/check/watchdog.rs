@@ -84,7 +84,7 @@ pub(super) struct Watchdog {
     is_memory_low: Arc<AtomicBool>,
 }
 
-/// True once this process has a watchdog.
+/// True once a watchdog has been started in this process.
 static IS_WATCHING: AtomicBool = AtomicBool::new(false);
 
 /// Gives a running `squall check` time to report a verdict before aborting. The allocator calls this on failure.

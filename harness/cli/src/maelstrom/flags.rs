@@ -30,8 +30,8 @@ pub(super) struct MaelstromFlags {
     /// The total number of requests per second across all clients [default: 5]
     #[arg(long, value_name = "N")]
     rate: Option<String>,
-    /// The mean latency between nodes, and to Maelstrom's services such as lin-kv, in milliseconds; a message takes at least 1
-    /// [default: 0]
+    /// The mean latency between nodes, and to Maelstrom's services such as lin-kv, in milliseconds; every message takes
+    /// at least 1 ms [default: 0]
     #[arg(long, value_name = "MS")]
     latency: Option<String>,
     /// The distribution of latencies: constant, uniform or exponential [default: constant]

@@ -29,7 +29,8 @@ struct SearchComparison {
     drawn: Vec<Option<u64>>,
     /// The number of runs that each guided search took.
     guided: Vec<Option<u64>>,
-    /// The median of `drawn` divided by the median of `guided`; `null` if the bug is easy.
+    /// The speedup of guided search: the median of `drawn` divided by the median of `guided`. `null` if random search
+    /// finds the bug within [`EASY_RUNS_MAX`] runs.
     times_fewer: Option<f64>,
 }
 
@@ -38,7 +39,7 @@ struct SearchComparisonsJson {
     schema: u32,
     runs_max: u64,
     bugs: Vec<SearchComparison>,
-    /// The median of `times_fewer` over all bugs that are not easy.
+    /// The median speedup (`times_fewer`) over all bugs for which the two searches were compared.
     times_fewer_median: Option<f64>,
 }
 

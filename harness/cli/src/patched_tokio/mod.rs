@@ -199,13 +199,13 @@ impl Project {
         self.target_directory.join("simulation")
     }
 
-    /// Writes the patched packages, unless they exist. Returns the directory that holds both.
+    /// Writes the patched tokio and `squall-host` packages if they do not exist yet. Returns their parent directory.
     pub(crate) fn patch(&self) -> Result<PathBuf, PatchError> {
         let (host, tokio) = (self.package("squall-host")?, self.package("tokio")?);
         let host_sources = host.sources()?;
         let mut patched = patched_tokio(&tokio.version, tokio.sources()?, &host_sources)?;
         let keeps_modules = if has_threads(&host_sources) { SYSTEM_IS_SIMULATED } else { "any()" };
-        // Earlier releases have no such package.
+        // Older Squall releases do not include `squall-durability`.
         if let Ok(durability) = self.package("squall-durability") {
             patched.extend(
                 durability.sources()?.remove(Path::new("src/lib.rs")).map(|rules| (RULES_FILE.into(), rules)),
@@ -236,7 +236,7 @@ impl Package {
         read_sources(self.manifest_path.parent().expect("a manifest is in a directory"))
     }
 
-    /// Returns a manifest with the same name, version and dependencies, which belongs to no workspace.
+    /// Returns a standalone manifest (outside any workspace) with this package's name, version and dependencies.
     fn plain_manifest(&self) -> String {
         let Self { name, version, dependencies, .. } = self;
         let lines: String = dependencies.iter().map(Dependency::line).collect();

@@ -136,8 +136,8 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
     finish(&job, directory, upload, &search, &tally)
 }
 
-/// Runs a failing plan again with full recording, stores and prints it, and returns its directory. An earlier process may have
-/// done so already.
+/// Reruns a failing plan with full tracing, stores and prints the failure, and returns its directory. If the soak was
+/// resumed, the failure may already be stored.
 fn store_failure(
     job: &SoakJob<'_>,
     experiment: &Experiment,

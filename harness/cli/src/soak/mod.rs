@@ -264,7 +264,7 @@ pub(crate) struct SoakJob<'a> {
     pub(crate) check_determinism: bool,
     /// The maximum allowed percentage of vacuous seeds.
     pub(crate) vacuous_max: f64,
-    /// True if the soak fails for assertions that no seed has met.
+    /// True if the soak should fail when an assertion is not met by any seed.
     pub(crate) requires_assertions: bool,
     pub(crate) json: bool,
     /// The total budget for shrinking failures, or `None` for the default.

@@ -152,7 +152,7 @@ fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
     lines
 }
 
-/// Returns a line with the verdicts of each mode and workload, if the soak ran several.
+/// Returns one line of verdict counts per combination of mode and workload, if the soak ran more than one.
 fn configuration_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
     if summary.configurations.len() < 2 {
         return Vec::new();

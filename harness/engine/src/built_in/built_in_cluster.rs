@@ -248,7 +248,7 @@ impl<W: RequestMapping> SystemUnderTest<W> for BuiltInCluster {
     }
 }
 
-/// Returns a client's configuration with its address.
+/// Pairs a client's address with its configuration.
 fn with_address(config: ClientConfig) -> (NodeId, ClientConfig) {
     (config.id, config)
 }

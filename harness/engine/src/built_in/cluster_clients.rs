@@ -47,7 +47,7 @@ impl ClientSettings {
 /// The requests and responses of all clients, in chronological order.
 type RequestHistory = Rc<RefCell<Vec<(NodeId, ClientEvent)>>>;
 
-/// Connects clients to the cluster and translates the operations of their workload.
+/// Connects clients to the built-in cluster and translates workload operations into requests.
 pub(crate) struct ClusterClients<W> {
     pub(crate) workload: Rc<W>,
     pub(crate) cluster: Rc<RunningCluster<ClientNode>>,

@@ -93,7 +93,7 @@ pub(crate) const WORKLOADS: &[(Constructor, &str, &str)] = &[
     ),
 ];
 
-/// A workload that the built-in cluster can run, with steps in JSON.
+/// A workload that the built-in cluster can run. Its steps are represented as JSON values.
 #[doc(hidden)]
 pub trait BuiltInWorkload: Debug + Send + Sync {
     /// Returns true if a cluster in this mode supports the operations of the workload.

@@ -15,7 +15,7 @@ use crate::trial::{InvalidStep, RunOptions};
 /// Creates a workload, given the number of keys that are in use at a time.
 pub type WorkloadConstructor = fn(u32) -> Arc<dyn ClusterWorkload>;
 
-/// A workload that the built-in cluster can run, with steps in JSON.
+/// A workload that the built-in cluster can run. Its steps are represented as JSON values.
 pub trait ClusterWorkload: Debug + Send + Sync {
     /// Returns true if a cluster in this mode supports the operations of the workload.
     fn suits(&self, mode: Mode) -> bool;

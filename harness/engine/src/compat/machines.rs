@@ -44,7 +44,7 @@ pub trait Machines: Debug + Send + Sync {
     fn take_report(&self, server: usize) -> MachineReport;
 }
 
-/// The events on a machine during one step of its node.
+/// The events that occurred on a machine while its node executed one step.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MachineReport {
@@ -54,7 +54,7 @@ pub struct MachineReport {
     pub disk_error: Option<String>,
     /// The thread waits that started, as pairs of a kind (`stall` or `sync`) and a description.
     pub spans: Vec<(&'static str, String)>,
-    /// True if a fault has caused one of the stalls.
+    /// True if a fault caused a thread to stall during this step.
     pub has_stalled: bool,
     /// The new output lines. Collected only if a trigger may be waiting for one.
     pub lines: Vec<String>,
@@ -69,7 +69,7 @@ pub struct MachineReport {
 }
 
 impl<N: SansIoNode> SansIo<N> {
-    /// Sets the machines on which the nodes run programs, for one run.
+    /// Sets the machines that execute the nodes' programs. The machines are used for a single run.
     #[doc(hidden)]
     #[must_use]
     pub fn on_machines(self, machines: Arc<dyn Machines>) -> Self {

@@ -117,7 +117,7 @@ impl Nemesis {
         self.events(changes)
     }
 
-    /// Ends all active faults, drops those that have not begun, and starts every server that is down.
+    /// Ends all active faults, cancels pending ones, and restarts every server that is down.
     pub fn heal_all(&mut self, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
         let changes = self.interpreter.heal_all(surface);
         self.events(changes)

@@ -23,7 +23,7 @@ use crate::trial::{FaultEpisode, HistoryLine, OperationCounts, RunPhase, RunResu
 pub struct Outcome {
     /// The worst verdict of all checks.
     pub verdict: Verdict,
-    /// The violations: first those that clients saw, then broken invariants inside the system.
+    /// The violations found. Client-visible violations come first, followed by internal invariant violations.
     pub violations: Vec<Violation>,
     /// The reasons for an unknown or vacuous verdict, and any limits that the run reached.
     pub remarks: Vec<String>,
@@ -41,8 +41,8 @@ pub struct Outcome {
     pub phases: Vec<(RunPhase, u64)>,
     /// The duration of the run, in simulated microseconds.
     pub simulated_us: u64,
-    /// The times from the end of the faults to the first successful operation and to the last required one, in
-    /// simulated microseconds.
+    /// Two recovery times, in simulated microseconds since the faults ended: until the first operation succeeded, and
+    /// until all required operations had succeeded.
     pub recovery_us: Option<(u64, u64)>,
     /// The history: the invocations and completions of operations, and the faults.
     pub lines: Vec<HistoryLine>,
@@ -75,7 +75,7 @@ pub struct FaultRecord {
     pub id: u32,
     /// The family to which the fault belongs.
     pub family: Family,
-    /// A description with the actual targets, such as the server that was leader when the fault began.
+    /// A description of the fault that names its resolved targets, such as the server that was leader at the time.
     pub description: String,
     /// The names of the servers and clients that the fault targeted. Empty if it affected the whole network.
     pub targets: Vec<String>,
@@ -114,7 +114,7 @@ pub struct TraceEntry {
     pub what: &'static str,
     /// The name of the node that sent or received the message, or reported the event.
     pub node: String,
-    /// The node at the other end of a message.
+    /// The receiver of a sent message, or the sender of a received one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
     /// The kind of the message or event, such as `reply` or `executed`.

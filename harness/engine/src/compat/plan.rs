@@ -58,8 +58,8 @@ pub struct RunConfig {
     pub timeout_ms: u64,
     /// How soon operations must succeed again after the faults end, in simulated milliseconds.
     pub recovery_ms: u64,
-    /// The longest allowed time without a successful operation during chaos; 0 for no limit. It is meant for faults
-    /// that leave a majority working.
+    /// The maximum time without a successful operation during the chaos phase, or 0 for no limit. Intended for faults
+    /// that leave a majority of the servers working.
     pub gap_max_ms: u64,
     /// The minimum message latency, in simulated milliseconds.
     pub latency_min_ms: u64,
@@ -75,7 +75,7 @@ pub struct RunConfig {
     pub compaction_slots: u64,
     /// The maximum number of log entries in a message between replicas.
     pub batch_entries: u64,
-    /// The maximum number of proposals that a leader has in flight. It drops further requests.
+    /// The maximum number of in-flight proposals. A leader drops new requests while it is at this limit.
     pub in_flight: u64,
     /// True if each group in mode `sharded` has one replica instead of three. The shrinker tries this simplification.
     pub unreplicated: bool,
@@ -119,7 +119,7 @@ pub struct PlanSettings {
     pub config: RunConfig,
     /// The faults that the plan may contain.
     pub nemesis: Selection,
-    /// The number of operations per client; `None` for as many as fit the duration.
+    /// The number of operations per client, or `None` to generate enough to fill the run's duration.
     pub steps_per_client: Option<u32>,
     /// True if the seed also varies latencies, pauses and the cluster's internal size limits (swarm testing).
     pub swarm: bool,
@@ -450,12 +450,13 @@ impl<T> Plan<T> {
         Ok(Plan { schema: self.schema, ..converted.into() })
     }
 
-    /// Returns the part of the chaos phase that the schedule covers, in milliseconds. It is empty without a schedule.
+    /// Returns the chaos phase interval covered by the explicit message and timer schedule, in milliseconds. The range
+    /// is empty if the plan has no schedule.
     pub fn scheduled_ms(&self) -> std::ops::Range<u64> {
         self.schedule.as_ref().map_or(0..0, |schedule| schedule.from_ms..schedule.until_ms)
     }
 
-    /// Returns true if the chaos phase begins with a schedule.
+    /// Returns true if the plan's explicit message and timer schedule starts at the beginning of the chaos phase.
     pub fn begins_with_schedule(&self) -> bool {
         self.schedule.as_ref().is_some_and(|schedule| schedule.from_ms == 0)
     }

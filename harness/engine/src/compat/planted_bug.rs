@@ -12,7 +12,7 @@ use super::plan::decoded_bug;
 pub struct PlantedBug {
     /// The bug to enable.
     pub bug: Bug,
-    /// The only node without the bug; `None` if all nodes have it.
+    /// The node that is exempt from the bug, or `None` if the bug is enabled on all nodes.
     pub except: Option<NodeId>,
 }
 

@@ -60,7 +60,7 @@ pub fn observed_by<R>(context: &RunContext, run: impl FnOnce() -> R) -> R {
     result
 }
 
-/// Implements `run_by` for a system that has its own `run_spec`.
+/// Runs a [`Plan`] by delegating to `run_spec`. Systems that override `run_spec` use this to implement `run_by`.
 pub fn run_plan<W: Workload>(
     system: &impl SystemUnderTest<W>,
     workload: &W,
@@ -164,7 +164,7 @@ pub struct RunSummary<'a> {
 }
 
 impl RunSummary<'_> {
-    /// Returns the first line: the verdict, the check, the seed, and the size of the run.
+    /// Returns the summary's first line, which shows the verdict, check, seed and run size.
     pub fn headline(&self) -> String {
         self.convert(|summary| summary.headline())
     }

@@ -29,7 +29,7 @@ pub enum ServerEventKind {
     Boot {
         incarnation: Option<u64>,
     },
-    /// The server crashes. `has_files` is false for a node whose disk holds records.
+    /// The server crashes. `has_files` is false if its simulated disk is a record log rather than a file system.
     Crash {
         loss: DiskLoss,
         has_files: bool,

@@ -150,7 +150,7 @@ impl Findings {
         counted.iter().filter_map(Finding::violation)
     }
 
-    /// Returns the server that has panicked, if that is the first violation.
+    /// Returns the index of the server that panicked, if the first violation is a panic.
     pub fn panicking_server(&self) -> Option<usize> {
         let server = |finding: &Finding| {
             if let Finding::Violation { server, .. } = finding { Some(*server) } else { None }

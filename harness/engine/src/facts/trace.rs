@@ -26,7 +26,7 @@ pub struct TraceEvent {
     pub what: TraceStep,
     /// The name of the node that sent or received the message, or reported the event.
     pub node: String,
-    /// The node at the other end of a message.
+    /// The receiver of a sent message, or the sender of a received one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
     /// The kind of the message or event, such as `reply` or `executed`.
@@ -78,7 +78,7 @@ pub enum TraceStep {
     Event,
     /// The last message that a client received completes its operation.
     Answer,
-    /// The event before this entry breaks an invariant.
+    /// The preceding trace event violated an invariant.
     Breach,
 }
 
@@ -123,7 +123,7 @@ impl TraceStep {
 }
 
 impl TraceEvent {
-    /// Returns true if the message or event has one of these kinds.
+    /// Returns true if the kind of this message or event is in `kinds`.
     pub fn is_one_of(&self, kinds: &[&str]) -> bool {
         kinds.contains(&&*self.kind)
     }

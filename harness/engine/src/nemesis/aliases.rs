@@ -2,7 +2,7 @@
 //!
 //! Aliases are resolved during parsing, so that plans and reports contain only canonical names.
 
-/// The name of a fault or a family, and its aliases.
+/// Maps each fault or fault family name to its aliases.
 const ALIASES: &[(&str, &[&str])] = &[
     ("partition", &["network-partition", "netsplit", "split-brain"]),
     ("random-halves", &["split"]),

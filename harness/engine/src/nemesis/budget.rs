@@ -12,7 +12,7 @@ pub(super) const ELECTION_MS: u64 = 400;
 /// A client's approximate think time between operations, in milliseconds.
 const THINK_MS: u64 = 100;
 
-/// The part of the service that a fault stops while it lasts.
+/// How much of the service is unavailable while the fault is active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outage {
     /// The whole service.
@@ -24,7 +24,7 @@ pub(super) enum Outage {
 /// A fault's estimated impact on the service.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ServiceImpact {
-    /// The part of the service that the fault stops.
+    /// How much of the service is unavailable while the fault is active.
     pub(super) outage: Outage,
     /// The lost throughput, expressed as milliseconds of normal service.
     pub(super) cost_ms: u64,
@@ -39,7 +39,7 @@ impl ServiceImpact {
         Self { outage: Outage::Servers(0), cost_ms }
     }
 
-    /// The impact of a fault that stops the service.
+    /// Returns the impact of a fault that makes the whole service unavailable.
     pub(super) const fn total(cost_ms: u64) -> Self {
         Self { outage: Outage::Total, cost_ms }
     }
@@ -96,7 +96,7 @@ pub fn time_without_service_ms(faults: &[PlannedFaultSpec], topology: &Topology)
     stopped_ms.min(topology.horizon_ms)
 }
 
-/// Returns true if the faults of a plan may stop the service at `now_ms`.
+/// Returns true if `faults` may make the service unavailable at `now_ms`.
 fn is_stopped(faults: &[&PlannedFaultSpec], losing_voters: u32, topology: &Topology, now_ms: u64) -> bool {
     let mut gone = 0;
     let mut corrupted = losing_voters;

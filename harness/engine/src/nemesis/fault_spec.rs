@@ -98,7 +98,8 @@ impl FaultSpec {
         self.fields().into_iter().flat_map(FaultField::into_targets).collect()
     }
 
-    /// Returns true if a group survives this fault only because its other replicas have the data.
+    /// Returns true if a replica group can survive this fault only by relying on the other replicas' copies of the
+    /// data.
     pub fn needs_replication(&self) -> bool {
         matches!(self, Self::Common(fault) if fault.needs_replication())
     }

@@ -27,7 +27,7 @@ use super::validate::{FAULTS_MAX, check_plan};
 pub const STOPPED_PERCENT_MAX: u64 = 60;
 /// The maximum number of faults per ten seconds in a generated plan.
 const FAULTS_PER_TEN_SECONDS_MAX: u64 = 15;
-/// The probability that a seed has faults with triggers, in parts per million.
+/// The probability that a seed's plan includes event-triggered faults, in parts per million.
 const TRIGGERED_PPM: u32 = 350_000;
 /// The maximum number of triggered faults in a generated plan.
 const TRIGGERED_MAX: u64 = 3;
@@ -102,7 +102,7 @@ struct SeedProfile {
     has_lasting_fault: bool,
     /// The fault-free periods, as start and end times in milliseconds since the chaos phase began.
     quiet: Vec<(u64, u64)>,
-    /// The number of faults or groups of faults that the plan tries to place.
+    /// The number of episodes (single faults or groups of faults) that the generator tries to add to the plan.
     episodes: u64,
     /// The budget for lost throughput, expressed as milliseconds of normal service.
     cost_max_ms: u64,
@@ -114,7 +114,7 @@ impl SeedProfile {
         let mut draw = decide.at("nemesis.profile", &[]);
         let mode = topology.mode;
         let families = if is_swarm { some_families(selected, decide, topology) } else { selected.to_vec() };
-        // A pattern needs several kinds at once, which would be too rare in the random subset of kinds below.
+        // A pattern needs several fault kinds, and the random subset chosen below would rarely contain all of them.
         let has = |name: &&str| families.iter().any(|kind| kind.name == *name);
         let fits = |pattern: &&FaultPattern| {
             topology.servers >= pattern.servers_min && pattern.needs.iter().all(&has)
@@ -232,7 +232,7 @@ impl<'topology> PlanBuilder<'topology> {
         }
     }
 
-    /// Adds a mild fault that lasts for the whole run, if the seed has one.
+    /// Adds a mild fault that lasts for the whole run, if the seed's profile calls for one.
     fn add_lasting_fault(&mut self, decide: &Decide) {
         if !self.profile.has_lasting_fault {
             return;
@@ -254,7 +254,7 @@ impl<'topology> PlanBuilder<'topology> {
             on: None,
             fault: fault.into(),
         };
-        // Only half of its cost counts, so that other faults still fit into the plan.
+        // Charge only half of this fault's cost to the budget, to leave room for other faults.
         let cost_ms = cost_ms(&planned, self.topology) / 2;
         if self.keeps_service(std::slice::from_ref(&planned)) {
             self.spent_ms += cost_ms;
@@ -262,7 +262,8 @@ impl<'topology> PlanBuilder<'topology> {
         }
     }
 
-    /// Adds a fault, two faults that overlap, or a pattern, at a random time. Adds nothing if none of the attempts fits.
+    /// Adds a single fault, two overlapping faults or a fault pattern at a random time. Gives up if no attempt fits
+    /// into the plan.
     fn add_episode(&mut self, episode: u64, decide: &Decide) {
         // Use the same pattern for all attempts. Choosing a new one each time would make long patterns rare.
         let mut choice = decide.at("nemesis.choice", &[episode]);
@@ -375,7 +376,8 @@ impl<'topology> PlanBuilder<'topology> {
         fits
     }
 
-    /// Returns true if, with `more` faults, enough of the chaos phase is still free of faults that stop the service.
+    /// Returns true if the service would still be available for enough of the chaos phase after adding the faults in
+    /// `more`.
     fn keeps_service(&self, more: &[PlannedFaultSpec]) -> bool {
         let all: Vec<PlannedFaultSpec> = self.faults.iter().chain(more).cloned().collect();
         time_without_service_ms(&all, self.topology) <= self.topology.horizon_ms * STOPPED_PERCENT_MAX / 100
@@ -384,7 +386,7 @@ impl<'topology> PlanBuilder<'topology> {
     /// If the plan has no fault with client-visible effects, adds one regardless of the budget.
     fn ensure_something_acts(&mut self, decide: &Decide) {
         let topology = self.topology;
-        // The event of a trigger may never happen.
+        // A triggered fault may never fire, because its event may never occur.
         let acts_surely = |planned: &PlannedFaultSpec| {
             planned.on.is_none()
                 && matches!(&planned.fault, FaultSpec::Common(fault) if fault.can_act(topology))
@@ -430,7 +432,7 @@ impl<'topology> PlanBuilder<'topology> {
         let crash = ProcessFault::Crash { target, loss: DiskLoss::Unsynced };
         let cut = PartitionFault::Isolate { target, clients: ClientSide::Follow };
         let fault = draw.pick(&[Fault::from(crash), Fault::from(cut.clone())]).clone();
-        // Programs crash only if a user selects that.
+        // Programs are crashed only if the user explicitly selects crash faults.
         let fault = if self.topology.system.traits().survives_restarts { fault } else { cut.into() };
         let (least, most) = LEADERLESS_PERCENT;
         let for_ms =
@@ -438,7 +440,7 @@ impl<'topology> PlanBuilder<'topology> {
         let planned =
             PlannedFaultSpec { id: 0, at_ms: horizon_ms - for_ms, for_ms, on: None, fault: fault.into() };
         while !self.keeps_service(std::slice::from_ref(&planned)) {
-            // A chaos phase of one millisecond has no room at all.
+            // A one-millisecond chaos phase is too short for any fault.
             if self.faults.pop().is_none() {
                 return;
             }

@@ -17,7 +17,7 @@ use super::steps::{Endpoints, FaultStep, SurfaceCall, steps};
 use super::surface::{DiskEffect, Endpoint, Surface};
 use super::target::{Links, Target, endpoints_of, resolve};
 
-/// The time between two attempts to fire a withheld fault, in milliseconds.
+/// The retry interval for a fault that is due but cannot be injected yet, in milliseconds.
 pub const RETRY_MS: u64 = 10;
 /// The minimum and maximum message delay substituted for a fault that could not fire, in milliseconds.
 const SUBSTITUTE_MS: (u64, u64) = (2, 10);
@@ -54,7 +54,7 @@ pub(crate) struct Interpreter {
     outside_model: bool,
     healed: bool,
     last_tick_ms: u64,
-    /// The events that the current call of `tick` or `heal_all` returns.
+    /// The fault changes collected so far, to be returned by the current `tick` or `heal_all` call.
     events: Vec<FaultChange>,
 }
 
@@ -197,7 +197,7 @@ impl Interpreter {
         }
     }
 
-    /// Ends all active faults, drops those that have not begun, and starts every server that is down.
+    /// Ends all active faults, cancels pending ones, and restarts every server that is down.
     pub(crate) fn heal_all(&mut self, surface: &mut dyn Surface) -> Vec<FaultChange> {
         self.healed = true;
         self.heal_before(u64::MAX, surface)
@@ -307,7 +307,7 @@ impl Interpreter {
         }
     }
 
-    /// Begins a fault that is due, or withholds it if it may not fire now.
+    /// Injects a fault that is due, or withholds it if it cannot be injected right now.
     fn attempt(&mut self, position: usize, now_ms: u64, surface: &mut dyn Surface) {
         let fault = &self.faults[position];
         let (id, end_ms) = (fault.planned.id, fault.planned.end_ms());
@@ -449,7 +449,7 @@ impl Interpreter {
         }
     }
 
-    /// Starts a server that a fault kept down, unless another fault still does.
+    /// Restarts a server that fault `id` kept down, unless another fault is still keeping it down.
     fn release(&mut self, id: FaultId, server: usize, surface: &mut dyn Surface) {
         let holders = self.holders.entry(server).or_default();
         holders.remove(&id);
@@ -529,7 +529,7 @@ impl Interpreter {
         Ok(PermittedFault { fault: resolved, leaves_model: guarantee.is_err(), leader })
     }
 
-    /// Checks that a majority of the servers has never lost synced records, even after this fault.
+    /// Checks that injecting `fault` would leave a majority of servers that have never lost synced records.
     fn check_minority(&self, fault: &FaultSpec, servers: usize) -> Result<(), String> {
         let mut corrupted = self.corrupted.clone();
         corrupted.extend(fault.targets().into_iter().map(Target::server));

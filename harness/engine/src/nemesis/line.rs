@@ -111,7 +111,7 @@ fn split_unit(text: &str) -> (&str, &str) {
     (&text[..text.len() - unit.len()], unit.trim_start())
 }
 
-/// Splits an amount into its sign, 1 or -1, and the rest.
+/// Splits a signed amount into its sign (1 or -1) and the text after the sign.
 fn split_sign(text: &str) -> (i64, &str) {
     text.strip_prefix('-').map_or((1, text.strip_prefix('+').unwrap_or(text)), |size| (-1, size))
 }
@@ -126,8 +126,8 @@ fn milliseconds_in(unit: &str) -> Option<u64> {
 }
 
 impl<'a> PlanLine<'a> {
-    /// Splits a line into words, without its comment. Lines are numbered from 1. `folded` is the line after
-    /// [`fold`](super::aliases::fold).
+    /// Tokenizes a plan line, ignoring any comment. `number` is the one-based line number, and `folded` is `typed`
+    /// normalized by [`fold`](super::aliases::fold).
     pub(super) fn new(number: usize, typed: &'a str, folded: &'a str, names: &'a ServerNames) -> Self {
         assert_eq!(typed.len(), folded.len(), "folding keeps all offsets");
         let (text, spans) = (folded, spans(folded));
@@ -291,7 +291,7 @@ impl<'a> PlanLine<'a> {
             .ok_or_else(|| self.error_at_last_token(format!("{text} is too large: write at most 100%")))
     }
 
-    /// Reads `by` and a signed number with this unit, as in `by -20ppm` or `by 250us`.
+    /// Parses `by` followed by a signed number in `unit`, as in `by -20ppm` or `by 250us`.
     pub(super) fn by(&mut self, unit: &'static str, max: u64) -> Result<i64, ReadError> {
         self.expect("by")?;
         let text = self.word(&format!("an amount, as in 250{unit}"))?;
@@ -354,7 +354,7 @@ impl<'a> PlanLine<'a> {
         self.parse_small(text, "the group number", INDEX_MAX)
     }
 
-    /// Reads servers by index only: `n1, n3`.
+    /// Parses a list of numbered servers, such as `n1, n3`. Roles are not accepted.
     pub(super) fn servers(&mut self) -> Result<Vec<u32>, ReadError> {
         self.list(|line| match line.target()? {
             Target::Server(server) => Ok(server),
@@ -388,12 +388,12 @@ impl<'a> PlanLine<'a> {
         self.parse_small(number, "the client number", INDEX_MAX)
     }
 
-    /// Reads clients: `c0, c3`, or `all clients` for an empty list.
+    /// Parses a client list, such as `c0, c3`. Returns an empty list for `all clients`.
     pub(super) fn clients(&mut self) -> Result<Vec<u32>, ReadError> {
         if self.takes("all") { self.expect("clients").map(|()| Vec::new()) } else { self.list(Self::client) }
     }
 
-    /// Reads `, clients reach all`, or nothing.
+    /// Parses the optional suffix `, clients reach all`.
     pub(super) fn client_side(&mut self) -> Result<ClientSide, ReadError> {
         if !self.takes(",") {
             return Ok(ClientSide::Follow);
@@ -402,7 +402,7 @@ impl<'a> PlanLine<'a> {
         Ok(ClientSide::ReachAll)
     }
 
-    /// Reads `losing unsynced`, `tearing unsynced`, or nothing.
+    /// Parses an optional `losing unsynced` or `tearing unsynced` clause.
     pub(super) fn disk_loss(&mut self) -> Result<DiskLoss, ReadError> {
         let loss = if self.takes("losing") {
             DiskLoss::Unsynced

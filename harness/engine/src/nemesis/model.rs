@@ -10,7 +10,7 @@ pub use squall_model::protocols::Mode;
 use super::system_kind::EventSource;
 use serde::{Deserialize, Serialize};
 
-/// The number of shard groups in mode `sharded`, without the controller.
+/// The number of shard groups in mode `sharded`, excluding the controller group.
 pub const SHARD_GROUPS: u32 = 3;
 /// The number of shards in mode `sharded`.
 pub const SHARDS: u32 = squall_model::sharding::SHARDS;
@@ -254,7 +254,7 @@ pub(super) const NOT_GUARANTEED: &str = "the mode does not promise to survive it
 pub struct Limits {
     /// The protocol whose guarantees define the fault model.
     pub mode: Mode,
-    /// True if faults outside the fault model fire. Otherwise they are withheld.
+    /// True if faults outside the fault model may be injected. Otherwise they are withheld.
     pub may_leave: bool,
     /// See [`Topology::clock_error_ppm_max`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -164,7 +164,7 @@ fn stale_accepts(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
     parts
 }
 
-/// The leader reaches one server less than a majority, and every acknowledgement arrives twice.
+/// The leader is one server short of a majority, and every acknowledgement is duplicated.
 ///
 /// Exposes double-counted votes and quorums that are not a majority.
 fn duplicated_votes(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
@@ -178,7 +178,7 @@ fn duplicated_votes(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
     ]
 }
 
-/// Requests arrive twice, the second time late, and replies are lost.
+/// Requests are duplicated, the duplicates arrive late, and replies are dropped.
 ///
 /// Exposes operations that take effect twice, replies that are matched with later requests, and sessions that are dropped
 /// too early.

@@ -39,7 +39,7 @@ pub struct ReadError {
     pub line: usize,
     /// The one-based column of the error.
     pub column: usize,
-    /// A description of the error, and what to write instead.
+    /// A description of the error, with a suggested fix.
     pub message: String,
 }
 
@@ -151,7 +151,7 @@ fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedFaultSpe
     Ok(PlannedFaultSpec { id, at_ms, for_ms, on, fault })
 }
 
-/// Reads a fault: its name, then its values, as in `crash n1 losing unsynced`.
+/// Parses a fault name followed by its parameters, as in `crash n1 losing unsynced`.
 fn fault(line: &mut PlanLine<'_>) -> Result<FaultSpec, ReadError> {
     let name = line.word("a fault, as in crash n1")?;
     let known = FaultSpec::from_name(name).or_else(|| FaultSpec::from_name(without_alias(name)));

@@ -103,7 +103,7 @@ fn late_transfers(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     ]
 }
 
-/// Shards move. The server that sends a shard crashes, then the one that receives it, or the other way round.
+/// During a shard migration, the sending and receiving servers crash one after the other, in either order.
 ///
 /// Exposes shards that are lost, and shards that two groups serve.
 fn crashing_movers(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
@@ -117,7 +117,7 @@ fn crashing_movers(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     ]
 }
 
-/// The coordinator of a transaction crashes, then a participant, or the other way round.
+/// A transaction's coordinator and one of its participants crash one after the other, in either order.
 ///
 /// Exposes locks that are never released, and partially applied transactions.
 fn crashing_parties(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {

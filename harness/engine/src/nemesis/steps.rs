@@ -51,8 +51,8 @@ pub(super) fn at_once(calls: impl IntoIterator<Item = SurfaceCall>) -> Vec<Fault
     calls.into_iter().map(|call| (0, call)).collect()
 }
 
-/// Repeats two groups of calls for `for_ms` milliseconds: `first` and a wait of `first_ms`, then `second` and a wait of
-/// `second_ms`.
+/// Returns steps that alternate for `for_ms` milliseconds: make the `first` calls, wait `first_ms`, make the `second`
+/// calls, and wait `second_ms`.
 pub(super) fn alternate(
     for_ms: u64,
     (first_ms, first): (u64, &[SurfaceCall]),

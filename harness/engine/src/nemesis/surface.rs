@@ -151,7 +151,7 @@ pub trait Surface {
     }
     /// Returns true if this system supports the fault.
     fn supports(&self, fault: &Fault) -> bool;
-    /// Returns true if servers emit events for which triggers can wait.
+    /// Returns true if the servers emit events that can trigger faults.
     fn emits_events(&self) -> bool {
         false
     }
@@ -190,12 +190,12 @@ pub trait Surface {
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint);
     /// Applies an effect to the messages from `from` to `to`.
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect);
-    /// Crashes a server. Has no effect on one that is down. [`lift`](Self::lift) does not restart it, only
-    /// [`start`](Self::start) does.
+    /// Crashes a server, unless it is already down. Use [`start`](Self::start) to restart it; [`lift`](Self::lift) does
+    /// not.
     fn crash(&mut self, fault: FaultId, server: usize, loss: DiskLoss);
-    /// Boots a server from its disk. Has no effect on one that is up.
+    /// Boots a server from its disk. Does nothing if the server is already running.
     fn start(&mut self, server: usize);
-    /// Suspends a server: its messages and timers wait. It stays paused after a crash and restart.
+    /// Suspends a server and defers its messages and timers. The pause persists across a crash and restart.
     fn pause(&mut self, _fault: FaultId, _server: usize) {}
     /// Makes a server take `cost_us` microseconds longer for each message and timer.
     fn slow(&mut self, _fault: FaultId, _server: usize, _cost_us: u64) {}

@@ -77,7 +77,7 @@ pub(super) enum EventSource {
 }
 
 impl SystemKind {
-    /// Returns the properties of this kind.
+    /// Returns the properties of this kind of system.
     #[doc(hidden)]
     pub fn traits(self) -> KindTraits {
         let usual = KindTraits {

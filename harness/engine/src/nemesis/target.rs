@@ -13,7 +13,7 @@ use super::steps::Endpoints;
 use super::surface::{Endpoint, Surface};
 use super::words::FaultField;
 
-/// A server, by index or by the role that it plays when the fault fires.
+/// A fault's target server, selected by index or by its role when the fault fires.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Target {
@@ -78,7 +78,7 @@ pub enum ClientSide {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Links {
-    /// All links between servers and clients, in both directions.
+    /// Every link, in both directions: between servers, and between servers and clients.
     #[default]
     All,
     /// All links between servers, in both directions.
@@ -101,7 +101,7 @@ pub enum Links {
 }
 
 impl Links {
-    /// Returns true if all of these links begin or end at one server.
+    /// Returns true if all the selected links start or end at the same server.
     pub(super) fn is_of_one_server(self) -> bool {
         matches!(self, Self::From(_) | Self::To(_) | Self::Between { .. })
     }

@@ -27,7 +27,7 @@ pub enum TriggerPhase {
 /// A trigger that has fired, so that its fault is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FiredTrigger {
-    /// The id of the fault that begins.
+    /// The id of the fault to inject.
     pub fault: FaultId,
     /// The server whose event fired the trigger.
     pub server: usize,

@@ -65,7 +65,7 @@ impl TriggerEvent {
         }
     }
 
-    /// Returns the name of the event; `None` if it has a pattern.
+    /// Returns the event name, or `None` if the event is matched by a pattern.
     pub fn name(&self) -> Option<&str> {
         match self {
             Self::Named(name) => Some(current_name(name)),

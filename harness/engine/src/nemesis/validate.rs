@@ -58,7 +58,7 @@ pub enum PlanError {
         id: FaultId,
         /// The name of the fault.
         name: &'static str,
-        /// The reason why the fault cannot run, and what to write instead.
+        /// The reason why the fault cannot run, with a suggested fix.
         problem: String,
     },
 }
@@ -122,7 +122,7 @@ pub(crate) fn check_contradictions(faults: &[PlannedFaultSpec]) -> Result<(), Pl
     Ok(())
 }
 
-/// Returns true if `planned` needs a running server that `other` keeps down from before it begins until after it ends.
+/// Returns true if `planned` needs a running server, but `other` keeps that server down for the whole of `planned`.
 fn keeps_down(other: &PlannedFaultSpec, planned: &PlannedFaultSpec) -> bool {
     if other.on.is_some() || planned.on.is_some() {
         return false;
@@ -242,7 +242,7 @@ impl FaultCheck<'_> {
         unknown.map_or(Ok(()), |kind| Err(self.unknown("message", kind, &possible, WHERE_MESSAGES)))
     }
 
-    /// Checks that the cluster has at least this many servers.
+    /// Checks that the cluster has at least `min` servers.
     pub(super) fn servers_min(&self, min: u32) -> Result<(), PlanError> {
         let servers = self.topology.servers;
         if servers >= min {
@@ -297,7 +297,7 @@ impl FaultCheck<'_> {
         self.number(field, value, min, SPAN_MS_MAX)
     }
 
-    /// Checks that a number in a fault is between `min` and `max`.
+    /// Checks that a numeric fault parameter is between `min` and `max`.
     pub(super) fn number(
         &self,
         field: &'static str,
@@ -321,7 +321,7 @@ impl FaultCheck<'_> {
         ))
     }
 
-    /// Creates the error for a fault that cannot run. `problem` says why, and what to write instead.
+    /// Creates the error for a fault that cannot run. `problem` states the reason and suggests a fix.
     pub(super) fn problem(&self, problem: impl Into<String>) -> PlanError {
         PlanError::Fault { id: self.planned.id, name: self.planned.fault.name(), problem: problem.into() }
     }

@@ -93,7 +93,7 @@ fn unsynced_view(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     vec![part(0, crash_ms + 200, cut_from_view_service()), part(0, crash_ms * 2, lose)]
 }
 
-/// The backup restarts twice, and pings that it sent before arrive afterwards.
+/// The backup restarts twice, and pings sent before a restart are delivered after it.
 ///
 /// Exposes pings that are attributed to the wrong incarnation of a server.
 fn late_pings(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {

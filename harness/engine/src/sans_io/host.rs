@@ -160,7 +160,7 @@ pub(super) struct HostState {
     pub(super) requests: BTreeMap<RequestId, NodeId>,
     /// How many random numbers the node has generated.
     pub(super) draws: u64,
-    /// The number of flushes that the node has begun.
+    /// The number of disk flushes that the node has started.
     pub(super) flushes: u64,
     /// The number of messages sent to each node. `None` unless links are ordered.
     sent: Option<VecMap<NodeId, u64>>,
@@ -201,7 +201,7 @@ impl<N: SansIoNode> Host<N> {
         &self.node
     }
 
-    /// Returns true if an ordered link has delivered this message or a later one.
+    /// Returns true if the ordered link from `from` has already delivered message `number` or a later one.
     pub(super) fn is_overtaken(&self, from: NodeId, number: MessageNumber) -> bool {
         self.state.received.get(&from).is_some_and(|last| number <= *last)
     }

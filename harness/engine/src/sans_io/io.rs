@@ -140,7 +140,7 @@ impl<N: SansIoNode> Io<N> {
         self.fail_for(Blame::Node, kind, message.into());
     }
 
-    /// Reports a failure for which the node may not be to blame.
+    /// Reports a failure that may not be the node's fault. `blame` specifies what is responsible.
     #[doc(hidden)]
     pub fn fail_for(&mut self, blame: Blame, kind: &'static str, message: String) {
         self.effects.event(SansIoEvent::failure(blame, kind, message));
@@ -162,7 +162,7 @@ impl<N: SansIoNode> Io<N> {
         NodeLog::add(ServerEventKind::Show { name: name.into(), value: value.to_string() });
     }
 
-    /// Returns the state of the host and the effects of the call.
+    /// Returns the updated host state and the effects that the node's handler queued.
     pub(super) fn finish(mut self) -> (HostState, Effects<Host<N>>) {
         self.effects.sync = SyncRequest::Explicit {
             writes: self.synced_writes,

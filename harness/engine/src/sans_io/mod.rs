@@ -127,7 +127,7 @@ impl RequestId {
 pub struct Boot<R> {
     /// This node's number, starting at 1.
     pub node: u64,
-    /// The numbers of all nodes.
+    /// The ids of all nodes in the cluster.
     pub nodes: Vec<u64>,
     /// How many times this node has booted before.
     pub restarts: u64,

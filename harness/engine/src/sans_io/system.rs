@@ -107,7 +107,7 @@ impl<N: SansIoNode> SansIo<N> {
         Self { service: Service { spared, ..self.service }, ..self }
     }
 
-    /// Sets the machines on which the nodes run programs, for one run.
+    /// Sets the machines that execute the nodes' programs. The machines are used for a single run.
     #[doc(hidden)]
     #[must_use]
     pub fn with_machines(self, machines: Arc<dyn ServerMachines>) -> Self {

@@ -94,7 +94,7 @@ impl Clock {
         self.errors.first().map(|(fault, _)| *fault)
     }
 
-    /// Converts a span of the node's own time to simulated time.
+    /// Converts a duration measured on the node's clock to simulated time.
     pub(crate) fn simulated_span(&self, own: Micros) -> Micros {
         // A clock never runs slower than a tenth of the true speed.
         let rate = (MILLION + self.drift_ppm()).max(MILLION / 10);

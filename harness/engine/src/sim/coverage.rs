@@ -33,7 +33,7 @@ pub struct Coverage {
 pub(crate) struct CoverageRecorder {
     coverage: Coverage,
     active: Vec<Family>,
-    /// The number of events of each kind since the active families last changed.
+    /// Event counts by kind since the set of active fault families last changed.
     counts: Vec<(&'static str, u64)>,
     last_state: Vec<ServerSnapshot>,
 }

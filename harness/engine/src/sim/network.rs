@@ -31,7 +31,7 @@ pub(crate) struct Latency {
 /// How one message is delivered: its arrival, any duplicates, and the faults that affected it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Delivery {
-    /// The arrival of the message itself; `None` if it is lost.
+    /// The arrival of the original message (as opposed to a duplicate), or `None` if it is lost.
     first: Option<Arrival>,
     duplicates: Vec<Arrival>,
     /// The ids of the faults that dropped, delayed, duplicated or corrupted the message.
@@ -80,7 +80,7 @@ struct Link {
 }
 
 impl Link {
-    /// Counts a message. Returns how many of its kind came before it in this millisecond.
+    /// Counts a sent message, and returns how many messages of the same kind were sent earlier in this millisecond.
     fn count(&mut self, now_ms: u64, kind: MessageKind) -> u64 {
         if self.last_ms != now_ms {
             assert!(now_ms > self.last_ms, "simulated time never goes backwards");

@@ -18,7 +18,7 @@ use super::panics::from_its_package;
 use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, Stream, TraceEvent, TraceStep};
 
 thread_local! {
-    /// The log of the run on this thread; `None` if it has none.
+    /// The log of the run executing on this thread, or `None` if no log is being collected.
     static LOG: RefCell<Option<Rc<RefCell<LogState>>>> = const { RefCell::new(None) };
     /// The spans that this thread has entered.
     static ENTERED: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
@@ -44,7 +44,7 @@ struct OpenSpan {
     handles: usize,
 }
 
-/// Collects the log of the current thread's run until it is dropped.
+/// A guard that collects the log of the current thread's run until the guard is dropped.
 pub(crate) struct NodeLog {
     /// Uninstalls the tracing subscriber when dropped.
     _subscriber: DefaultGuard,

@@ -49,7 +49,7 @@ pub const NEEDS_TURMOIL: &str =
     ". If the software uses turmoil::net, add .simulator(Simulator::Turmoil) to the trial.";
 
 thread_local! {
-    /// The recorded panics; `None` while this thread runs no simulation.
+    /// The recorded panics, or `None` if this thread is not running a simulation.
     static PANICS: RefCell<Option<Rc<RefCell<Vec<Panic>>>>> = const { RefCell::new(None) };
 }
 
@@ -58,7 +58,7 @@ thread_local! {
 pub(crate) struct Panic {
     /// The index of the server, if it is known.
     server: Option<usize>,
-    /// The file and the line of a panic; `None` for an error.
+    /// The panic's source file and line, or `None` if the software returned an error instead of panicking.
     place: Option<String>,
     text: String,
     /// The test setup error that the panic indicates, if any.
@@ -140,12 +140,12 @@ impl Panic {
     }
 }
 
-/// Records the panics of the current thread until it is dropped.
+/// A guard that records panics on the current thread until the guard is dropped.
 #[derive(Debug)]
 pub struct PanicRecorder(());
 
 impl PanicRecorder {
-    /// Starts to record the panics of the current thread, which has one recorder at a time.
+    /// Starts recording panics on the current thread. Only one recorder per thread may be active at a time.
     pub fn start() -> Self {
         static HOOK: Once = Once::new();
         HOOK.call_once(|| {

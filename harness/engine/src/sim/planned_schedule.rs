@@ -147,7 +147,7 @@ impl PlannedSchedule {
                 self.until_ms
             ));
         }
-        // The administrator of a sharded cluster is one more client.
+        // A sharded cluster's administrator counts as an additional client.
         let clients = clients + u32::from(mode.traits().has_groups);
         let exists = |node: &NodeId| match node.0.checked_sub(NodeId::FIRST_CLIENT) {
             None => (1..=servers).contains(&node.0),
@@ -193,12 +193,12 @@ impl ActiveSchedule {
         Micros(self.began.0 + Micros::from_millis(ms.saturating_sub(self.schedule.from_ms)).0)
     }
 
-    /// Returns the end of the schedule, unless it is over.
+    /// Returns the schedule's end time, or `None` if it has already ended at `now`.
     pub(crate) fn end(&self, now: Micros) -> Option<Micros> {
         Some(self.time(self.schedule.until_ms)).filter(|end| *end > now)
     }
 
-    /// Returns the timers that fire, each with its time, its node and its name.
+    /// Returns the scheduled timer expirations as (time, node, timer name).
     pub(crate) fn timers(&self) -> Vec<(Micros, NodeId, String)> {
         let timer = |event: &PlannedEvent| match &event.action {
             PlannedAction::Timer { name, node } => Some((self.time(event.at_ms), *node, name.clone())),

@@ -54,9 +54,9 @@ pub(crate) trait RecordedWorld: Surface {
     fn message_counts(&self) -> Vec<(String, MessageCounts)>;
     /// Resets the coverage and returns the events and states recorded so far.
     fn take_coverage(&mut self) -> Coverage;
-    /// Takes the trace, which is empty unless the run records one.
+    /// Removes and returns the trace, which is empty unless tracing is enabled.
     fn take_trace(&mut self) -> Vec<TraceEvent>;
-    /// Returns a sentence for each limit of the simulation that the run reached, such as a full trace.
+    /// Returns a message for each simulation limit that the run reached, such as the maximum trace size.
     fn bounds_hit(&self) -> Vec<String>;
     /// Returns a one-line description of each server's state, such as its role and ballot.
     fn node_states(&self) -> Vec<String>;

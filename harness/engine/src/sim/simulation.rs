@@ -1,7 +1,7 @@
 //! Advances a run's simulated time step by step, using turmoil, the event loop, or Squall's hosts.
 //!
-//! Runs are deterministic because tick, epoch and seed are fixed and the run steps the simulation itself. A thread
-//! has one simulation at a time, which never leaves the thread.
+//! Runs are deterministic because the tick length, epoch and seed are fixed, and the run advances the simulation
+//! explicitly. Each thread runs at most one simulation at a time, and a simulation never moves between threads.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -60,7 +60,7 @@ impl Simulation {
         Self { engine, steps: 0, panics: PanicRecorder::start() }
     }
 
-    /// Returns turmoil's own simulation. Panics if another simulator executes this run.
+    /// Returns the underlying turmoil simulation. Panics if the run uses a different simulator.
     pub(super) fn turmoil_mut(&mut self) -> &mut turmoil::Sim<'static> {
         match &mut self.engine {
             Engine::Turmoil(sim) => sim,
@@ -70,7 +70,7 @@ impl Simulation {
         }
     }
 
-    /// Adds a host to turmoil. `software` is called at every start of the host.
+    /// Adds a turmoil host. `software` is called each time the host starts.
     pub(crate) fn host(&mut self, name: &str, software: Box<dyn Fn() -> HostFuture>) {
         self.turmoil_mut().host(name, software);
     }

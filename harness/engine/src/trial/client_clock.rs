@@ -19,7 +19,7 @@ type SleepKey = (Micros, u64);
 #[derive(Debug, Default)]
 struct ClockState {
     now: Micros,
-    /// No sleep ends before this time.
+    /// A lower bound on the deadlines of all pending sleeps.
     next_end: Micros,
     sleeping: BTreeMap<SleepKey, Waker>,
     last_sequence: u64,
@@ -67,7 +67,7 @@ impl ClientClock {
     }
 }
 
-/// A future that is ready at a simulated time.
+/// A future that completes at a given simulated time.
 #[derive(Debug)]
 pub(crate) struct Sleep {
     clock: Rc<ClientClock>,

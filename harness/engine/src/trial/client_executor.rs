@@ -18,7 +18,7 @@ pub(crate) struct StepWaker {
     /// True if the simulator polls the executor in every step, so that it needs no waker.
     is_polled: bool,
     waker: Mutex<Option<Waker>>,
-    /// True if a client was woken since the last round. In most steps none is.
+    /// True if any client has been woken since the last polling round. False in most steps.
     has_awake_client: AtomicBool,
 }
 
@@ -89,7 +89,7 @@ impl ClientExecutor {
         Self { clients: clients.into_iter().map(client).collect(), before_round, step_waker }
     }
 
-    /// Polls every client that is awake, in order. Returns true if there was one.
+    /// Polls every woken client in index order. Returns true if any client was polled.
     fn round(&mut self) -> bool {
         let mut has_polled = false;
         for client in &mut self.clients {

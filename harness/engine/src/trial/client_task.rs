@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// it.
 const LATENESS_MAX: Duration = Duration::from_secs(2);
 
-/// The progress of all clients, which the step loop watches.
+/// The clients' combined progress, which the run's main loop monitors.
 #[derive(Debug, Default)]
 pub(crate) struct ClientProgress {
     pub(crate) now: Micros,
@@ -57,7 +57,7 @@ pub(crate) struct SharedState {
     pub(crate) clock: Rc<ClientClock>,
 }
 
-/// A client of a run: its connection data, its workload, and the state that it shares with the run.
+/// The task for one client, with its connector, its operations and the state that it shares with the run.
 pub(super) struct ClientTask {
     pub(super) connector: Rc<dyn Connector>,
     pub(super) operations: Rc<RefCell<dyn Operations>>,
@@ -70,7 +70,7 @@ pub(super) struct ClientTask {
     /// The number of clients.
     pub(crate) clients: u64,
     pub(crate) servers: Vec<NodeName>,
-    /// The index of the server to which this client connects first, and for its final reads.
+    /// The index of the client's home server, used for its first connection and its final reads.
     pub(crate) home: usize,
     /// True if the client sends a warm-up request to its home server, so that the shared boot includes its program.
     pub(crate) warms_up: bool,
@@ -80,7 +80,7 @@ pub(super) struct ClientTask {
     pub(crate) boot_timeout: Duration,
     /// How soon the system must be available again after the faults end.
     pub(crate) recovery: Duration,
-    /// The part of the chaos phase that a schedule covers, in milliseconds.
+    /// The chaos phase interval covered by the plan's explicit schedule, in milliseconds.
     pub(crate) scheduled_ms: Range<u64>,
 }
 
@@ -104,7 +104,7 @@ enum Attempt {
 }
 
 impl ClientTask {
-    /// Executes the client in all phases of the run.
+    /// Drives the client through all phases of the run.
     pub(crate) async fn run(self) {
         let mut session = self.connect(ProcessId(self.client as u64), self.home).await;
         if self.client == 0 && !self.rules.has_no_ping {

@@ -38,7 +38,7 @@ pub(super) trait Connection {
     fn invoke(&mut self, op: &AnyOp) -> Pending<'_, AnyRet>;
 }
 
-/// A connector or a client for operations of the workload `W`.
+/// Adapts a connector or client for workload `W` to the type-erased interface.
 struct Typed<T, W>(T, PhantomData<W>);
 
 pub(super) fn erased<C: ConnectClient, W: Workload>(connector: Rc<C>) -> Rc<dyn Connector>

@@ -13,7 +13,7 @@ const CALLS_MAX: usize = 1_000_000;
 /// How a run is executed and observed, as opposed to the plan that determines what happens in it.
 #[derive(Clone, Debug, Default)]
 pub struct RunContext {
-    /// The simulator, and how much is recorded.
+    /// The simulator to use and the recording options.
     pub options: RunOptions,
     /// The wall-clock limits and the allowed simulation escapes.
     pub rules: TrialRules,

@@ -15,7 +15,7 @@ use super::limits::DURATION_MS_MAX;
 pub enum Counterfactual {
     /// Power losses on all servers preserve some changes that they would normally discard.
     Loss {
-        /// The changes that survive.
+        /// The disk changes that survive a power loss in this counterfactual run.
         spared: Spared,
         /// The time from which power losses preserve the changes.
         from_ms: u64,

@@ -26,7 +26,7 @@ impl CrashPointKinds {
         self.0.iter_mut().zip(other.0).for_each(|(own, other)| *own |= other);
     }
 
-    /// Returns the number of kinds.
+    /// Returns the number of crash point kinds in the set.
     pub fn count(&self) -> u32 {
         self.0.iter().map(|word| word.count_ones()).sum()
     }

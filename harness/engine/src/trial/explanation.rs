@@ -25,10 +25,11 @@ pub struct Explanation {
     pub party: Option<String>,
     /// The steps that led to the failure, the earliest first.
     pub steps: Vec<ExplanationStep>,
-    /// The faults and operations without which the same plan passes, if the run was shrunk.
+    /// The faults and operations that the failure requires: the plan passes without them. Empty unless the run was
+    /// shrunk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<Need>,
-    /// The results of further runs of the same plan, each with one thing changed, if the run was shrunk.
+    /// The results of rerunning the plan with one change at a time. Present only if the run was shrunk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variations: Option<Variations>,
 }

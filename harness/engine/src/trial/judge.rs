@@ -184,7 +184,7 @@ fn overlapping<W: Workload>(workload: &W, operations: &[OperationOf<W>]) -> (u64
         let Some(returned) = operation.returned else { continue };
         completed += 1;
         let key = workload.object(&operation.op).unwrap_or_default().into_owned();
-        // Operations are sorted by invocation: one overlaps an earlier one that has not returned yet.
+        // Operations are sorted by invocation time, so an operation overlaps if an earlier one has not returned yet.
         let (end, counted) = ends.entry(key).or_insert((0, true));
         if operation.invoked <= *end {
             overlapping += 1 + u64::from(!*counted);

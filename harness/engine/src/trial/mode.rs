@@ -101,7 +101,8 @@ impl SystemMode {
 
     /// Returns this mode's run properties.
     pub fn traits(&self) -> ModeTraits {
-        // A single client shows no concurrency, but a test may ask for one, and it is Maelstrom's default for a single node.
+        // A single client exercises no concurrency, but a test may request it, and it is Maelstrom's default for a
+        // single node.
         let usual = ModeTraits {
             nodes_max: limits::NODES_MAX,
             clients_min: 2,

@@ -1,4 +1,4 @@
-//! The operations of a run: their history, and those that clients must still issue after the chaos phase.
+//! Tracks a run's operations: the history so far, and the operations that clients must issue after the chaos phase.
 //!
 //! The step loop and the clients use the trait [`Operations`], so that they are compiled once and not for every workload.
 
@@ -18,18 +18,18 @@ use super::result::RunResult;
 use super::rules::TrialRules;
 use super::spec::RunSpec;
 
-/// The operations of a run: their history, and those that clients must still issue.
+/// A run's operation history, and the operations that clients have yet to issue.
 pub(super) struct WorkloadOperations<W: Workload> {
     workload: Rc<W>,
     recorder: Recorder<W>,
     scripts: Vec<ClientScript<W::Step>>,
     /// What each client has observed so far, by client index.
     memories: Vec<W::Memory>,
-    /// The operations that must succeed after all faults have ended, and that no client has taken yet.
+    /// The operations that must succeed after all faults have ended and are not yet assigned to a client.
     required: VecDeque<OpOf<W>>,
     /// The final reads that each client has not issued yet, by the index of the client.
     final_reads: Vec<VecDeque<OpOf<W>>>,
-    /// The next id for an operation outside the scripts.
+    /// The id for the next operation that is not part of a client's script.
     next_id: u32,
     /// The speedup applied to the workload's clock, from which it derives its key names.
     key_pace: u64,
@@ -90,7 +90,7 @@ pub(super) trait Operations {
     /// Returns the operation that a script step produces at `now_ms` into the chaos phase.
     fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp;
 
-    /// Clears the observations of a client.
+    /// Discards what `client` has observed in its earlier operations.
     fn forget(&mut self, client: usize);
 
     /// Dequeues an operation that must succeed after all faults have ended.
@@ -112,7 +112,7 @@ pub(super) trait Operations {
     /// Queues a recovery operation for every key that is in use at `now_ms`.
     fn require_recovery(&mut self, now_ms: u64);
 
-    /// Returns the number of required operations that no client has taken yet.
+    /// Returns the number of queued recovery operations, which must succeed after all faults have ended.
     fn required(&self) -> usize;
 
     /// Queues final reads of every key for one client per server, so that every server is read.
@@ -121,7 +121,7 @@ pub(super) trait Operations {
     /// Returns the time to wait before the final reads, in simulated milliseconds.
     fn convergence_ms(&self) -> u64;
 
-    /// Returns true if there are final reads that no client has taken yet.
+    /// Returns true if any final reads are still queued.
     fn has_final_reads(&self) -> bool;
 
     /// Records a fault event in the history. `what` is `begin`, `end` or `withheld`.

@@ -1,7 +1,7 @@
 //! The phases of a run.
 //!
-//! Clients wait for a phase with a [`Notify`], which wakes them in the order in which they began to wait. Tokio's
-//! `watch` channel would wake them in random order, so that one plan would give different runs.
+//! Clients wait for a phase on a [`Notify`], which wakes them in FIFO order. Tokio's `watch` channel would wake them in
+//! random order, making runs nondeterministic.
 
 use std::cell::Cell;
 
@@ -26,7 +26,7 @@ pub enum RunPhase {
     Done,
 }
 
-/// The current phase of a run, for which clients can wait.
+/// Tracks a run's current phase, and lets clients wait for a later one.
 #[derive(Debug, Default)]
 pub(crate) struct PhaseSignal {
     current: Cell<RunPhase>,
@@ -38,7 +38,7 @@ impl PhaseSignal {
         self.current.get()
     }
 
-    /// Begins a phase and wakes the clients that wait for it.
+    /// Enters `phase` and wakes the clients that are waiting for it.
     pub(crate) fn enter(&self, phase: RunPhase) {
         assert!(phase > self.current.get(), "phases have a fixed order");
         self.current.set(phase);

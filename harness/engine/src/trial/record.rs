@@ -63,7 +63,7 @@ pub struct ViolationLine {
     pub message: String,
     /// The ids of the operations that prove the violation.
     pub operations: Vec<OpId>,
-    /// The cycle of operations, if the anomaly is a contradiction in their order.
+    /// The dependency cycle between operations, if the anomaly is an ordering contradiction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cycle: Option<Cycle>,
     /// The longest legal order of the operations, if the proof of the violation is based on one.
@@ -132,8 +132,8 @@ pub struct RunRecord {
     pub story: Option<Explanation>,
     /// The explanation of each violation, in steps.
     pub explanations: Vec<Vec<String>>,
-    /// The times from the end of the faults to the first successful operation and to the last required one, in
-    /// simulated microseconds.
+    /// Two recovery times, in simulated microseconds since the faults ended: until the first operation succeeded, and
+    /// until all required operations had succeeded.
     pub recovery_us: Option<(u64, u64)>,
     /// The number of trace entries that did not fit in `trace.jsonl.zst`.
     pub trace_omitted: u64,

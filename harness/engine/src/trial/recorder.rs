@@ -22,7 +22,7 @@ const ROOM_AT_END: usize = 2 * u16::MAX as usize;
 pub enum Actor {
     /// The client process with this number.
     Process(u64),
-    /// The nemesis, by its name.
+    /// The nemesis, with the name under which it appears in the history.
     Nemesis(&'static str),
 }
 

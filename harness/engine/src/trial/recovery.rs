@@ -17,14 +17,15 @@ use super::result::{FaultEpisode, RunResult};
 /// A system's recovery time after a group of overlapping faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// The families to which the faults of the group belong.
+    /// The fault families in the group of overlapping faults that preceded this recovery.
     pub families: BTreeSet<Family>,
-    /// The time at which the last fault of the group ended, in simulated microseconds.
+    /// The time at which the last of the overlapping faults ended, in simulated microseconds.
     pub healed_us: u64,
-    /// The time until the first successful operation, in microseconds; `None` if the next fault or the end of the
-    /// run came before.
+    /// The time until the first successful operation, in microseconds. `None` if another fault started or the run ended
+    /// first.
     pub first_us: Option<u64>,
-    /// The time until every active process has had a successful operation, in microseconds; `None` as for `first_us`.
+    /// The time until every active process has completed an operation successfully, in microseconds. `None` if another
+    /// fault started or the run ended first.
     pub full_us: Option<u64>,
 }
 
@@ -99,8 +100,8 @@ impl OperationTimes {
         times
     }
 
-    /// Returns the times from `from_us` until the first success of any process, and until every process that invokes an
-    /// operation has had a success.
+    /// Returns two durations measured from `from_us`: until the first successful operation, and until every active
+    /// process has completed an operation successfully.
     fn recovery_after(&self, from_us: u64, until_us: u64) -> (Option<u64>, Option<u64>) {
         let first_of = |times: &Vec<u64>| {
             let next = times.partition_point(|at_us| *at_us < from_us);

@@ -16,7 +16,7 @@ use super::crash_point_kinds::CrashPointKinds;
 use super::phase::RunPhase;
 use super::recorder::HistoryLine;
 
-/// The result of a run. Its history and its trace are stored in files of their own, and its coverage is not stored.
+/// The result of a run. The history and trace are stored in separate files, and coverage is not stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RunResult {
     /// The findings that determine the verdict.
@@ -35,8 +35,8 @@ pub struct RunResult {
     pub phases: Vec<(RunPhase, u64)>,
     /// The duration of the run, in simulated microseconds.
     pub simulated_us: u64,
-    /// The times from the end of the faults to the first successful operation and to the last required one, in
-    /// simulated microseconds.
+    /// Two recovery times, in simulated microseconds since the faults ended: until the first operation succeeded, and
+    /// until all required operations had succeeded.
     pub recovery_us: Option<(u64, u64)>,
     /// The history: the invocations and completions of operations, and the faults.
     #[serde(skip)]
@@ -131,7 +131,7 @@ pub struct ServerActivity {
 pub struct OperationCounts {
     /// The number of operations that succeeded.
     pub ok: u64,
-    /// The number of operations without effect, for example because a compare-and-set found another value.
+    /// The number of operations that failed and had no effect, such as a compare-and-set that found a different value.
     pub fail: u64,
     /// The number of indeterminate operations, which may have taken effect.
     pub info: u64,
@@ -147,7 +147,7 @@ pub struct FaultEpisode {
     pub fault: Option<FaultSpec>,
     /// The family to which the fault belongs.
     pub family: Family,
-    /// A description with the actual targets, such as the server that was leader when the fault began.
+    /// A description of the fault that names its resolved targets, such as the server that was leader at the time.
     pub description: String,
     /// The names of the servers and clients that the fault targeted. Empty if it affected the whole network.
     pub targets: Vec<String>,

@@ -17,7 +17,7 @@ use crate::compat::commands::offered_system;
 pub use crate::compat::commands::offer_commands_by;
 pub use crate::compat::runs::{RunSummary, complaint};
 
-/// The maximum number of sentences in a summary. Further ones are only counted.
+/// The maximum number of sentences shown in a summary. The rest are reported as a count.
 const SENTENCES_MAX: usize = 3;
 
 /// Formats a run as a short summary.
@@ -83,7 +83,7 @@ pub fn replay_command(path: &str) -> String {
 }
 
 impl ResultSummary<'_> {
-    /// Returns the first line: the verdict, the check, the seed, and the size of the run.
+    /// Returns the summary's first line, which shows the verdict, check, seed and run size.
     pub fn headline(&self) -> String {
         let Self { config, outcome, seed, .. } = *self;
         let check = outcome

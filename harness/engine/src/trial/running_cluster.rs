@@ -52,7 +52,7 @@ enum Transport {
 /// The UDP socket of a host under turmoil.
 struct HostSocket {
     socket: UdpSocket,
-    /// The addresses of all servers, and then of the host on which all clients run.
+    /// The server addresses, followed by the address of the host that runs all clients.
     addresses: Vec<SocketAddr>,
 }
 

@@ -44,8 +44,8 @@ pub struct RunSettings {
     pub timeout_ms: u64,
     /// How soon operations must succeed again after the faults end, in simulated milliseconds.
     pub recovery_ms: u64,
-    /// The longest allowed time without a successful operation during chaos; 0 for no limit. It is meant for faults
-    /// that leave a majority working.
+    /// The maximum time without a successful operation during the chaos phase, or 0 for no limit. Intended for faults
+    /// that leave a majority of the servers working.
     pub gap_max_ms: u64,
     /// The minimum message latency, in simulated milliseconds.
     pub latency_min_ms: u64,
@@ -87,7 +87,7 @@ pub struct SystemRules {
     /// The time limit for the final reads, in simulated milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_reads_ms: Option<u64>,
-    /// True if faults and clients begin while servers boot for the first time.
+    /// True if fault injection and client operations start during the servers' first boot.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub from_boot: bool,
     /// The randomness key used until the servers and one client per server are up. Plans with the same key boot
@@ -165,7 +165,7 @@ impl SystemRules {
 pub struct EnabledBug {
     /// The name of the bug.
     pub name: String,
-    /// The only node without the bug; `None` if all nodes have it.
+    /// The node that is exempt from the bug, or `None` if the bug is enabled on all nodes.
     pub except: Option<NodeId>,
 }
 
@@ -248,7 +248,7 @@ impl RunSettings {
         WorkloadChoice { name: self.workload.clone(), settings: self.workload_settings.clone() }
     }
 
-    /// Returns these settings with another workload.
+    /// Returns these settings with the workload replaced by `choice`.
     #[must_use]
     pub fn with_workload(self, choice: WorkloadChoice) -> Self {
         Self { workload: choice.name, workload_settings: choice.settings, ..self }

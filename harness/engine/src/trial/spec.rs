@@ -50,7 +50,7 @@ pub struct SeedSettings {
     pub config: RunSettings,
     /// The faults that the plan may contain.
     pub nemesis: Selection,
-    /// The number of operations per client; `None` for as many as fit the duration.
+    /// The number of operations per client, or `None` to generate enough to fill the run's duration.
     pub steps_per_client: Option<u32>,
     /// True if the seed also varies latencies, pauses and the cluster's internal size limits (swarm testing).
     pub swarm: bool,
@@ -144,12 +144,13 @@ impl<T> RunSpec<T> {
         self.try_map(|_, _, step| serde_json::to_value(step)).expect("steps are plain data")
     }
 
-    /// Returns the part of the chaos phase that the schedule covers, in milliseconds. It is empty without a schedule.
+    /// Returns the chaos phase interval covered by the explicit message and timer schedule, in milliseconds. The range
+    /// is empty if the plan has no schedule.
     pub fn scheduled_ms(&self) -> std::ops::Range<u64> {
         self.schedule.as_ref().map_or(0..0, |schedule| schedule.from_ms..schedule.until_ms)
     }
 
-    /// Returns true if the chaos phase begins with a schedule.
+    /// Returns true if the plan's explicit message and timer schedule starts at the beginning of the chaos phase.
     pub fn begins_with_schedule(&self) -> bool {
         self.schedule.as_ref().is_some_and(|schedule| schedule.from_ms == 0)
     }

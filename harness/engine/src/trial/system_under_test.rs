@@ -30,7 +30,8 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
     /// Returns the number of servers in the system.
     fn nodes(&self) -> u32;
 
-    /// Returns true if the system can also run with this number of servers. Shrinking then tries fewer.
+    /// Returns true if the system supports a cluster of `nodes` servers. The shrinker uses this to try smaller
+    /// clusters.
     fn can_have(&self, nodes: u32) -> bool {
         nodes == self.nodes()
     }

@@ -39,13 +39,13 @@ pub struct Variations {
 /// The range over which one event's time can shift while the plan fails in the same way. Every millisecond was tested.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Window {
-    /// The event whose time is moved: `the pause of n5 begins`.
+    /// A description of the event whose time was varied, such as `the pause of n5 begins`.
     pub event: String,
     /// The event's time in the failing run, in milliseconds since the run started.
     pub at_ms: u64,
-    /// The earliest time for which the plan failed.
+    /// The earliest event time at which the plan still failed.
     pub from_ms: u64,
-    /// The latest time for which the plan failed.
+    /// The latest event time at which the plan still failed.
     pub to_ms: u64,
     /// The plan file with the event just before the window, which does not fail in this way. `None` if not tested.
     pub earlier: Option<String>,
@@ -53,7 +53,7 @@ pub struct Window {
     pub later: Option<String>,
 }
 
-/// A run that passes, compared with the failing one.
+/// A similar run that passes, and how it differs from the failing run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NearestRun {
     /// A description of the change to the plan: `read k0 of client 1 begins 2 ms later`.
@@ -84,7 +84,7 @@ pub struct DifferentEvent {
     pub is_added: bool,
     /// The time of the event, in microseconds.
     pub at_us: u64,
-    /// The server or client that had the event; empty for a fault.
+    /// The server or client on which the event occurred. Empty for a fault.
     pub node: String,
     /// A description of the event.
     pub text: String,

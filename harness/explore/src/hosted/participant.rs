@@ -125,7 +125,7 @@ impl<T: System> Hosted<T> {
         }
     }
 
-    /// Gives a client a new connection.
+    /// Returns the state of a client that has just opened a new connection.
     pub(super) fn connect(&self, client: usize, connection: u32, begun: u8) -> Local<T::Server, T::Client> {
         let config = self.system.client(client, connection);
         let node = T::Client::boot(&config, 1, &[], &mut Effects::new());

@@ -66,7 +66,7 @@ pub(super) fn checked(plan: &ClusterPlan) -> Result<RunSpec, ExperimentError> {
 }
 
 impl Experiment {
-    /// Returns the experiment that runs a plan on the same system, with the same options.
+    /// Returns an experiment for running `plan`, with the same system and options as this one.
     ///
     /// # Errors
     ///
@@ -104,7 +104,7 @@ impl Experiment {
     ///
     /// # Errors
     ///
-    /// The first event that differs between the runs.
+    /// Returns an error with the first diverging event if the two runs differ.
     pub fn rerun(
         &self,
         plan: &ClusterPlan,
@@ -137,7 +137,7 @@ mod of_built_in {
     ///
     /// # Errors
     ///
-    /// If the name is unknown.
+    /// Returns an error if `name` is unknown.
     pub fn create_workload(name: &str, keys: u32) -> Result<Arc<dyn ClusterWorkload>, UnknownName> {
         find("workload", name, cluster_workloads(), |(_, name, _)| name).map(|(create, ..)| create(keys))
     }

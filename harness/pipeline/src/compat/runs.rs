@@ -9,11 +9,11 @@ use crate::determinism::{NotDeterministic, rerun_with};
 use crate::explanation::{RunEvent, find_explanation, run_events, run_log};
 use crate::report::{ReportData, Shrinking, page_data, run_page};
 
-/// Runs a plan again with these options. Returns the second outcome if both runs are equal.
+/// Reruns a plan with `options`, and returns the new outcome if it is identical to the first.
 ///
 /// # Errors
 ///
-/// The first event that differs between the runs.
+/// Returns an error with the first diverging event if the two runs differ.
 pub fn rerun<S: SystemUnderTest<W>, W: Workload>(
     system: &S,
     workload: &W,

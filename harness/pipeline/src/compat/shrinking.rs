@@ -10,14 +10,14 @@ use crate::shrink::{Cause, PlanSize, ShrinkOptions, ShrunkPlan, shrink_plan};
 /// A variant of a plan with a single change, and the name of its file.
 pub type ChangedPlan = (String, ClusterPlan);
 
-/// A shrunk plan, its run, and the effort that shrinking took.
+/// A shrunk plan, with its run result and the cost of shrinking it.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
     /// The shrunk plan. It does not require a minimum number of operations or faults.
     pub plan: ClusterPlan,
     /// The fully traced outcome of the shrunk plan. For the built-in cluster, it comes from turmoil.
     pub outcome: Outcome,
-    /// The check and the anomaly with which both the original and the shrunk plan fail.
+    /// The failed check and anomaly kind, which are the same for the original and the shrunk plan.
     pub cause: Cause,
     /// The number of runs that shrinking took.
     pub runs: u64,

@@ -61,7 +61,7 @@ pub struct StoredRun<'a> {
     pub outcome: &'a Outcome,
     /// Returns the text of `report.html`. The argument is the command that replays the run.
     pub report: &'a dyn Fn(&str) -> String,
-    /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
+    /// The contents of `replay.rs`, a test that replays the plan. Present only for shrunk plans.
     pub rust_test: Option<&'a str>,
     /// File names and contents of plan variants that show which conditions the failure requires.
     pub changed_plans: &'a [(String, String)],
@@ -115,7 +115,7 @@ impl crate::store::SoakDirectory {
     ///
     /// # Errors
     ///
-    /// Returns an error if it cannot be written completely.
+    /// Returns an error if the run cannot be written completely.
     pub fn add_failure(&self, name: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
         run.write(RunPlace::Soak(self, name), "")
     }

@@ -177,7 +177,7 @@ fn default_nodes(mode: Mode) -> u32 {
 ///
 /// # Errors
 ///
-/// If the name is unknown.
+/// Returns an error if `name` is unknown.
 pub fn find_workload(name: &str, keys: u32) -> Result<Arc<dyn BuiltInWorkload>, UnknownName> {
     find("workload", name, built_in_workloads(), |(_, name, _)| name).map(|(create, ..)| create(keys))
 }
@@ -186,7 +186,7 @@ pub fn find_workload(name: &str, keys: u32) -> Result<Arc<dyn BuiltInWorkload>, 
 ///
 /// # Errors
 ///
-/// If the name is unknown.
+/// Returns an error if `name` is unknown.
 pub fn parse_bug(name: &str) -> Result<Bug, UnknownName> {
     Bug::parse(name).map_or_else(|| find("bug", name, Bug::ALL, Bug::name), Ok)
 }

@@ -50,7 +50,7 @@ pub enum ExperimentError {
         bug: &'static str,
         /// The name of the selected mode.
         mode: String,
-        /// The modes that have the bug, joined by "or".
+        /// The modes in which the bug can be enabled, joined by "or".
         possible: String,
     },
     /// The workload needs operations that the selected mode does not support.

@@ -89,7 +89,7 @@ impl Experiment {
         }
     }
 
-    /// Returns the experiment that runs a plan on the same system, with the same options.
+    /// Returns an experiment for running `plan`, with the same system and options as this one.
     ///
     /// # Errors
     ///

@@ -18,7 +18,7 @@ pub struct UnknownName {
     pub name: String,
     /// The existing name that is most similar, if one is similar enough.
     pub suggestion: Option<String>,
-    /// All existing names of this kind.
+    /// All valid names in the category that was searched.
     pub known: Vec<String>,
 }
 
@@ -51,7 +51,7 @@ impl UnknownName {
     }
 }
 
-/// Returns the item with this name. `what` is the kind of the items for the error message.
+/// Looks up an item by `name`. `what` describes the item type in the error message.
 pub(crate) fn find<T: Copy>(
     what: &'static str,
     name: &str,
@@ -64,11 +64,11 @@ pub(crate) fn find<T: Copy>(
     })
 }
 
-/// Returns the cluster's mode with this name.
+/// Parses the name of a cluster mode.
 ///
 /// # Errors
 ///
-/// If the name is unknown.
+/// Returns an error if `name` is unknown.
 pub fn parse_mode(name: &str) -> Result<Mode, UnknownName> {
     find("mode", name, MODES, |(_, name, _)| name).map(|(mode, ..)| mode)
 }
@@ -77,7 +77,7 @@ pub fn parse_mode(name: &str) -> Result<Mode, UnknownName> {
 ///
 /// # Errors
 ///
-/// If the name is unknown.
+/// Returns an error if `name` is unknown.
 pub fn parse_simulator(name: &str) -> Result<Simulator, UnknownName> {
     find("simulator", name, &Simulator::ALL, Simulator::name)
 }

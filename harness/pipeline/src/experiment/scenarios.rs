@@ -28,7 +28,7 @@ pub struct Scenario {
     pub gap_max_ms: u64,
 }
 
-/// A scenario without faults, from which the others take their defaults.
+/// A fault-free scenario that provides the default field values for the other scenarios.
 const DEFAULT: Scenario = Scenario {
     name: "",
     about: "",
@@ -134,7 +134,7 @@ impl Scenario {
 ///
 /// # Errors
 ///
-/// If the name is unknown.
+/// Returns an error if `name` is unknown.
 pub fn find_scenario(name: &str) -> Result<&'static Scenario, UnknownName> {
     find("scenario", name, &SCENARIOS.iter().collect::<Vec<_>>(), |scenario| scenario.name)
 }

@@ -118,7 +118,7 @@ impl TestedSystem {
         }
     }
 
-    /// Returns the built-in cluster, in all its modes.
+    /// Returns the built-in cluster as a system under test that supports every cluster mode.
     #[cfg(feature = "built-in")]
     pub fn built_in() -> Self {
         Self::new(super::built_in::BuiltIn)

@@ -47,7 +47,7 @@ pub struct RunEvent {
     pub event_type: EventType,
     /// The server or client on which the event occurred, such as `n2` or `client 0`. Empty for a fault.
     pub node: String,
-    /// The node at the other end of a message.
+    /// The receiver of a sent message, or the sender of a received one.
     pub peer: Option<String>,
     /// The kind of the message or step, such as `accept` or `crash`.
     pub kind: String,
@@ -215,7 +215,7 @@ fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
     })
 }
 
-/// Returns the invocation of an operation, and its completion if it has one.
+/// Returns an operation's invocation event and, if it completed, its completion event.
 fn of_operation(run: &RecordedRun<'_>, id: usize) -> Vec<RunEvent> {
     let operation = &run.operations[id];
     let (node, call) = (format!("client {}", operation.client), &operation.call);

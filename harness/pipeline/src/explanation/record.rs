@@ -67,7 +67,7 @@ pub(super) struct RecordedRun<'a> {
     pub(super) operations: Vec<RecordedOperation>,
     /// Maps each request to the operation that first sent it.
     owners: BTreeMap<TransactionId, usize>,
-    /// The executions of each request: the server and the time.
+    /// The servers and times at which each request was executed.
     executions: BTreeMap<TransactionId, Vec<(&'a str, u64)>>,
     /// The requests whose responses were accepted by their clients.
     answered: BTreeSet<TransactionId>,

@@ -73,7 +73,7 @@ pub(super) fn find_steps(
         events.extend(lock_waits(run));
         events.extend(unanswered(run));
     }
-    // A test command may run for seconds, and any fault of that time may have made it fail.
+    // A test command may run for seconds, and any fault during that time may have made it fail.
     let commands = shown_operations(run, violation).into_iter().filter(|_| violation.is(ViolationKind::Exit));
     let begun = commands.filter_map(|id| Some(run.operations.get(id)?.invoked_us));
     let from_us =

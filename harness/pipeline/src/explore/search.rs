@@ -38,7 +38,7 @@ pub struct ExploreSettings {
     pub limits: Limits,
     /// The number of random schedules.
     pub walks: u64,
-    /// True if only the random schedules are tried.
+    /// True to try only random schedules and skip the exhaustive search.
     pub only_walks: bool,
 }
 
@@ -56,7 +56,7 @@ pub enum ExploreProgress {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Walks {
-    /// The number of schedules.
+    /// The number of random schedules that were tried.
     pub schedules: u64,
     /// The total number of steps across all schedules.
     pub steps: u64,

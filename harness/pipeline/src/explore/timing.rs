@@ -120,8 +120,8 @@ pub(super) fn time_steps(explanation: &Explanation, step_ms: u64) -> Vec<u64> {
     solve(explanation, step_ms.cast_signed()).0.into_iter().skip(1).map(i64::cast_unsigned).collect()
 }
 
-/// Returns the timers that fire too early or too late for ordinary clocks, however fast the network and the disks are. An
-/// example is `election of n3`.
+/// Returns the timers, such as `election of n3`, that fire earlier or later than normal clocks allow, regardless of
+/// network and disk speed.
 pub(super) fn impossible_timers(explanation: &Explanation) -> Vec<String> {
     solve(explanation, 0).1
 }

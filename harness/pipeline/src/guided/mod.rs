@@ -191,7 +191,8 @@ impl GuidedSearch {
     /// Runs the next [`BATCH`] plans in parallel and records their coverage. Returns each plan with its result, in
     /// order, or an empty list if `is_interrupted` returned true before they all finished.
     ///
-    /// Runs that an earlier process has finished are taken from `known`. All others are passed to `take` as soon as they end.
+    /// Results saved by an earlier process are reused from `known`. Each new result is passed to `take` as soon as its
+    /// run finishes.
     ///
     /// # Errors
     ///

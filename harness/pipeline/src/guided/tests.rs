@@ -8,7 +8,7 @@ use squall_engine::nemesis::{Mode, Target, Topology};
 /// The flags of a small experiment.
 const SMALL: &str = "--nodes 3 --clients 3 --duration 800ms --simulator event-loop";
 
-/// Runs a batch of plans, except for the known runs.
+/// Runs one batch of plans, skipping those whose results are in `known`.
 fn step(search: &mut GuidedSearch, jobs: usize, known: &[GuidedRun]) -> Vec<(GuidedPlan, GuidedRun)> {
     let mut known = known.iter().map(|run| (run.number, run.clone())).collect();
     search.run_batch(jobs, &mut known, &|| false, &mut |_| Ok::<_, Panicked>(())).expect("no panic")

@@ -12,12 +12,12 @@ use super::{HuntResult, MutantResults, cost_per_find};
 
 /// A bug regresses if it needs more than this multiple of its baseline seed count, plus [`ADDITIONAL_MAX`].
 const FACTOR_MAX: u64 = 3;
-/// The number of additional seeds that is always tolerated.
+/// The fixed margin, in seeds, that is added to every regression threshold.
 const ADDITIONAL_MAX: u64 = 10;
 /// The total over all bugs regresses if it exceeds this multiple of its baseline, plus [`ADDITIONAL_MAX`].
 const FACTOR_ALL_MAX: u64 = 2;
 
-/// A stored measurement: the number of seeds after which each planted bug was found.
+/// A stored baseline of how many seeds it took to find each planted bug.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Baseline {
@@ -27,7 +27,7 @@ pub struct Baseline {
     pub hunts: Vec<BaselineLine>,
 }
 
-/// The number of seeds after which one planted bug was found in one mode.
+/// How many seeds it took to find one planted bug in one mode.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BaselineLine {
@@ -92,7 +92,8 @@ impl Baseline {
         )
     }
 
-    /// Compares a newer measurement with this one, and describes every bug that is now found clearly later or not at all.
+    /// Compares `now` with this baseline, and describes each bug that takes significantly more seeds to find or is not
+    /// found at all.
     pub fn regressions(&self, now: &Self) -> Vec<String> {
         let mut regressions = Vec::new();
         let (mut sum_then, mut sum_now) = (0_u64, 0);

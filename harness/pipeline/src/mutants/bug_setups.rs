@@ -15,10 +15,10 @@ const LISTS: &[&str] = &["exactly-once", "linearizable"];
 const RESULTS: &[&str] = &["linearizable"];
 /// The checks that detect replica divergence: monitors, history checks and the final replica comparison.
 const AGREEMENT: &[&str] = &["monitor", "exactly-once", "linearizable", "settled"];
-/// The checks that find bugs with various effects on groups, transactions and recovery.
+/// The checks expected to detect bugs with varied symptoms, which may affect shard groups, transactions or recovery.
 const ANYTHING: &[&str] =
     &["monitor", "exactly-once", "linearizable", "strict-serializable", "settled", "recovery"];
-/// The check that finds a cluster which stops serving.
+/// The check that detects a cluster that has stopped serving requests.
 const HANGS: &[&str] = &["recovery"];
 
 /// Bugs that are found within few seeds, for `squall mutants --quick`.
@@ -64,7 +64,7 @@ impl Hunt {
             Bug::RestartUnnoticed => all("append", HANGS),
             Bug::OldBootTaken => by("old-pings", "append", &["monitor"]),
             Bug::ViewCachedForEver => by("lost-primary", "append", &["availability"]),
-            // A view that no server can enter stops the cluster. Monitors notice some of them earlier.
+            // The cluster hangs if no server can enter a view. Monitors detect some of these bugs before that happens.
             Bug::ServesBeforeTransfer
             | Bug::ViewChangedUnacknowledged
             | Bug::AcknowledgedBeforeTransfer

@@ -32,7 +32,7 @@ const CONTROL_FAILURES_MAX: usize = 10;
 /// The maximum tolerated percentage of vacuous control seeds.
 const CONTROL_VACUOUS_PERCENT_MAX: f64 = 5.0;
 
-/// The settings of a measurement: the bugs to search for, the seeds, and the limits.
+/// The mutation testing settings: the bugs to search for, the seeds and the limits.
 #[derive(Clone, Debug)]
 pub struct MutantSettings {
     /// The base configuration for all runs. Each search overrides the mode, workload, bugs and often the faults.
@@ -94,7 +94,7 @@ pub struct HuntResult {
     pub seeds: u64,
     /// The result of shrinking the first failing run, if shrinking was requested.
     pub shrunk: Option<ShrunkFind>,
-    /// The shrunk plan itself.
+    /// The shrunk failing plan, if shrinking was performed.
     pub shrunk_plan: Option<ClusterPlan>,
 }
 
@@ -164,14 +164,14 @@ impl Control {
 }
 
 impl MutantResults {
-    /// Returns true if every bug was found and the control is valid.
+    /// Returns true if every bug was found and the bug-free control runs are valid.
     pub fn is_good(&self) -> bool {
         self.control.verdict() == Verdict::Valid && self.bugs.iter().all(BugResult::is_found)
     }
 }
 
 impl Hunt {
-    /// Returns the bug and the mode of the built-in cluster; `None` for a user's system.
+    /// Returns the built-in cluster bug and mode that this search targets, or `None` for a user's system.
     pub fn built_in(&self) -> Option<(Bug, Mode)> {
         Bug::parse(self.bug).zip(parse_mode(self.mode).ok())
     }
@@ -221,7 +221,7 @@ enum TaskResult {
     Control(Vec<(Verdict, Option<String>)>),
 }
 
-/// Returns the tasks of a measurement, for [`measure`].
+/// Returns the mutation testing tasks to pass to [`measure`].
 ///
 /// # Errors
 ///

@@ -19,7 +19,7 @@ use squall_engine::trial::RunSpec;
 
 use super::hunts_of;
 
-/// Returns a shrunk plan that fails for each planted bug and mode.
+/// Returns one shrunk failing plan for each planted bug and mode.
 pub fn planted_failures() -> Vec<ClusterPlan> {
     include_str!("planted_failures.jsonl")
         .lines()

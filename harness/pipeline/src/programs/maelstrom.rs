@@ -71,7 +71,7 @@ pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> Maelst
     Experiment::of_runner(Arc::new(subject), settings, options)
 }
 
-/// A cluster of programs, with the test for which new plans are generated.
+/// A cluster of Maelstrom programs, and the test used to generate new plans.
 #[derive(Debug)]
 struct MaelstromSubject {
     system: Arc<MaelstromTestSystem>,

@@ -19,7 +19,7 @@ struct CallerNotes<'a> {
     is_ordinal: bool,
     descriptions: &'a [Option<Box<str>>],
     details: &'a [Option<Box<str>>],
-    /// The annotations, with their times on the page's axis.
+    /// The test's annotations, with their times mapped to the timeline axis.
     annotations: Vec<Annotation>,
 }
 

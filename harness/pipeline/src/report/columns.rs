@@ -23,10 +23,11 @@ pub(super) struct Columns<'a> {
     error: Vec<i64>,
     /// The outcome of each operation: 0 for ok, 1 for fail, 2 for info.
     outcome: Vec<u8>,
-    /// The microseconds since the previous invocation; negative if the history is not sorted.
+    /// Each operation's invocation time, in microseconds since the previous invocation. May be negative if the history
+    /// is unsorted.
     invoke_us: Vec<i64>,
     invoke_sequence: Vec<i64>,
-    /// The microseconds since the invocation; `-1` if the operation never completed.
+    /// Each operation's duration in microseconds, or `-1` if it never completed.
     complete_us: Vec<i64>,
     complete_sequence: Vec<i64>,
     /// The length of the prefix shared with the previous output on the same key, in UTF-16 code units. `-1` means no
@@ -107,13 +108,14 @@ fn difference(value: u64, base: u64) -> i64 {
     i64::try_from(signed).expect("times and sequence numbers fit 63 bits")
 }
 
-/// Returns the difference between the completion and the invocation of an operation.
+/// Returns the offset of an operation's completion (`value`) from its invocation (`base`).
 fn elapsed(value: u64, base: u64) -> i64 {
     assert!(value >= base, "an operation completed before it was invoked");
     difference(value, base)
 }
 
-/// Returns the length of the common prefix in UTF-16 units, as JavaScript counts, and the rest of `text`.
+/// Returns the length of the prefix that `text` shares with `previous`, and the remainder of `text`. The length is in
+/// UTF-16 code units, as in JavaScript.
 fn after_shared<'a>(previous: &str, text: &'a str) -> (i64, &'a str) {
     let mut units = 0;
     let mut bytes = 0;

@@ -32,7 +32,8 @@ pub struct ReportData {
     /// The failure explanation, or `None` if the run did not fail.
     #[serde(default)]
     pub story: Option<Explanation>,
-    /// The messages and steps around the failure; absent if the run did not fail, or was recorded elsewhere.
+    /// The sequence diagram of the events around the failure. Absent if the run did not fail or was recorded by another
+    /// tool.
     #[serde(default)]
     pub picture: Option<Picture>,
     /// The violations that checks found. The page draws the first one.
@@ -150,16 +151,16 @@ pub enum OperationOutcome {
 /// A client operation, with its values formatted as strings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportOperation {
-    /// The id that violations use: the position in [`ReportData::operations`].
+    /// The operation's index in [`ReportData::operations`]. Violations refer to operations by this id.
     pub id: OpId,
     /// The process that invoked the operation.
     pub process: ProcessId,
-    /// The client, which has one lane on the page. After an unknown outcome a client continues as a new process. In a
-    /// recorded history this is the process itself.
+    /// The client that issued the operation. Each client gets one timeline lane, even though it continues as a new
+    /// process after an indeterminate operation. In a recorded history, this equals the process id.
     pub client: u64,
     /// The name of the operation's function, such as `read` or `append`.
     pub function: String,
-    /// The key that the operation uses; absent if its function has none.
+    /// The key that the operation accesses, if any.
     pub key: Option<String>,
     /// The arguments of the operation, without the key; empty for a read.
     pub input: String,
@@ -210,8 +211,8 @@ pub struct NodeMark {
     pub at: ReportTime,
     /// The name of the node on which the event occurred.
     pub node: String,
-    /// The kind of the event. The page has symbols for `boot`, `crash`, `restart`, `pause`, `resume`, `candidate`, `leader`
-    /// and `step-down`, and the same mark for all others.
+    /// The event kind. The report draws dedicated symbols for `boot`, `crash`, `restart`, `pause`, `resume`,
+    /// `candidate`, `leader` and `step-down`, and a generic marker for all other kinds.
     pub kind: String,
     /// The ballot, view or term in which the event happened.
     pub ballot: Option<String>,

@@ -92,7 +92,7 @@ struct EmbeddedData<'a> {
     statistics: &'a Statistics,
 }
 
-/// The parts of a report that grow with the run.
+/// The report data whose size grows with the length of the run.
 #[derive(Serialize)]
 struct LargeParts<'a> {
     operations: Columns<'a>,

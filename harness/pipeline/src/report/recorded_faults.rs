@@ -27,7 +27,7 @@ const FAMILIES: [(&str, &[&str]); 5] = [
     ("disk", &["disk", "file", "bitflip", "truncate"]),
 ];
 
-/// Returns true if an event with this name ends a fault.
+/// Returns true if an event called `name` ends `fault`.
 fn ends(name: &str, fault: &FaultSpan) -> bool {
     match name {
         "heal" => ["partition", "link"].contains(&fault.family.as_str()),

@@ -1,6 +1,7 @@
 //! Converts a run into report data.
 //!
-//! The history has one line per event. Each invocation becomes an operation whose position is the id that violations use.
+//! The history contains one line per event. Each invocation becomes an operation, and violations refer to operations by
+//! index.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ pub enum Shrinking {
     None,
     /// This is the original run, and its directory contains the shrunk version.
     Original,
-    /// The run is the result of shrinking a plan of this size.
+    /// This is a shrunk run. Contains the size of the original plan.
     Result(PlanSize),
 }
 
@@ -144,7 +145,7 @@ fn faults(outcome: &RunResult) -> Vec<FaultSpan> {
 }
 
 fn node_events(outcome: &RunResult) -> Vec<NodeMark> {
-    // Node events and history lines are numbered separately. At the same time, node events come first.
+    // Node events and history lines are numbered separately. If their times are equal, node events come first.
     let event = |(sequence, event): (usize, &ServerEvent)| NodeMark {
         at: ReportTime { time_us: event.time_us, sequence: sequence as u64 },
         node: outcome.nodes.get(event.server).cloned().unwrap_or_default(),

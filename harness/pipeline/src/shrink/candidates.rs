@@ -27,7 +27,7 @@ pub(super) struct CandidateRunner<'a> {
 }
 
 impl<'a> CandidateRunner<'a> {
-    /// Creates a runner that has already used one run, the one that established the cause.
+    /// Creates a runner. The run count starts at one, to include the run that identified `cause`.
     pub(super) fn new(experiment: Experiment, cause: Cause, limits: &'a ShrinkOptions<'a>) -> Self {
         assert!(limits.jobs > 0, "candidates need at least one thread");
         Self { experiment, cause, limits, runs: 1, stopped: false, passed: Vec::new() }
@@ -93,7 +93,7 @@ impl<'a> CandidateRunner<'a> {
     }
 }
 
-/// Runs a plan. Returns the outcome if the plan can run and fails with this cause.
+/// Runs a plan, and returns the result if the plan is valid and fails with `cause`.
 fn failing_run(plan: &RunSpec, experiment: &Experiment, cause: &Cause) -> Option<RunResult> {
     let outcome = experiment.for_spec(plan).ok()?.execute_variation(plan);
     cause.is_in(&outcome).then_some(outcome)

@@ -140,12 +140,12 @@ impl PlanSize {
         format!("{nodes}, {clients}, {operations}, {}", pluralize(self.faults, "fault"))
     }
 
-    /// Returns true if no dimension exceeds [`Self::SMALL`].
+    /// Returns true if none of the server, client, operation and fault counts exceeds [`Self::SMALL`].
     pub fn is_small(self) -> bool {
         self.excess() == 0
     }
 
-    /// Returns the sum of the amounts by which the dimensions exceed [`Self::SMALL`].
+    /// Returns the total amount by which the server, client, operation and fault counts exceed [`Self::SMALL`].
     fn excess(self) -> u64 {
         let Self { nodes, clients, operations, faults } = Self::SMALL;
         u64::from(self.nodes.saturating_sub(nodes) + self.clients.saturating_sub(clients))
@@ -191,14 +191,14 @@ impl std::fmt::Debug for ShrinkOptions<'_> {
     }
 }
 
-/// A shrunk plan, its run, and the effort that shrinking took.
+/// A shrunk plan, with its run result and the cost of shrinking it.
 #[derive(Clone, Debug)]
 pub struct ShrunkPlan {
     /// The shrunk plan. It does not require a minimum number of operations or faults.
     pub plan: RunSpec,
     /// The fully traced result of the shrunk plan. For the built-in cluster, it comes from turmoil.
     pub outcome: RunResult,
-    /// The check and the anomaly with which both the original and the shrunk plan fail.
+    /// The failed check and anomaly kind, which are the same for the original and the shrunk plan.
     pub cause: Cause,
     /// The number of runs that shrinking took.
     pub runs: u64,
@@ -281,7 +281,8 @@ struct Shrinker<'a> {
 }
 
 impl<'a> Shrinker<'a> {
-    /// Runs the plan once to find its cause. Returns `None` if it does not fail.
+    /// Creates a shrinker, running the plan once to identify its failure cause. Returns `None` if the plan does not
+    /// fail.
     fn new(plan: &RunSpec, experiment: Experiment, options: &'a ShrinkOptions<'a>) -> Option<Self> {
         let plan = RunSpec { minima: None, ..plan.clone() };
         let mut outcome = experiment.execute_variation(&plan);
@@ -308,7 +309,7 @@ impl<'a> Shrinker<'a> {
         })
     }
 
-    /// Shrinks the plan. Returns the result, its cause, the number of runs, and whether the plan is minimal.
+    /// Shrinks the plan. Returns the shrunk plan, the failure cause, the run count, and whether the plan is minimal.
     ///
     /// A sharded cluster is first tried without replication, so that its diagram shows each group as one server. This
     /// must happen while the plan is still large: unreplicated groups are faster, which would break the exact timing
@@ -407,7 +408,7 @@ impl<'a> Shrinker<'a> {
         Some(position)
     }
 
-    /// Repeats an edit as long as one of its variants still fails.
+    /// Applies `edits` repeatedly, as long as one of the candidate plans that it produces still fails.
     fn try_each(&mut self, edits: impl Fn(&RunSpec, &Timetable) -> Vec<RunSpec>) {
         while !self.candidates.is_exhausted() {
             let mut candidates = edits(&self.plan, &self.timetable);

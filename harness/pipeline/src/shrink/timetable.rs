@@ -20,7 +20,7 @@ pub(super) struct StepTimes {
 /// The times of the operations and faults of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Timetable {
-    /// Per client, the invoked operations of its script, in order.
+    /// The timing of each client's scripted operations that were invoked, in order.
     pub(super) operations: Vec<Vec<StepTimes>>,
     /// The time at which each fault fired, in milliseconds from the start of the chaos phase.
     pub(super) fired_ms: BTreeMap<FaultId, u64>,

@@ -41,14 +41,14 @@ pub type PlanVariant = (String, RunSpec);
 enum Time {
     /// The start of the fault at this index. Shifting it leaves the fault's end unchanged.
     Beginning(usize),
-    /// The end of the fault at this position.
+    /// The end time of the fault with the given index in the plan.
     End(usize),
-    /// The invocation of a step: its client and its position.
+    /// The invocation time of a script step, identified by client index and step index.
     Invocation(usize, usize),
 }
 
 impl Time {
-    /// Returns the plan with this time moved, or `None` if it cannot move that far.
+    /// Returns a copy of `plan` with this event shifted by `by_ms`, or `None` if it cannot move that far.
     fn moved(self, plan: &RunSpec, by_ms: i32) -> Option<RunSpec> {
         let (mut plan, wide_ms) = (plan.clone(), i64::from(by_ms));
         match self {

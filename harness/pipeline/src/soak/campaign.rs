@@ -30,7 +30,7 @@ impl Campaign {
     ///
     /// # Errors
     ///
-    /// Returns the first error if no combination can run.
+    /// Returns the first error if no combination of mode and workload can run.
     pub fn new(requested: &ExperimentConfig) -> Result<Self, ExperimentError> {
         Self::on(&TestedSystem::implied(), requested)
     }

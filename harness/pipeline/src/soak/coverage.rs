@@ -54,7 +54,7 @@ impl CoverageTable {
         [None].into_iter().chain(Family::ALL.into_iter().filter(is_possible).map(Some)).collect()
     }
 
-    /// Returns the possible events, each with its number of runs per column. A count of 0 is a hole.
+    /// Returns one row per possible event, with the run count for each column. A count of 0 is a coverage gap.
     pub fn rows(&self) -> Vec<(&'static str, Vec<u64>)> {
         let families = self.families();
         let runs = |event, family: &Option<Family>| self.cells.get(&(event, *family)).copied().unwrap_or(0);
@@ -63,7 +63,7 @@ impl CoverageTable {
         EVENT_KINDS.iter().copied().filter(is_possible).map(row).collect()
     }
 
-    /// Returns the number of pairs that were reached and the number of possible pairs.
+    /// Returns how many (event, fault family) combinations were reached, and how many are possible.
     pub fn reached_and_possible(&self) -> (usize, usize) {
         let runs: Vec<u64> = self.rows().into_iter().flat_map(|(_, runs)| runs).collect();
         (runs.iter().filter(|runs| **runs > 0).count(), runs.len())
@@ -116,7 +116,7 @@ impl CoverageTable {
         reasons
     }
 
-    /// Formats the table for a terminal, followed by the holes and the impossible events.
+    /// Formats the table for a terminal, followed by the coverage gaps and the events that the mode cannot produce.
     pub fn text(&self) -> String {
         let mut text = format!("{:<22}", "runs with");
         for family in self.families() {

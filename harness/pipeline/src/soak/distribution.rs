@@ -1,7 +1,7 @@
-//! Median, 95th percentile and maximum, from a list or from a histogram of bounded size.
+//! Computes the median, 95th percentile and maximum of a list or a bounded-size histogram.
 //!
-//! The histogram rounds numbers down to ten significant bits (a log-linear histogram, as in G. Tene's HdrHistogram). Its
-//! percentiles are exact below 1,024 and at most 0.2 % too small above.
+//! The histogram rounds numbers down to ten significant bits (a log-linear histogram, as in G. Tene's HdrHistogram).
+//! Percentiles below 1,024 are exact, and larger ones are underestimated by at most 0.2 %.
 
 use std::collections::BTreeMap;
 
@@ -38,8 +38,7 @@ impl Percentiles {
     }
 }
 
-/// Returns the nearest rank of a percentile, counted from 0: the position of the smallest number that at least `percent`
-/// % of all numbers do not exceed.
+/// Returns a percentile's zero-based index among `count` sorted values, using the nearest-rank method.
 fn rank(count: u64, percent: u64) -> u64 {
     (count * percent).div_ceil(100).max(1) - 1
 }

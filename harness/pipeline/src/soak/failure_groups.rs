@@ -53,7 +53,7 @@ pub struct FailureGroup {
     /// True if the user has listed the cause as known.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_known: bool,
-    /// The name of the check that failed for the smallest seed.
+    /// The name of the check that failed for the group's lowest seed.
     pub check: String,
     /// The anomaly found for the smallest seed, such as `stale`.
     pub kind: String,
@@ -61,7 +61,7 @@ pub struct FailureGroup {
     pub faults: Option<Vec<String>>,
     /// The number of failing seeds in the group.
     pub seeds: u64,
-    /// The smallest failing seeds of the group.
+    /// The lowest-numbered failing seeds in the group.
     pub first_seeds: Vec<u64>,
     /// The failure with the smallest plan; absent if none is stored in full.
     pub example: Option<FailureExample>,
@@ -73,7 +73,7 @@ impl FailureGroup {
         format!("{} {}", self.mode, self.cause)
     }
 
-    /// Returns the cause of the example in one sentence.
+    /// Returns a one-sentence description of what caused the group's example failure.
     pub fn sentence(&self) -> &str {
         let Some(example) = &self.example else { return "No failure with this cause is stored in full." };
         example.story.as_ref().map_or(&example.message, |explanation| {
@@ -103,7 +103,7 @@ impl FailureGroup {
 pub struct FailureExample {
     /// The seed of this failure.
     pub seed: u64,
-    /// The description of its first violation, in one sentence.
+    /// A one-sentence description of the run's first violation.
     pub message: String,
     /// The failure explanation, taken from the shrunk run if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -145,12 +145,12 @@ impl FailureTally {
         insert_bounded(&mut seeds.first, failure, SEEDS_MAX, |failure| failure.seed);
     }
 
-    /// Returns the smallest failing seeds, with their violations.
+    /// Returns the lowest-numbered failing seeds, with their violations.
     pub(super) fn first(&self) -> &[FailureLine] {
         &self.first
     }
 
-    /// Groups the failures by cause, the most frequent cause first. `stored` holds those that are stored in full.
+    /// Groups the failures by cause, most frequent first. `stored` lists the failures whose runs were stored in full.
     pub(super) fn groups(&self, stored: &[StoredFailure]) -> Vec<FailureGroup> {
         let mut groups = Vec::new();
         for ((mode, cause), seeds) in &self.causes {

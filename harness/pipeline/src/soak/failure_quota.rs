@@ -17,7 +17,7 @@ pub struct FailureQuota {
 }
 
 impl FailureQuota {
-    /// Creates the quota of a resumed soak, which has already stored failures with these causes.
+    /// Creates the quota for a resumed soak. `stored` lists the causes of the failures that are already stored.
     pub fn with_stored<'a>(stored: impl IntoIterator<Item = &'a str>) -> Self {
         let mut counts = BTreeMap::new();
         for cause in stored {

@@ -35,14 +35,14 @@ impl PartialEq for KnownCauses {
 impl Eq for KnownCauses {}
 
 impl KnownCauses {
-    /// Marks the groups whose causes are known.
+    /// Marks each failure group whose cause is in this list as known.
     pub fn mark(&self, groups: &mut [FailureGroup]) {
         for group in groups {
             group.is_known = titles(group).iter().any(|title| self.lines.contains_key(title));
         }
     }
 
-    /// Returns a warning for each line that matches none of the groups, in the order of the file.
+    /// Returns a warning for each listed cause that matches no failure group, in file order.
     #[doc(hidden)]
     pub fn warnings(&self, groups: &[FailureGroup]) -> Vec<String> {
         let found: Vec<String> = groups.iter().flat_map(titles).collect();

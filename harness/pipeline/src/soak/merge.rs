@@ -50,7 +50,7 @@ pub enum MergeError {
         one: PathBuf,
         /// The directory of the second soak.
         other: PathBuf,
-        /// The name of the first setting in which they differ.
+        /// The name of the first setting that differs between the two soaks.
         difference: &'static str,
     },
     /// A source is a guided soak, in which every run depends on the runs before it.

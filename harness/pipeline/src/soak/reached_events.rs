@@ -15,7 +15,7 @@ use squall_engine::trial::{RunResult, ServerActivity};
 /// The JSON key for "no fault was active".
 const NO_FAULT: &str = "none";
 
-/// The number of columns: "no fault" and each family.
+/// The number of coverage columns: one per fault family, plus one for "no fault".
 const COLUMNS: usize = Family::ALL.len() + 1;
 
 // JSON parsers represent integers exactly only up to 2^53.
@@ -23,7 +23,8 @@ const _: () = assert!(EVENT_KINDS.len() <= 53, "every event needs a bit");
 
 /// One bit set per fault family, holding the events that occurred while a fault of that family was active.
 ///
-/// Bit n stands for the n-th of [`EVENT_KINDS`]. In JSON, the key `none` holds the events without any active fault.
+/// Bit n represents entry n of [`EVENT_KINDS`]. In JSON, the key `none` contains the events that occurred while no
+/// fault was active.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "WrittenEvents", into = "WrittenEvents")]
 pub struct ReachedEvents {

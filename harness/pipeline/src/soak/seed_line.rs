@@ -36,7 +36,8 @@ pub struct SeedLine {
     pub cpu_us: u64,
     /// The number of faults in the run by family.
     pub families: BTreeMap<String, FaultCounts>,
-    /// The times from the end of all faults to the first successful operation and to the last required one, in microseconds.
+    /// Two recovery times, in microseconds since all faults ended: until the first operation succeeded, and until all
+    /// required operations had succeeded.
     pub recovery_us: Option<(u64, u64)>,
     /// The recovery after each group of overlapping faults, including those during the chaos phase.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

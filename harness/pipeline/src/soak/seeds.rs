@@ -97,7 +97,7 @@ impl FinishedSeeds {
         self.intervals.range(..=position).next_back().is_some_and(|(_, end)| position < *end)
     }
 
-    /// Marks a position as finished. Returns true if it was not finished before.
+    /// Marks the seed at `position` as finished. Returns true if it was not already finished.
     pub fn insert(&mut self, position: u64) -> bool {
         assert!(position < u64::MAX, "positions are below the number of seeds");
         if self.contains(position) {

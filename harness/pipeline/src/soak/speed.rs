@@ -25,7 +25,7 @@ pub struct SimulatorSpeed {
     pub messages: u64,
     /// The total simulated time of all runs.
     pub simulated: Duration,
-    /// The distribution of the number of successful operations per run.
+    /// The distribution of successful operation counts per run.
     pub completed: Distribution,
 }
 

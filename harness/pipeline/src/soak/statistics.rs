@@ -185,7 +185,8 @@ pub struct ConfigurationLine {
     pub simulated_ms: u64,
     /// The number of seeds that ran per minute of CPU time.
     pub seeds_per_cpu_minute: f64,
-    /// The result of [`VerdictCounts::failure_probability_max`].
+    /// The 95 % upper confidence bound on the probability that a seed fails. See
+    /// [`VerdictCounts::failure_probability_max`].
     pub failure_probability_max: Option<f64>,
 }
 
@@ -242,9 +243,10 @@ pub struct SoakSummary {
     pub recovery_all_ms: Percentiles,
     /// Recovery times after each group of faults, by fault family.
     pub recovery: BTreeMap<String, RecoveryLine>,
-    /// The result of [`VerdictCounts::failure_probability_max`].
+    /// The 95 % upper confidence bound on the probability that a seed fails. See
+    /// [`VerdictCounts::failure_probability_max`].
     pub failure_probability_max: Option<f64>,
-    /// The smallest failing seeds, with their violations.
+    /// The lowest-numbered failing seeds, with their violations.
     pub failures: Vec<FailureLine>,
     /// The soak's results directory.
     pub results: String,

@@ -24,7 +24,7 @@ pub fn files_id(files: &[PathBuf]) -> String {
 
 /// Returns true if two build ids differ in the files of the programs under test.
 pub fn have_other_files(one: &str, other: &str) -> bool {
-    // The version, the length and the checksum of Squall itself come first.
+    // Skip the first three fields, which are the Squall binary's version, size and checksum.
     one.splitn(4, '-').nth(3) != other.splitn(4, '-').nth(3)
 }
 

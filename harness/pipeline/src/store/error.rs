@@ -19,7 +19,7 @@ pub enum StoreError {
     /// The results path is a file, not a directory.
     #[error("cannot write results to {}, because it is a file; choose another directory with --results", path.display())]
     NotAFolder {
-        /// The path of this file.
+        /// The results path, which points to a file.
         path: PathBuf,
     },
     /// A results directory contains a symlink, pipe or device.
@@ -55,7 +55,7 @@ pub enum StoreError {
     /// A directory does not hold the results of a soak.
     #[error("{} contains no soak; pass a directory that `squall soak` or `squall merge` wrote", path.display())]
     NotASoak {
-        /// The path of this directory.
+        /// The directory that was expected to contain a soak.
         path: PathBuf,
     },
     /// Another process is already running the soak in this directory.
@@ -65,7 +65,7 @@ pub enum StoreError {
         /// The path of the directory that is in use.
         path: PathBuf,
     },
-    /// A name for a new directory or file exists already, and so do all its numbered variants.
+    /// The name chosen for a new file or directory is already taken, as are all its numbered variants.
     #[error("{} and {tried} numbered names like it exist already, so the results have no free name; remove some of them", path.display())]
     NamesTaken {
         /// The base path, without a numeric suffix.

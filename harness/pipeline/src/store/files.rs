@@ -48,7 +48,7 @@ pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
 ///
 /// # Errors
 ///
-/// Returns an error if both are the same file.
+/// Returns an error if `output` and `input` are the same file.
 pub fn ensure_different(output: &Path, input: &Path) -> Result<(), StoreError> {
     let same = is_same_file(output, input);
     if same { Err(StoreError::ReplacesInput { path: output.to_owned() }) } else { Ok(()) }

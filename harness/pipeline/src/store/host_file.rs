@@ -17,7 +17,7 @@ const NAMED_FILES_MAX: usize = 5;
 /// The width of the name column in `/proc/self/limits`.
 const LIMIT_NAME_BYTES: usize = 26;
 
-/// The content of [`HOST`].
+/// The host properties that a run depends on, as stored in the [`HOST`] file.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
     schema: u32,
@@ -28,7 +28,7 @@ pub(crate) struct HostFacts {
 }
 
 impl HostFacts {
-    /// Describes this host for a run whose programs have read these files.
+    /// Collects this host's properties. `files_read` lists the host files that the run's programs read.
     pub(crate) fn new(files_read: &BTreeSet<PathBuf>) -> Self {
         let read = |path| fs::read_to_string(path).unwrap_or_default();
         let cpus = read("/proc/cpuinfo");

@@ -109,7 +109,7 @@ impl MergedDirectory {
     ///
     /// # Errors
     ///
-    /// Returns an error if it cannot be written.
+    /// Returns an error if the line cannot be written.
     pub fn add_line(&mut self, line: &str) -> Result<(), StoreError> {
         assert!(!line.contains('\n'), "each seed has one line");
         writeln!(self.lines, "{line}").map_err(StoreError::refused("write", &self.path.join(LINES)))
@@ -119,7 +119,7 @@ impl MergedDirectory {
     ///
     /// # Errors
     ///
-    /// Returns an error if it cannot be read or written.
+    /// Returns an error if the failure's files cannot be read or written.
     pub fn copy_failure(&self, from: &Path, record: &RunRecord) -> Result<PathBuf, StoreError> {
         self.copy_failure_of(&Invocation::default(), from, record)
     }
@@ -134,7 +134,7 @@ impl MergedDirectory {
         self.copy_failure_as(&format!("{}-{:#x}", record.run.mode, record.run.seed), invocation, from, record)
     }
 
-    /// Copies a stored failure under this name.
+    /// Copies a stored failure into the merged directory under the given name.
     pub fn copy_failure_as(
         &self,
         name: &str,

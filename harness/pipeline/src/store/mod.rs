@@ -100,7 +100,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Returns an error, and leaves the report as it is, if it cannot be read or written.
+    /// Returns an error if the report cannot be read or written. The report is then left unchanged.
     pub fn change_report(directory: &Path, change: &dyn Fn(&str) -> String) -> Result<(), StoreError> {
         let path = below(directory, "report.html")?;
         match fs::read_to_string(&path) {

@@ -177,8 +177,9 @@ pub struct SoakUpload {
     /// The soak's name in the object store.
     soak: String,
     directory: PathBuf,
-    /// The number of uploaded parts of `seeds.jsonl`, and their total size.
+    /// The number of `seeds.jsonl` chunks uploaded so far.
     parts: usize,
+    /// The total size of the uploaded chunks, in bytes.
     bytes: u64,
     /// The directories of the failures that were uploaded.
     failures: BTreeSet<PathBuf>,
@@ -208,7 +209,8 @@ impl SoakUpload {
         Ok(())
     }
 
-    /// Reads the complete lines that are not uploaded yet, up to the size of a part. Returns `None` if there are none.
+    /// Reads the next chunk of complete lines to upload, up to the chunk size limit. Returns `None` if there are no new
+    /// lines.
     fn next_part(&mut self) -> Result<Option<Vec<u8>>, RemoteError> {
         let path = self.directory.join(LINES);
         let refused = || StoreError::refused("read", &path);

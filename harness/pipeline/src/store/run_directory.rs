@@ -29,7 +29,7 @@ pub struct RunFiles<'a> {
     pub outcome: &'a RunResult,
     /// Returns the text of `report.html`. The argument is the command that replays the run.
     pub report: &'a dyn Fn(&str) -> String,
-    /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
+    /// The contents of `replay.rs`, a test that replays the plan. Present only for shrunk plans.
     pub rust_test: Option<&'a str>,
     /// File names and contents of plan variants that show which conditions the failure requires.
     pub changed_plans: &'a [(String, String)],

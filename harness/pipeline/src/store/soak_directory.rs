@@ -110,7 +110,7 @@ impl SoakDirectory {
     ///
     /// # Errors
     ///
-    /// Returns an error if it cannot be written.
+    /// Returns an error if the line cannot be written.
     pub fn add_line(&mut self, line: &str) -> Result<(), StoreError> {
         assert!(!line.contains('\n'), "each result has one line");
         let path = self.path.join(LINES);
@@ -131,7 +131,7 @@ impl SoakDirectory {
     ///
     /// # Errors
     ///
-    /// Returns an error if they cannot be written.
+    /// Returns an error if the reports or the summary cannot be written.
     pub fn finish(self, pages: &SoakPages) -> Result<PathBuf, StoreError> {
         let lines = self.path.join(LINES);
         self.lines.sync_all().map_err(StoreError::refused("write", &lines))?;
@@ -179,7 +179,7 @@ pub(super) fn read_record(directory: &Path) -> Result<RunRecord, StoreError> {
 fn remove_unfinished(soak: &Path) -> Result<(), StoreError> {
     let failures = below(soak, FAILURES)?;
     let runs = if failures.exists() { directories(&failures)? } else { Vec::new() };
-    // A complete failure may hold an incomplete shrunk run.
+    // A fully written failure directory may still contain a partially written shrunk run.
     let shrunk: Vec<Vec<PathBuf>> = runs.iter().map(|run| directories(run)).collect::<Result<_, _>>()?;
     for path in shrunk.iter().flatten().chain(&runs) {
         if file_name(path).starts_with(".unfinished-") {

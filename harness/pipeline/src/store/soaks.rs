@@ -73,7 +73,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Returns an error if every numbered name exists already.
+    /// Returns an error if the directory name and all its numbered variants are already taken.
     pub fn merged_directory(&self, stamp: &str) -> Result<PathBuf, StoreError> {
         let name = format!("merged-{stamp}");
         let free = (1..=NAMES_MAX).map(|attempt| self.root.join(numbered(&name, attempt)));

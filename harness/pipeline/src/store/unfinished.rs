@@ -56,7 +56,7 @@ impl StagingEntry {
         Ok(Self { path, file })
     }
 
-    /// Returns the hidden path.
+    /// Returns the hidden staging path.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
@@ -84,7 +84,7 @@ impl StagingEntry {
         #[cfg(target_os = "linux")]
         {
             use rustix::fs::{CWD, RenameFlags, renameat_with};
-            // The old directory gets the hidden path, which is deleted when `self` is dropped.
+            // The exchange moves the old directory to the staging path, which is deleted when `self` is dropped.
             if renameat_with(CWD, &self.path, CWD, target, RenameFlags::EXCHANGE).is_ok() {
                 return Ok(());
             }

@@ -33,10 +33,10 @@ use squall_pipeline::invocation::Invocation;
 /// The number of seeds that a trial runs twice to check for determinism.
 const REPEATED_SEEDS: u64 = 2;
 
-/// The default time for shrinking a failure.
+/// The default time limit for shrinking a failure, in seconds.
 const SHRINK_S: u64 = 20;
 
-/// The default CPU time for checking one history of a user's system.
+/// The default CPU time limit for checking one history from a user's system, in seconds.
 const CHECK_S: u64 = 20;
 
 /// Creates a trial that tests a system with a workload.
@@ -62,7 +62,7 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
         nodes: system.nodes(),
         // A plan has at least one key, even if its workload uses none.
         keys: workload.keys().max(1),
-        // A plan has at least one client, even if that never runs.
+        // A plan needs at least one client, even if that client never runs.
         clients: if workload.run_rules().has_no_clients { 1 } else { RunSettings::default().clients },
         ..RunSettings::default().with_workload(workload.choice())
     };
@@ -135,7 +135,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// # Panics
     ///
-    /// If a name is unknown, or if the system is the built-in cluster or has fewer than three servers.
+    /// Panics if a fault name is unknown, or if the system is the built-in cluster or has fewer than three servers.
     #[must_use]
     pub fn survives(mut self, faults: &str) -> Self {
         let config = &mut self.settings.config;
@@ -279,7 +279,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// # Panics
     ///
-    /// If the name is unknown.
+    /// Panics if `name` is unknown.
     #[must_use]
     pub fn bug(mut self, name: &str) -> Self {
         if self.system.is_built_in() {

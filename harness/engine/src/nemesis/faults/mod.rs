@@ -120,7 +120,7 @@ pub(super) trait FaultDefinition {
         true
     }
 
-    /// The server that the fault takes down, and how. `None` if it takes down no server, or several.
+    /// Returns the server that the fault takes down and the kind of downtime, or `None` unless exactly one is affected.
     fn downtime(&self) -> Option<(Target, Downtime)> {
         None
     }
@@ -271,7 +271,8 @@ impl Fault {
         )
     }
 
-    /// Returns true if a group survives this fault only because its other replicas have the data.
+    /// Returns true if a replica group can survive this fault only by relying on the other replicas' copies of the
+    /// data.
     pub fn needs_replication(&self) -> bool {
         self.definition().tolerance(Limits::inside(Mode::Sharded).guarantees()) == Tolerance::Minority
     }

@@ -46,7 +46,7 @@ pub enum PartitionFault {
     },
     /// Two halves of the cluster cannot reach each other, but both reach one bridge server.
     Bridge {
-        /// The server that reaches both halves.
+        /// The bridge server, which can still communicate with both halves of the partition.
         over: Target,
         /// Whether clients are partitioned along with their servers.
         clients: ClientSide,
@@ -328,7 +328,8 @@ impl FaultDefinition for PartitionFault {
 /// Blocks links so that each server reaches only enough of its nearest neighbours to form a majority.
 fn ring(clients: ClientSide, endpoints: &Endpoints) -> Vec<SurfaceCall> {
     let count = endpoints.servers;
-    // A majority is `count / 2 + 1` servers, itself included: half of the others on each side, rounded up.
+    // To form a majority, each server must reach `count / 2` others: half of them (rounded up) on each side of the
+    // ring.
     let reach = (count / 2).div_ceil(2);
     let mut calls = Vec::new();
     for server in 0..count {

@@ -50,9 +50,9 @@ pub enum ProcessFault {
     CrashLoop {
         /// The server that crashes.
         target: Target,
-        /// The time from each crash to the next start, in milliseconds.
+        /// How long a server stays down after each crash, in milliseconds.
         down_ms: u64,
-        /// The time from each start to the next crash, in milliseconds.
+        /// How long the server runs before it crashes again, in milliseconds.
         up_ms: u64,
         /// The records that the server's disk loses in each crash.
         loss: DiskLoss,
@@ -64,7 +64,7 @@ pub enum ProcessFault {
     },
     /// The servers crash and restart one at a time, evenly spaced over the fault's duration.
     RollingRestart {
-        /// The time from each crash to the next start, in milliseconds.
+        /// How long a server stays down after each crash, in milliseconds.
         down_ms: u64,
         /// The records that the server's disk loses in each crash.
         loss: DiskLoss,
@@ -79,7 +79,7 @@ pub enum ProcessFault {
     Slow {
         /// The server that is slow.
         target: Target,
-        /// The extra time for each message and timer, or the longest stall, in microseconds.
+        /// The extra processing time per message or timer, in microseconds. For programs, the maximum thread stall.
         cost_us: u64,
     },
 }

@@ -355,7 +355,7 @@ fn most_seeds_leave_most_of_the_time_for_work() {
         .collect();
     costs_ms.sort_unstable();
     let median_ms = costs_ms[costs_ms.len() / 2];
-    // 500 of 800 operations are left if three eighths of the time are lost.
+    // Losing three eighths of the run time leaves 500 of 800 operations.
     assert!((1_000..=3_750).contains(&median_ms), "the median plan costs {median_ms} ms of 10,000");
 }
 

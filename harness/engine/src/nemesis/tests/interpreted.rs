@@ -17,7 +17,7 @@ fn nemesis(faults: Vec<PlannedFault>) -> Nemesis {
     Nemesis::new(faults, Limits::none(Mode::Paxos))
 }
 
-/// Ticks every millisecond over the range and collects what happened.
+/// Ticks the nemesis once per millisecond over `range_ms`, and returns its events with their times.
 fn run(nemesis: &mut Nemesis, mock: &mut Mock, range_ms: std::ops::Range<u64>) -> Vec<(u64, NemesisEvent)> {
     let mut events = Vec::new();
     for now_ms in range_ms {

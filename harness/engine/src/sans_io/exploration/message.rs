@@ -26,7 +26,7 @@ impl<T> Digested<T> {
 }
 
 impl<T: serde::Serialize> Digested<T> {
-    /// Wraps an operation or a result.
+    /// Wraps an operation or a result, using its JSON encoding for comparisons.
     pub(super) fn from_data(value: T) -> Self {
         Self::new(&json(&value), value)
     }

@@ -142,7 +142,7 @@ impl<N: Explorable> SansIoExploration<N> {
         check_all_schedules(Hosted::new(cluster, kinds, disks), faults, worlds_max, bound, missed)
     }
 
-    /// Tries every schedule, and panics if one breaks a rule.
+    /// Explores every schedule, and panics if any of them leads to a violation.
     ///
     /// # Panics
     ///

@@ -15,10 +15,10 @@ use super::world::{SimulatedWorld, World};
 
 /// A type-erased [`EventLoop`].
 pub(crate) trait AnyEventLoop {
-    /// Begins a step, in which the datagrams of the previous step arrive.
+    /// Starts a simulation step. Datagrams sent in the previous step arrive during this one.
     fn begin_step(&self);
 
-    /// Executes one simulated millisecond of every server.
+    /// Runs every server for one simulated millisecond.
     fn run_servers(&self);
 
     /// Delivers a host's datagrams and executes its due actions.
@@ -43,7 +43,7 @@ impl<N: Server> EventLoop<N> {
         Self { arriving: empty(), sent: empty(), has_started: Cell::new(false), world }
     }
 
-    /// Inlined, because most hosts have nothing to do in most steps.
+    /// Delivers a host's datagrams and executes its due actions. Inlined because most hosts are idle in most steps.
     #[inline]
     fn execute(&self, world: &mut World<N>, host: usize, arriving: &mut Vec<Datagram<N::Message>>) {
         if !arriving.is_empty() {

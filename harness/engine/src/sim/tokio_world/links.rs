@@ -87,7 +87,7 @@ impl SimulatedLinks {
         self.digest.write(message.bytes);
     }
 
-    /// Adds a message to the trace, if the run records one. `describe` completes the entry.
+    /// Adds a message to the trace if tracing is enabled. `describe` fills in the entry's remaining fields.
     fn add_to_trace(
         &mut self,
         what: TraceStep,

@@ -214,7 +214,7 @@ impl TokioWorld {
         self.coverage.state(snapshots);
     }
 
-    /// Adds the role of a server to the trace, if the run has one and the role has changed.
+    /// Adds a server's role to the trace, if tracing is enabled and the role has changed.
     fn trace_role(&mut self, index: usize) {
         if self.links.borrow().trace.is_none() {
             return;

@@ -17,10 +17,10 @@ use super::World;
 /// The maximum number of queued configuration changes. Plans request fewer.
 const WAITING_MAX: usize = 64;
 
-/// The client that changes the configuration, and its requested changes.
+/// The admin client that reconfigures a sharded cluster, with its queue of requested changes.
 #[derive(Clone, Debug)]
 pub(super) struct Administrator {
-    /// The index of the administrator among the clients; it is the last one.
+    /// The administrator's client index. The administrator is always the last client.
     index: usize,
     /// All groups of the cluster.
     groups: Groups,

@@ -1,9 +1,9 @@
 //! A run's armed triggers, each waiting for the server event that starts its fault.
 //!
-//! The simulated world counts the events. The nemesis takes the triggers that fired and begins their faults between
-//! two steps of the run. A trigger can fire before a server's records are synced, or before its messages are sent.
-//! The server then halts until the nemesis has acted, so that every fault can occur exactly between the sync and
-//! the send.
+//! The simulated world counts matching events. Between simulation steps, the nemesis collects the triggers that have
+//! fired and injects their faults. A trigger can also fire while a server is still handling an input: either before the
+//! server fsyncs its records, or after the fsync but before it sends its messages. In both cases the server halts until
+//! the nemesis has acted, so the fault hits it at exactly that point.
 
 use std::collections::BTreeSet;
 
@@ -16,14 +16,14 @@ use crate::nemesis::{
 
 use super::server::ReportedEvent;
 
-/// A trigger that waits for its event, after which a fault begins.
+/// A trigger that is waiting for the event that starts its fault.
 #[derive(Clone, Debug)]
 struct ArmedTrigger {
     fault: FaultId,
     trigger: TriggerSpec,
     /// The pattern that a log line or crash point must match.
     pattern: Option<Regex>,
-    /// The servers whose events count in this millisecond.
+    /// The servers that the trigger is watching during the current millisecond.
     watched: WatchedServers,
     /// The number of events that the trigger has counted so far.
     events: u32,
@@ -43,7 +43,7 @@ enum WatchedServers {
     None,
 }
 
-/// The triggers that are armed, and those that fired since the nemesis last took them.
+/// The armed triggers, and the fired triggers that the nemesis has not collected yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ArmedTriggers {
     armed: Vec<ArmedTrigger>,

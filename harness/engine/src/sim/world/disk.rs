@@ -161,7 +161,7 @@ impl Disk {
         self.keep_all();
     }
 
-    /// Flips one bit of a synced record, which `pick` chooses. Returns false if there is no such record.
+    /// Flips one bit in a synced record, chosen with `pick`. Returns false if the disk has no suitable record.
     pub(crate) fn flip_bit(&mut self, mut pick: impl FnMut(u64) -> u64) -> bool {
         let mut spans = scan(&self.bytes[..self.synced]).records;
         // Records after the last marker were never synced, so a bit flip there would look like a torn write.
@@ -239,7 +239,7 @@ struct Scan {
     stored: Vec<Stored<Vec<u8>>>,
     /// The start and end of each intact record, without its header.
     records: Vec<(usize, usize)>,
-    /// The number of bytes that can be read. The rest is a torn write.
+    /// The length of the readable prefix, in bytes. Anything after it is a torn write.
     end: usize,
 }
 

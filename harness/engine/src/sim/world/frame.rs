@@ -11,7 +11,8 @@ use super::server::Payload;
 
 const HEADER_BYTES: usize = 20;
 
-/// A datagram in flight. Duplicates share their content, and a pointer moves through the queues faster than a message.
+/// An in-flight datagram. It is reference-counted so that duplicates share their content and queues move only a
+/// pointer.
 pub(crate) type Datagram<M> = Rc<Packet<M>>;
 
 /// The content of a datagram.

@@ -74,9 +74,9 @@ pub(crate) struct HostedNode<N: HostableNode> {
     pub(crate) paused_by: Vec<FaultId>,
     /// True while the fault model protects the node, so that active faults do not affect it.
     pub(crate) is_protected: bool,
-    /// The fault whose trigger fired in a step of the node. The node handles no input until the nemesis has acted.
+    /// The fault whose trigger halted this node mid-step. The node handles no input until the nemesis has acted.
     pub(crate) halted_by: Option<FaultId>,
-    /// The extra time that each input takes, by fault.
+    /// The extra processing time per input that each fault adds.
     pub(crate) input_delays: Vec<(FaultId, Micros)>,
     /// The extra fsync latency from each fault, in milliseconds.
     pub(crate) sync_delays_ms: Vec<(FaultId, u64)>,
@@ -86,7 +86,7 @@ pub(crate) struct HostedNode<N: HostableNode> {
     pub(crate) crashed_by: Option<FaultId>,
     busy_until: Micros,
     held: VecDeque<HeldOutputs<N>>,
-    /// Empty vectors that the next step reuses.
+    /// Empty effect buffers, kept so that the next step can reuse their allocations.
     spare: Effects<N>,
     /// The number of writes since the node was started.
     writes: u64,

@@ -48,10 +48,10 @@ pub trait ServerMachines: Debug + Send + Sync {
     /// Returns true if the machines support this operator fault.
     fn supports_server_fault(&self, fault: &ServerFault) -> bool;
 
-    /// Begins a fault on the machine of a server. Returns true if it has an effect.
+    /// Injects a fault into a server's machine. Returns true if the fault has an effect.
     fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool;
 
-    /// Ends the fault with this id on the machine of a server, if it has begun there.
+    /// Ends fault `id` on a server's machine, if it is active there.
     fn end(&self, server: usize, id: FaultId);
 
     /// Returns the most likely leader, for servers that do not report leadership.
@@ -67,7 +67,7 @@ pub trait ServerMachines: Debug + Send + Sync {
     }
 }
 
-/// The events on a machine during one step of its node.
+/// The events that occurred on a machine while its node executed one step.
 #[derive(Clone, Debug, Default)]
 pub struct MachineEvents {
     /// True if an ongoing disk fault affected a system call.
@@ -80,7 +80,7 @@ pub struct MachineEvents {
     pub has_defect: bool,
     /// All other events, such as newly started thread waits.
     pub events: Vec<ServerEventKind>,
-    /// True if a fault has caused one of the stalls.
+    /// True if a fault caused a thread to stall during this step.
     pub has_stalled: bool,
     /// The new output lines. Collected only if a trigger may be waiting for one.
     pub lines: Vec<String>,
@@ -94,7 +94,7 @@ pub struct MachineEvents {
     pub has_renamed: bool,
 }
 
-/// The machines of a world, with the faults that act on each.
+/// The machines in a simulated world, and the active faults on each of them.
 #[derive(Debug)]
 pub(super) struct MachineFaults {
     pub(super) machines: Arc<dyn ServerMachines>,

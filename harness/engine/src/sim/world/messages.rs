@@ -118,7 +118,8 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Encodes a frame. A message to several servers is encoded once; for the others only the receiver changes.
+    /// Encodes a frame. A message sent to several servers is encoded only once, and later copies just update the
+    /// receiver.
     fn encode(&mut self, frame: &Frame<N::Message>) {
         match self.last_sent.as_deref() {
             Some(Packet::Intact { frame: last, .. }) if last.has_same_content(frame) => {
@@ -128,7 +129,7 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Returns true if the fault model protects the link between these nodes from faults now.
+    /// Returns true if the fault model currently exempts the link between `from` and `to` from faults.
     fn is_protected(&self, from: Endpoint, to: Endpoint) -> bool {
         let is_protected =
             |endpoint| matches!(endpoint, Endpoint::Server(index) if self.sheltered.contains(&index));

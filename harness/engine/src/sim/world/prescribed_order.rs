@@ -36,7 +36,8 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Returns the delivery that the schedule prescribes for a message; `None` outside a schedule.
+    /// Returns the delivery that the plan's explicit schedule specifies for a message, or `None` if no schedule is
+    /// active.
     pub(super) fn planned_delivery(&mut self, frame: &Frame<N::Message>) -> Option<Delivery> {
         let Frame { from, to, message, .. } = frame;
         let arrivals = self.planned.as_mut()?.arrivals(self.now, message.kind(), (*from, *to))?;
@@ -67,8 +68,8 @@ impl<N: Server> World<N> {
 }
 
 impl<N: Server<Client: Clone, Monitors: Clone> + Clone> World<N> {
-    /// Copies the cluster, without the history of its clients. Returns `None` if no schedule has begun, or a server still has
-    /// work left.
+    /// Copies the cluster state, excluding the client history. Returns `None` if the plan's explicit schedule has not
+    /// started, or if a server has pending work.
     #[cfg(feature = "built-in")]
     pub(crate) fn copy(&self) -> Option<WorldCopy<N>> {
         let began = self.planned.as_ref()?.began;

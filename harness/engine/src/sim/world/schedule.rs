@@ -19,7 +19,7 @@ const NEVER: Micros = Micros(u64::MAX);
 pub(crate) enum WorldAction<M> {
     /// Hands a datagram to the simulator, which carries it to a host.
     Send { host: u32, datagram: Datagram<M> },
-    /// Fires the timer with this number, or reschedules it if it was armed again.
+    /// Fires the timer identified by `number`, or reschedules it if it has been re-armed.
     FireTimer { node: CompactEndpoint, number: u64 },
     /// Completes an fsync that this incarnation of the node started.
     FinishSync { node: CompactEndpoint, incarnation: u64 },
@@ -27,7 +27,7 @@ pub(crate) enum WorldAction<M> {
     Wake(CompactEndpoint),
     /// Restarts a node that stopped because its disk was full.
     Restart(CompactEndpoint),
-    /// Fires the timer at this index among those that the plan's schedule lists.
+    /// Fires the timer with the given index in the plan's explicit schedule.
     FirePlannedTimer(u32),
 }
 
@@ -59,7 +59,7 @@ impl From<CompactEndpoint> for Endpoint {
     }
 }
 
-/// The position of an action in the schedule: its time, then the order of scheduling.
+/// An action's sort key in the event queue. Actions are ordered by due time, then by insertion order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SchedulePosition {
     pub(crate) due: Micros,
@@ -74,7 +74,7 @@ struct ScheduledAction<M> {
 }
 
 impl<M> Ord for ScheduledAction<M> {
-    /// Reversed, because a binary heap returns its greatest element first.
+    /// Compares in reverse order, so that the max-heap yields the earliest action first.
     fn cmp(&self, other: &Self) -> Ordering {
         other.position.cmp(&self.position)
     }
@@ -133,7 +133,7 @@ impl<M> Schedule<M> {
         SchedulePosition { due, sequence: self.last_sequence }
     }
 
-    /// Schedules an action on the selected host, in a reserved position.
+    /// Schedules an action on the currently selected host, at a previously reserved queue position.
     pub(crate) fn push_at(&mut self, position: SchedulePosition, action: WorldAction<M>) {
         assert!(position.sequence <= self.last_sequence, "a position is reserved before it is used");
         let next_due = &mut self.next_due[self.current_host];
@@ -141,7 +141,7 @@ impl<M> Schedule<M> {
         self.hosts[self.current_host].push(ScheduledAction { position, action });
     }
 
-    /// Selects a host and removes its next action, if that is due.
+    /// Makes `host` the selected host, and pops its next action if one is due at `now`.
     pub(crate) fn pop(&mut self, host: usize, now: Micros) -> Option<WorldAction<M>> {
         if !self.is_due(host, now) {
             return None;
@@ -171,7 +171,7 @@ impl<M> Schedule<M> {
         datagrams
     }
 
-    /// Returns true if an action of this host is due.
+    /// Returns true if `host` has an action that is due at `now`.
     pub(crate) fn is_due(&self, host: usize, now: Micros) -> bool {
         self.next_due[host] <= now
     }

@@ -41,7 +41,7 @@ pub(crate) trait ReportedEvent: Clone + Debug {
     /// Returns the name of the event's kind.
     fn kind(&self) -> &'static str;
 
-    /// Describes the event for the trace, which adds its time, its node and its kind.
+    /// Builds the trace entry for this event. The caller fills in the time, node and kind.
     fn traced(&self) -> TraceEvent {
         TraceEvent { detail: format!("{self:?}"), ..TraceEvent::default() }
     }
@@ -90,7 +90,7 @@ impl<R: Serialize + DeserializeOwned> RecordCodec<R> for SerializedRecords {
 
 /// A node that the simulated world can host, as a server or as a client.
 pub(crate) trait HostableNode: Node<Event: ReportedEvent> {
-    /// The codec of the node's disk.
+    /// The codec that encodes the node's records on disk.
     type Codec: RecordCodec<Self::Record>;
 }
 

@@ -27,14 +27,14 @@ use super::{STATE_INTERVAL, World};
 
 /// The interface through which hosts and clients drive a simulated world.
 pub(crate) trait SimulatedWorld: RecordedWorld {
-    /// Begins a step of the simulation at this time.
+    /// Starts a simulation step at time `now`.
     fn begin_step(&mut self, now: Micros);
     /// Returns true if the host has an action that is due.
     fn is_due(&self, host: usize) -> bool;
     /// Executes a host's due actions under turmoil. Calls `send` with the destination host and id of each outgoing
     /// datagram. Turmoil carries only the id.
     fn advance_host(&mut self, host: usize, send: &mut dyn FnMut(usize, u64));
-    /// Passes the datagram with this number to its receiver.
+    /// Delivers the in-flight datagram identified by `number` to its receiver.
     fn receive_carried(&mut self, number: u64);
 
     /// Returns an error with the findings of the first invariant violation, if there was one.

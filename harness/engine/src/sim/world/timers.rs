@@ -17,11 +17,11 @@ struct Arming {
     number: u64,
 }
 
-/// A timer and its latest arming.
+/// The scheduling state of one timer.
 #[derive(Clone, Copy, Debug)]
 struct TimerState<T> {
     timer: T,
-    /// `None` if the timer is not armed.
+    /// The timer's current deadline, or `None` if it is not armed.
     armed: Option<Arming>,
     /// The timer's current entry in the event queue. A re-armed timer keeps its earlier entry.
     scheduled: Option<Arming>,
@@ -30,7 +30,7 @@ struct TimerState<T> {
 /// The timers of one node, by name.
 #[derive(Clone, Debug)]
 pub(crate) struct Timers<T> {
-    /// A node has few timers, so they are searched linearly.
+    /// The state of each timer. A node has few timers, so a linear search is enough.
     states: Vec<TimerState<T>>,
     /// Counts how often timers were armed. It survives crashes, so that stale queue entries never match a new timer.
     armings: u64,

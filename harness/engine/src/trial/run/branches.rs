@@ -39,7 +39,8 @@ impl Run {
         }
     }
 
-    /// Lets servers take or resume a snapshot after a step. An error ends the run without a finding.
+    /// Lets the servers take a snapshot, or resume from one, after a step. An error ends the run without reporting a
+    /// finding.
     pub(super) fn offer_snapshot(&self) -> Result<(), Vec<Finding>> {
         if !self.has_programs {
             return Ok(());

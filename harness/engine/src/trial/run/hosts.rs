@@ -25,7 +25,7 @@ pub(super) fn start_simulation(
         let system = Rc::clone(system);
         return Simulation::event_loop(Box::new(move || system.run_servers()), Box::pin(clients));
     }
-    // A simulated world delays messages itself, in addition to one millisecond under turmoil.
+    // The simulated world adds its own message delays on top of turmoil's one millisecond.
     let has_own_delays = system.world().is_some();
     let latency_ms =
         if has_own_delays { (1, 1) } else { (plan.config.latency_min_ms, plan.config.latency_max_ms) };

@@ -10,7 +10,7 @@ use crate::trial::phase::RunPhase;
 
 use super::Run;
 
-/// The end of the step in which all nodes start.
+/// The end time of the first simulation step, during which all nodes start.
 const FIRST_STEP: Micros = Micros::from_millis(1);
 
 impl Run {

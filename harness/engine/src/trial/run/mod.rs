@@ -45,8 +45,8 @@ use super::spec::RunSpec;
 const START_WITHOUT_PING: Micros = Micros::from_millis(200);
 /// The extra recovery time allowed for each operation that a client must issue, in milliseconds.
 const RECOVERY_PER_OPERATION_MS: u64 = 50;
-/// The extra time before a client cancels an operation, so that a connection with a timeout of its own can report
-/// the result.
+/// The grace period before a client cancels a timed-out operation. It lets a connection that has its own timeout report
+/// the result first.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
 
 /// The note added to a run whose nodes all share one thread.
@@ -156,7 +156,7 @@ struct Run {
     /// The start of the current period in which at least one client is waiting.
     waiting_since: Micros,
     chaos_operations: usize,
-    /// True if the servers are programs, which may have snapshots.
+    /// True if the servers are external programs, which may support snapshots.
     has_programs: bool,
 }
 
@@ -346,7 +346,7 @@ impl Run {
             let progress = self.clients.shared.progress.borrow();
             (progress.in_flight == 0, progress.last_success)
         };
-        // While no client waits, no operation can succeed.
+        // No operation can succeed while all clients are idle.
         if is_idle {
             self.waiting_since = self.now();
         }
@@ -358,8 +358,8 @@ impl Run {
         Err(vec![self.hang(CheckKind::Availability, complaint, gap_max)])
     }
 
-    /// Checks that service comes back whenever no fault is active, not only at the end of chaos: while a client
-    /// waits, an operation must succeed within the plan's bound.
+    /// Checks that the service recovers whenever no fault is active, even during the chaos phase. If a client is
+    /// waiting, some operation must succeed within the plan's recovery time limit.
     fn check_recovery(&mut self) -> Result<(), Vec<Finding>> {
         let now = self.now();
         let (is_idle, last) = {
@@ -463,7 +463,7 @@ impl Run {
         Ok(())
     }
 
-    /// Steps until the final state of the system is valid, for at most `bound`.
+    /// Advances the simulation until the system passes its final state check, or until `bound` has elapsed.
     fn settle(&mut self, bound: Micros) -> Result<(), Vec<Finding>> {
         let began = self.now();
         loop {

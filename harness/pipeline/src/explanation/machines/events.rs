@@ -68,7 +68,7 @@ impl<'a> Span<'a> {
         matches!(&self.wait.reason, WaitReason::Sync { file: Some(file), .. } if file == name)
     }
 
-    /// Adds this wait to the evidence of a cause.
+    /// Adds this thread wait to the evidence for `cause`.
     pub(super) fn shown_in(self, cause: Cause) -> Cause {
         cause.shown_by(self.start_us, format!("{}: {}", self.server, self.wait))
     }

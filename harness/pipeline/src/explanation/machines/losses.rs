@@ -32,7 +32,7 @@ struct Lost<'a> {
     write: Option<&'a RecordedOperation>,
 }
 
-/// The lost changes that may have caused a failure.
+/// The disk changes that were lost in a power loss and may have caused a failure.
 pub(super) struct LossSuspects {
     /// The time of the earliest power loss involved, in milliseconds.
     pub(super) from_ms: u64,
@@ -44,7 +44,7 @@ pub(super) struct LossSuspects {
     pub(super) is_connected: bool,
 }
 
-/// Returns the changes that were lost before a failure, the most likely cause first.
+/// Returns the disk changes lost before a failure, with the most likely cause first.
 fn ranked<'a>(failure: &Failure<'a>) -> Vec<Lost<'a>> {
     let Failure { run, violation, writes, .. } = failure;
     let lost = |event: &'a ServerEvent| {
@@ -145,7 +145,7 @@ impl Lost<'_> {
     }
 }
 
-/// Returns the lost changes that may have caused a failure; `None` if there are none.
+/// Returns the lost disk changes that may have caused a failure, or `None` if there are none.
 pub(super) fn suspects(failure: &Failure<'_>) -> Option<LossSuspects> {
     // A lying disk loses data that was fsynced, so blaming a missing fsync would be wrong.
     let lies = |episode: &FaultEpisode| {

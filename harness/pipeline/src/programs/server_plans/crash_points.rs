@@ -20,7 +20,7 @@ const BY_KIND_PPM: u32 = 600_000;
 
 /// The number of rounds per run. They follow a fault-free period of half a round.
 const ROUNDS: u64 = 3;
-/// The shortest round, in milliseconds.
+/// The minimum duration of one fault injection round, in milliseconds.
 const ROUND_MS_MIN: u64 = 100;
 /// Upper bounds on which crash point in sequence triggers the fault. Most activities have few; an etcd defragmentation
 /// has about ten.

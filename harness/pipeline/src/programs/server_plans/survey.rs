@@ -16,8 +16,9 @@ use squall_workloads::decide::Draw;
 use super::crash_points::crash;
 use super::{LIGHT_LOAD_WARMUP_MS, ServerPlans, add_fault, scripts};
 
-/// The time for which the server is down, and the time for each task, in milliseconds.
+/// How long the server stays down in the survey run, in milliseconds.
 const DOWN_MS: u64 = 1_000;
+/// The time allowed for each maintenance task in the survey run, in milliseconds.
 const TASK_MS: u64 = 1_000;
 /// The number of operations per client.
 const STEPS: usize = 20;

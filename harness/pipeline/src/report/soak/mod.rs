@@ -20,7 +20,7 @@ use crate::soak::FailureGroup;
 use crate::soak::SoakSummary;
 use squall_engine::trial::run_summary::pluralize;
 
-/// Returns the kinds of fault that remain in the smallest plan of a group, joined by "and".
+/// Returns the fault kinds in a failure group's smallest plan, joined by "and".
 fn fault_words(group: &FailureGroup) -> String {
     match group.faults.as_deref() {
         None => "not shrunk".into(),
@@ -34,7 +34,7 @@ fn seed_list(seeds: &[u64]) -> String {
     seeds.iter().map(|seed| format!("{seed:#x}")).collect::<Vec<_>>().join(", ")
 }
 
-/// Formats the upper bound of the failure probability in percent; a dash if there is none.
+/// Formats the upper bound on the failure probability as a percentage, or returns a dash if there is no bound.
 fn format_confidence(failure_probability_max: Option<f64>) -> String {
     match failure_probability_max {
         Some(bound) => format!("under {} %", two_digits(100.0 * bound)),
