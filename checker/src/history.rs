@@ -106,7 +106,7 @@ pub type Reduced<O, R> = (OpId, Operation<O, R>);
 /// An event of a recorded history: an invocation or a completion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event<O, R> {
-    /// The process of the operation.
+    /// The process that invoked the operation.
     pub process: ProcessId,
     /// The invocation or the completion.
     pub kind: EventKind<O, R>,
@@ -131,7 +131,7 @@ pub enum Malformed {
     CompletionWithoutInvocation {
         /// The [`Event::place`] of the event.
         place: u64,
-        /// The process of the completion.
+        /// The process that recorded the completion.
         process: ProcessId,
     },
     /// A process invokes an operation while another one is outstanding.
@@ -328,7 +328,7 @@ fn add_to_partition<'h>(partitions: &mut Partitions<'h>, name: Option<Cow<'h, st
     partitions.entry(name.unwrap_or_default()).or_default().push(id);
 }
 
-/// Returns reduced operations without their ids.
+/// Returns references to the operations in `operations`, dropping their ids.
 pub(crate) fn without_ids<O, R>(operations: &[Reduced<O, R>]) -> Vec<&Operation<O, R>> {
     operations.iter().map(|(_, operation)| operation).collect()
 }

@@ -36,9 +36,9 @@ pub(crate) trait NumberedOperations {
     fn is_legal_read(&self, state: u32, read: u32) -> bool;
     /// See [`Pruning::is_interchangeable`].
     fn is_interchangeable(&self, one: u32, other: u32) -> bool;
-    /// See [`Pruning::needed_effect`]. The goal must have completed.
+    /// See [`Pruning::needed_effect`]. `goal` must be a completed operation.
     fn needed_effect(&self, state: u32, goal: u32) -> Option<Effect>;
-    /// See [`Pruning::possible_effect`]. The goal must have completed.
+    /// See [`Pruning::possible_effect`]. `goal` must be a completed operation.
     fn possible_effect(&self, operation: u32, goal: u32) -> Effect;
     /// See [`Pruning::unobserved`].
     fn unobserved(&self) -> Vec<bool>;
@@ -80,7 +80,7 @@ impl<'s, S: Spec> StateTable<'s, S> {
     }
 }
 
-/// The only implementation of [`NumberedOperations`].
+/// Adapts a specification and its typed operations to the type-erased [`NumberedOperations`] interface.
 struct TypedOperations<'t, 's, 'l, 'o, S: Spec> {
     spec: &'s S,
     table: &'t mut StateTable<'s, S>,

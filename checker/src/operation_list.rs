@@ -32,7 +32,7 @@ pub(crate) trait OperationList {
     }
 }
 
-/// Operations with their ids and their specification.
+/// A list of typed operations and their ids, together with the specification that interprets them.
 pub(crate) struct TypedList<'l, S: Spec> {
     pub(crate) spec: &'l S,
     pub(crate) operations: &'l [Indexed<'l, S::Op, S::Ret>],

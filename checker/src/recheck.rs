@@ -23,8 +23,7 @@ impl<R> From<R> for MonitorFailure<R> {
     }
 }
 
-/// Returns the verdict that a monitor's result proves. `None` if the monitor could not decide, or if the recheck
-/// fails.
+/// Validates a monitor's result and returns its verdict, or `None` if the monitor was undecided or validation fails.
 ///
 /// `is_linearization` replays the returned order, `holds` rechecks a refutation, and `witness` returns the operations
 /// that the refutation consists of.
@@ -74,7 +73,7 @@ fn is_complete<O, R>(operations: &[&Operation<O, R>], order: &[u32]) -> bool {
     })
 }
 
-/// Returns true if no operation returned before an operation that precedes it in `order` was invoked.
+/// Returns true if `order` respects real time: an operation that completed before another began is listed first.
 fn respects_real_time<O, R>(operations: &[&Operation<O, R>], order: &[u32]) -> bool {
     let mut earliest_return = u64::MAX;
     order.iter().rev().all(|index| {

@@ -12,9 +12,9 @@ use crate::search::{Decision, Limit};
 use crate::sort::SharedSort;
 use crate::verdict::Bounds;
 
-/// Steps per partition in the first round.
+/// Each partition's search step budget in the first round.
 const STEPS_FIRST: u64 = 20_000;
-/// The factor by which the steps per partition grow from round to round.
+/// The factor by which each partition's step budget grows per round.
 const STEPS_GROWTH: u64 = 8;
 /// The maximum steps per partition once any partition is known to be illegal.
 const STEPS_AFTER_ILLEGAL_MAX: u64 = 160_000;
@@ -33,10 +33,10 @@ pub(crate) struct UndecidedPartition {
     pub(crate) operations: usize,
 }
 
-/// The result of all rounds.
+/// The combined result of all search rounds.
 #[derive(Debug)]
 pub(crate) struct SearchedPartitions {
-    /// The decision on each partition.
+    /// The search result for each partition.
     pub(crate) decisions: Vec<Decision>,
     /// The number of search steps over all partitions and rounds.
     pub(crate) steps: u64,

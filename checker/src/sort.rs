@@ -53,7 +53,7 @@ fn sorted_indices(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> V
     indices
 }
 
-/// Moves the item at `order[place]` to `place`, for every place.
+/// Reorders items using `swap`, so that the item at index `order[i]` ends up at index `i`.
 #[inline(never)]
 fn permute(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     for start in 0..order.len() {

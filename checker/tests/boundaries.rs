@@ -122,7 +122,8 @@ fn each_contradiction_of_a_log_is_a_proof_by_itself() {
     assert!(is_contradiction(&[send(0, 1, 8), send(6, 0, 7)]), "a later send with a lower offset");
 }
 
-/// Returns concurrent compare-and-sets on some keys, between all pairs of values but one. Only a search refutes them.
+/// Returns a history that only a search can refute. Each key gets concurrent compare-and-sets for every pair of values
+/// except one.
 fn searched_keys(keys: u64, values: i64) -> History<KvOp, KvRet> {
     let pairs = (0..values).flat_map(|from| (0..values).map(move |to| (from, to)));
     let pairs = pairs.filter(|(from, to)| from != to && (*from, *to) != (0, 1));

@@ -11,8 +11,8 @@ use squall_checker::{
 
 use crate::common::verified;
 
-/// Parses a history from lines of `process invoked returned operation`. An operation with the return `-` is indeterminate, and
-/// one with `!` failed.
+/// Parses a history from lines of `process invoked returned operation`. A return time of `-` marks an indeterminate
+/// operation, and `!` marks a failed one.
 ///
 /// Operations are `r 1`, `r nil`, `r [1,2]`, `w 1`, `a 1`, `d` (delete), `c 1:2` (a cas that swapped), `c 1:2 saw 3` and
 /// `c 1:2 no` (one that did not), and `a 1 saw [2]` (an append that returned a value, which it never should).

@@ -55,7 +55,7 @@ pub(crate) fn run(random: &mut Random, length: u64) -> Vec<Call> {
     (0..length).map(call).collect()
 }
 
-/// Changes one result or outcome, which may or may not be a violation.
+/// Randomly changes one result or outcome in `calls`. The change may or may not cause a violation.
 pub(crate) fn disturb(random: &mut Random, calls: &mut [Call]) {
     let other = calls[random.pick(calls.len())].written;
     let call = &mut calls[random.pick(calls.len())];

@@ -30,7 +30,7 @@ fn summary(text: &str, flags: &str) -> String {
     }
 }
 
-/// Returns the first word of [`summary`].
+/// Returns the verdict for the history `text`, which is the first word of its [`summary`].
 fn verdict(text: &str) -> String {
     let all = summary(text, "");
     if all.starts_with("h:") { all } else { all.split(';').next().unwrap().to_owned() }

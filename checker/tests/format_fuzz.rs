@@ -11,7 +11,7 @@ use squall_checker::{Bounds, Verdict};
 
 use crate::common::{Random, is_alone};
 
-/// The number of rounds. Each reads its input in every format.
+/// The number of fuzzing rounds. Each round parses its input in every format.
 const ROUNDS: u64 = 20_000;
 /// The memory limit for parsing and checking, in bytes per input byte.
 const BYTES_PER_BYTE_MAX: u64 = 60;
@@ -92,7 +92,7 @@ const HOSTILE: [&str; 24] = [
     "nil",
 ];
 
-/// Returns a sample after a few random changes.
+/// Returns a sample history with a few random mutations.
 fn mutated_sample(random: &mut Random) -> Vec<u8> {
     let mut bytes = SAMPLES[random.pick(SAMPLES.len())].as_bytes().to_vec();
     for _ in 0..=random.pick(4) {

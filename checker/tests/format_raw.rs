@@ -1,4 +1,5 @@
-//! Recorded operations before a model interprets them: arrays, vectors, maps, sets, keys, times and errors.
+//! Tests how raw operations are parsed before a model interprets them: arrays, vectors, maps, sets, keys, times and
+//! errors.
 
 use insta::assert_snapshot;
 use squall_checker::format::{Ending, Limits, RawOperation, Recording, read};

@@ -64,7 +64,7 @@ impl Pruning<Self> for Counter {
     }
 }
 
-/// A stack or a queue of numbers. The operation `None` removes one.
+/// A stack or queue of numbers. The operation `None` removes an element.
 struct Sequence {
     first_in_first_out: bool,
 }

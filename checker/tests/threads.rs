@@ -44,8 +44,8 @@ fn easy_key(random: &mut Random, key: &Arc<str>, lies: bool) -> Vec<KvOperation>
     operations
 }
 
-/// Returns concurrent compare-and-sets between all pairs of values except one. They have no legal order, and that
-/// takes many steps to find out.
+/// Returns concurrent compare-and-sets for every pair of values except one. They are not linearizable, and the search
+/// needs many steps to prove it.
 fn hard_key(key: &Arc<str>, values: i64) -> Vec<KvOperation> {
     let operation = |op, invoked, returned| {
         let (returned, completion) = (Some(returned), Completion::Ok(KvRet::Done));

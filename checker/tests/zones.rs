@@ -234,7 +234,7 @@ fn illegal_at(spec: &KvSpec, history: &History<KvOp, KvRet>) -> u64 {
     returns.into_iter().find(illegal).expect("the whole history is illegal")
 }
 
-/// Checks that the explanation needs no read that completed after the history was illegal.
+/// Asserts that the explanation cites no read that completed after the history first became non-linearizable.
 fn is_earliest(spec: &KvSpec, history: &History<KvOp, KvRet>, violation: &Violation) {
     let stamp = illegal_at(spec, history);
     let edges = violation.edges.iter();

@@ -47,7 +47,7 @@ pub struct CheckTask {
     /// Per-key overrides of `initial`.
     #[serde(default)]
     pub(super) initial_by_key: BTreeMap<Arc<str>, ExactValue>,
-    /// With `(share, shares)`, only the partitions whose number modulo `shares` is `share` are checked.
+    /// If set to `(index, count)`, only partitions whose number modulo `count` equals `index` are checked.
     pub(super) share: Option<(u32, NonZeroU32)>,
     #[serde(default)]
     pub(super) wants_orders: bool,

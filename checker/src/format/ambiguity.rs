@@ -20,8 +20,8 @@ pub(crate) struct Ambiguity {
     pub(crate) choices: Vec<Choice>,
     /// The index of the most likely interpretation, which messages list first.
     pub(crate) likely: usize,
-    /// True if the first interpretation ignores a field. The recording may then only be used if all interpretations are
-    /// checked.
+    /// True if the default interpretation ignores a field. In that case, all interpretations must be checked before the
+    /// verdict can be trusted.
     pub(crate) drops_field: bool,
 }
 
@@ -44,8 +44,8 @@ pub(crate) enum Strictness {
     OnlyIfInvalid,
     /// The verdict under one interpretation implies nothing about the other.
     Unrelated,
-    /// The alternative takes outcomes from a field that the reader ignored. Neither verdict implies the other, and what
-    /// the reader treated as an observed result may not have been a reply at all.
+    /// The alternative reads operation outcomes from a field that the reader ignored. Neither verdict implies the
+    /// other, and a value that the reader treated as a result may not have been a reply at all.
     OtherOutcomes,
 }
 

@@ -42,7 +42,7 @@ impl<'de> Deserialize<'de> for ExactValue {
     }
 }
 
-/// Deserializes a result so that an explicit `null` is distinct from a missing field.
+/// Deserializes an operation's result, distinguishing an explicit `null` from a missing field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<ExactValue>, D::Error> {
     ExactValue::deserialize(deserializer).map(Some)
 }

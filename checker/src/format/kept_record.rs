@@ -19,7 +19,7 @@ pub(crate) struct KeptRecord {
     pub(crate) duration: Option<String>,
     /// True if the argument is spread over several fields, as the two values of a compare-and-set may be.
     pub(crate) has_several_arguments: bool,
-    /// True if a type or a status says `ok`, `fail` or `info`.
+    /// True if the type or status field states the outcome: `ok`, `fail` or `info`.
     pub(crate) states_ending: bool,
     /// All fields except the process and timestamps.
     pub(crate) fields: Vec<KeptField>,

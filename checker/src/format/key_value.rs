@@ -120,7 +120,7 @@ impl RecordedSpec for KvSpec {
     }
 }
 
-/// Returns true if the value of a completed write is nil or the value of its invocation.
+/// Returns true if a completed write returned nil or echoed its argument.
 fn repeats_value(op: &KvOp, returned: &Value) -> bool {
     match op {
         _ if *returned == Value::Nil => true,

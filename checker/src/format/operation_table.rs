@@ -68,7 +68,8 @@ impl Numbers {
 /// Columns for the logical timestamps, source locations and times of all invocations or all completions.
 #[derive(Clone, Debug, Default)]
 struct EventColumns {
-    /// `(stamp + 1) XOR line`, which is usually zero in a file with one event per line.
+    /// Each event's logical timestamp, encoded as `(stamp + 1) XOR line`. This is usually zero in a file with one event
+    /// per line.
     stamps: Numbers,
     /// The line number, or zero if there is no event.
     lines: Numbers,
@@ -124,7 +125,7 @@ const ENDINGS: [Ending; 3] = [Ending::Ok, Ending::Fail, Ending::Info];
 pub(crate) struct OperationTable {
     len: usize,
     processes: Numbers,
-    /// The function index times four, plus the index into `ENDINGS`.
+    /// Each operation's name and outcome, encoded as the name index times four plus the index into `ENDINGS`.
     kinds: Numbers,
     /// The key index plus one, or zero if there is no key.
     keys: Numbers,
@@ -143,7 +144,7 @@ pub(crate) struct OperationTable {
 /// Returns the index of `name`, inserting it if it is new.
 #[inline]
 fn intern(names: &mut IndexSet<Arc<str>>, name: Arc<str>) -> usize {
-    /// Up to this many names, a linear scan is faster than hashing.
+    /// The maximum number of names for which a linear scan is faster than hashing.
     const FEW: usize = 4;
     let known = match names.len() <= FEW {
         true => names.iter().position(|known| Arc::ptr_eq(known, &name) || **known == *name),

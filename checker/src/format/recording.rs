@@ -47,7 +47,7 @@ pub(crate) enum RecordedValues {
 /// Notes on what a reader skipped, assumed and observed in a file.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notes {
-    /// The unknown functions whose records have an expected value.
+    /// Unrecognized operation names whose records include an expected value, as a compare-and-set does.
     pub(crate) expecting: Vec<Arc<str>>,
     pub(crate) log_messages: usize,
     pub(crate) lacks_invocations: bool,
@@ -58,9 +58,9 @@ pub(crate) struct Notes {
     pub(crate) has_certain_result: bool,
     pub(crate) unused_fields: Vec<String>,
     pub(crate) assumptions: Vec<String>,
-    /// Set if the history does not record clients: the error to report for levels that need them.
+    /// The error to report if a consistency level needs client ids. `None` if the history records clients.
     pub(crate) lacks_sessions: Option<FormatError>,
-    /// The byte offset and description of each reply whose key differs from its request's, sorted by offset.
+    /// The replies whose key differs from the requested key, as `(byte offset, description)` sorted by offset.
     pub(crate) other_keys: Vec<(usize, String)>,
     /// The raw fields of each record, keyed by byte offset. Populated only for model programs.
     pub(crate) kept_records: HashMap<usize, KeptRecord>,

@@ -36,7 +36,7 @@ impl Surroundings {
         places.find_map(|place| self.nodes.get(&place.offset)).map(String::as_str)
     }
 
-    /// Adds an event at this line and byte offset. `field` returns the text of a field by its name.
+    /// Records the fault or node of the event at `line` and `offset`. `field` looks up a field's text by name.
     pub(crate) fn add(&mut self, line: u64, offset: usize, field: &dyn Fn(&'static str) -> Option<String>) {
         if !field("process").is_some_and(|name| is_nemesis(&name)) {
             return self.nodes.extend(field("node").map(|node| (offset, node)));

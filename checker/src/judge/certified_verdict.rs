@@ -1,4 +1,4 @@
-//! A verdict on a recorded history with the certificates that prove it: the file that `squall check --certificate` writes.
+//! The file that `squall check --certificate` writes: a history's verdict and the certificates that prove it.
 //!
 //! `CERTIFICATES.md` describes every field, so that other programs can verify the file too.
 

@@ -73,7 +73,7 @@ impl<'h> ValueRef<'h> {
     }
 }
 
-/// The effect of one operation on its key, and the value that it saw.
+/// How one operation changed its key, and which value it observed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum KeyAccess<'h> {
     /// A failed operation. It had no effect.
@@ -86,7 +86,7 @@ pub(crate) enum KeyAccess<'h> {
     Put(ValueRef<'h>),
     /// An append of this element.
     Append(ValueRef<'h>),
-    /// A compare-and-set that swapped. An indeterminate one may have swapped.
+    /// A compare-and-set that succeeded, or an indeterminate one that may have succeeded.
     Swap { expected: ValueRef<'h>, new: ValueRef<'h> },
     /// A compare-and-set that failed and returned the value it saw.
     Mismatch { expected: ValueRef<'h>, seen: ValueRef<'h> },
@@ -114,10 +114,10 @@ pub(crate) trait KeyOperations<'h> {
         Cow::Owned((0..self.count()).map(|index| self.interval(index)).collect())
     }
 
-    /// Returns the effect of an operation.
+    /// Returns what the operation at `index` read or wrote.
     fn access(&self, index: usize) -> KeyAccess<'h>;
 
-    /// Returns the element of the first append.
+    /// Returns the element added by the first append, if any.
     fn first_append(&self) -> Option<ValueRef<'h>> {
         (0..self.count()).find_map(|index| match self.access(index) {
             KeyAccess::Append(element) => Some(element),

@@ -166,7 +166,7 @@ impl RecordedOperation<'_> {
         Ok(output.text())
     }
 
-    /// Returns the value of the output.
+    /// Returns the operation's result as JSON, for the output sent to the model program.
     fn result(&self) -> Result<String, InvalidOperation> {
         let Self { raw, completion, is_row, format, .. } = *self;
         let KeptRecord { value, result, .. } = completion;

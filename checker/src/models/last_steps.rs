@@ -16,7 +16,7 @@ use crate::verdict::{Bounds, CheckOutcome, LegalStep, Violation, ViolationKind};
 /// The number of legal steps that an explanation shows.
 const STEPS_SHOWN: usize = 4;
 
-/// Returns the reason why an operation is not legal in a state, if the specification has one.
+/// A callback that explains why an operation is illegal in a state, or returns `None` if it cannot.
 type Reason<'f, S> = &'f dyn Fn(&<S as Spec>::State, &<S as Spec>::Op) -> Option<String>;
 
 /// Checks a history for linearizability, abbreviating each counterexample to its last steps.

@@ -9,11 +9,11 @@ use crate::sort::SharedSort;
 
 /// The letter labels assigned to a violation's operations.
 pub(super) struct Letters {
-    /// The id, the letter and the description of each operation.
+    /// The id, letter label and description of each operation.
     operations: Vec<(OpId, String, String)>,
 }
 
-/// Returns the letter of an operation: A, B, …, Z, A2, B2, …
+/// Returns the label for the operation at index `number`: A, B, …, Z, A2, B2, …
 pub(super) fn letter(number: usize) -> String {
     let round = number / 26;
     let letter = char::from(b'A' + u8::try_from(number % 26).expect("less than 26"));

@@ -165,7 +165,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         }
     }
 
-    /// Returns true if all required operations have returned.
+    /// Returns true if the search has moved past the return of every completed operation.
     fn is_complete(&self) -> bool {
         self.here.passed as usize == self.search.input.returns.len()
     }

@@ -65,7 +65,7 @@ pub enum Decision {
         /// The length of the longest legal order that the search found, see [`Search::longest_legal_order`].
         longest: usize,
     },
-    /// A bound was reached.
+    /// The search hit a resource limit before reaching a verdict.
     Undecided(Limit),
 }
 
@@ -129,8 +129,8 @@ impl<'s, S: Spec> Search<'s, S> {
         self.numbered.run(&mut self.states.number(operations), bounds, self.techniques, usize::MAX)
     }
 
-    /// Returns the longest legal order that the search finds in an illegal partition, each operation with a
-    /// description of the state after it. `None` if a bound is reached first.
+    /// Returns the longest legal order found in a non-linearizable partition, pairing each operation with a description
+    /// of the resulting state. Returns `None` if a resource limit is reached first.
     pub fn longest_legal_order(
         &mut self,
         operations: &[&Operation<S::Op, S::Ret>],

@@ -9,7 +9,7 @@ pub(super) struct SlotSet<const N: usize>([u64; N]);
 impl<const N: usize> SlotSet<N> {
     pub(super) const EMPTY: Self = Self([0; N]);
 
-    /// Returns the set of all slots from `first` on.
+    /// Returns the set of all slots with index `first` or higher.
     pub(super) fn starting_at(first: usize) -> Self {
         let mut set = Self::EMPTY;
         for (word, bits) in set.0.iter_mut().enumerate() {
@@ -34,7 +34,7 @@ impl<const N: usize> SlotSet<N> {
         self.0[slot as usize / 64] &= !(1 << (slot % 64));
     }
 
-    /// Inserts or removes a slot.
+    /// Inserts `slot` if `member` is true, and removes it otherwise.
     pub(super) fn set(&mut self, slot: u32, member: bool) {
         if member {
             self.insert(slot);

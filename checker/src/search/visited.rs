@@ -101,7 +101,7 @@ impl<const N: usize> VisitedPositions<N> {
         true
     }
 
-    /// Returns the cost of the comparisons since the last call, in search steps.
+    /// Returns the cost of position comparisons since the last call, in search steps, and resets the count.
     pub(super) fn take_steps(&mut self) -> u64 {
         let steps = self.comparisons / COMPARISONS_PER_STEP;
         self.comparisons %= COMPARISONS_PER_STEP;

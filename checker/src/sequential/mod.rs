@@ -78,7 +78,7 @@ pub(crate) fn check<S: Spec>(
     conclude(&mut StateTable::new(spec).number(&operations), &partitions, known, is_vacuous, bounds)
 }
 
-/// Searches for an order unless one is `known`, and returns the outcome of the check.
+/// Returns the outcome of the check, searching for a legal order unless `known` already provides one.
 fn conclude<'h>(
     operations: &mut dyn NumberedOperations,
     partitions: &dyn Fn() -> Partitions<'h>,

@@ -25,7 +25,7 @@ pub(super) enum SequentialOrder {
     Impossible {
         /// The longest legal order that the search found.
         longest: Vec<OpId>,
-        /// The completed operations that come next in their processes. None is legal after the longest order.
+        /// The next completed operation of each process. None of them can legally follow `longest`.
         next: Vec<OpId>,
     },
     Undecided(Limit),
@@ -211,7 +211,7 @@ impl<'h> SequentialSearch<'h> {
         chains.filter_map(|(chain, placed)| chain.operations.get(*placed as usize).copied()).collect()
     }
 
-    /// Returns the bound that was reached, if any.
+    /// Returns the resource limit that the search has reached, if any.
     fn limit(&mut self, visited: usize, bounds: &Bounds<'_>, stop: &StopSignal<'_>) -> Option<Limit> {
         let bytes = visited * (size_of_val(self.position.as_slice()) + 2 * size_of::<Box<[u32]>>())
             + self.operations.memory_bytes();

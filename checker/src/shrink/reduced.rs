@@ -16,7 +16,7 @@ pub(crate) type ReducedList<'p> = Rc<dyn Reducible<'p> + 'p>;
 
 /// The specification-dependent methods of a reduced operation list.
 pub(crate) trait Reducible<'p>: OperationList {
-    /// Applies one more reduction. `None` if it does not apply.
+    /// Applies `reduction` and returns the remaining operations, or `None` if it is not applicable.
     fn reduce(&self, reduction: &Reduction) -> Option<ReducedList<'p>>;
     /// See [`Pruning::units`].
     fn units(&self, about: &[OpId]) -> Vec<Value>;
@@ -34,7 +34,7 @@ pub(crate) fn reducible<'p, S: Spec>(
     Rc::new(TypedReduction { spec, partition, left: unreduced(partition) })
 }
 
-/// The only implementation of [`Reducible`].
+/// Adapts a specification and its reduced operations to the type-erased [`Reducible`] interface.
 struct TypedReduction<'p, S: Spec> {
     spec: &'p S,
     /// All of the partition's operations, as originally recorded.

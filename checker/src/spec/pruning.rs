@@ -8,14 +8,14 @@ use crate::certificate::Reduction;
 use crate::history::{OpId, Operation, Reduced, retained, without_ids};
 use crate::value::Value;
 
-/// An operation and its return value; `None` if the operation is indeterminate.
+/// An operation and its return value. The return value is `None` if the operation is indeterminate.
 pub type Call<'o, S> = (&'o <S as Spec>::Op, Option<&'o <S as Spec>::Ret>);
 
 /// How an operation can contribute to a state in which another operation, the goal, is legal. Each effect subsumes the
 /// smaller ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
-    /// The operation never makes the goal legal.
+    /// The operation can never help to make the goal operation legal.
     Irrelevant,
     /// The operation builds on the previous state, like an append.
     Extends,
@@ -54,8 +54,8 @@ pub trait Pruning<S: Spec + ?Sized> {
         None
     }
 
-    /// Returns the effect that `op` can have for `goal`, in the sense of [`Pruning::needed_effect`].
-    /// [`Effect::Replaces`] is always sound.
+    /// Returns how `op` can help to make `goal` legal; see [`Pruning::needed_effect`]. [`Effect::Replaces`] is always
+    /// sound.
     fn possible_effect(&self, _op: Call<'_, S>, _goal: (&S::Op, &S::Ret)) -> Effect {
         Effect::Replaces
     }

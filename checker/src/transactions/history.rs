@@ -160,7 +160,7 @@ pub(super) struct StoredStep {
     len: u32,
 }
 
-/// The effect of a step on its key.
+/// What a transaction step reads from or writes to its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepEffect<'h> {
     /// The step appends or writes this value.
@@ -212,7 +212,7 @@ pub struct TransactionHistory {
 }
 
 impl TransactionHistory {
-    /// Returns a builder for a history of this datatype.
+    /// Returns a builder for a history whose keys are of type `datatype`.
     pub fn builder(datatype: Datatype) -> TransactionHistoryBuilder {
         TransactionHistoryBuilder::new(datatype)
     }
@@ -360,7 +360,7 @@ impl TransactionHistory {
         range.map(position).filter(move |at| self.steps[*at].key == key && within.contains(at))
     }
 
-    /// Returns the effect of a step on its key.
+    /// Returns what `step` read or wrote.
     pub(super) fn effect(&self, step: StoredStep) -> StepEffect<'_> {
         match step.len {
             WRITE => StepEffect::Write(step.start),

@@ -57,7 +57,7 @@ struct IsolationCheck<'h> {
     stop: &'h StopSignal<'h>,
     dependencies: Dependencies<'h>,
     levels: LevelStatuses,
-    /// The verified orders, each with the level that it proves, the strongest one first.
+    /// The verified transaction orders and the isolation level that each proves, strongest level first.
     orders: Vec<(ConsistencyLevel, Vec<OpId>)>,
     /// True if the search hit a resource limit at the weakest level that would prove the requested one.
     gave_up: bool,
@@ -193,7 +193,8 @@ impl IsolationCheck<'_> {
         }
     }
 
-    /// Returns true if an [`EventSearch`] applies to the history.
+    /// Returns true if the history can be decided by searching for an order of begin and commit events
+    /// ([`EventSearch`]).
     fn can_search(&self) -> bool {
         let Dependencies { anomalies, unknown_order, .. } = &self.dependencies;
         anomalies.kinds.is_empty()

@@ -75,7 +75,7 @@ struct ListVersions<'h> {
     stop: &'h StopSignal<'h>,
     writes: WriteIndex,
     longest: Vec<LongestRead<'h>>,
-    /// For each position in each longest list, the step that appended the element, or [`NONE`] if it did not take
+    /// The step that appended each element of each key's longest observed list, or [`NONE`] if the append did not take
     /// effect.
     appends: Vec<u32>,
     /// For each position in `appends`, the first append at or after it that took effect.
@@ -139,7 +139,7 @@ impl<'h> ListVersions<'h> {
         }
     }
 
-    /// Finds the steps that appended the elements of the longest lists.
+    /// Finds the step that appended each element of each key's longest observed list.
     fn find_appends(&mut self) {
         let repeated = self.writes.repeated().min();
         for (key, _) in self.writes.repeated() {
@@ -363,7 +363,7 @@ impl<'h> ListVersions<'h> {
         }
     }
 
-    /// Adds the edges that lead from the helper nodes to the unread appends.
+    /// Adds edges from each key's auxiliary graph nodes to the transactions whose appends no read observed.
     fn add_edges_to_unread_appends(&mut self) {
         let edges = &mut self.dependencies.edges;
         for longest in &self.longest {
@@ -391,7 +391,8 @@ impl<'h> ListVersions<'h> {
     }
 }
 
-/// Returns true if `observed` is a prefix of `longest`. Most prefixes share its memory, which makes this cheap.
+/// Returns true if `observed` is a prefix of `longest`. The slices usually share memory, so comparing pointers
+/// suffices.
 fn is_prefix(observed: &[u32], longest: &[u32]) -> bool {
     longest.get(..observed.len()).is_some_and(|prefix| std::ptr::eq(prefix, observed) || prefix == observed)
 }

@@ -32,7 +32,7 @@ struct Version {
     key: u32,
     /// The transaction that wrote the version; [`NONE`] for the initial nil.
     writer: u32,
-    /// The version that the writer of this version read, or [`NONE`].
+    /// The version that `writer` read before writing this one, or [`NONE`].
     previous: u32,
     /// The first transaction that read this version and overwrote it, or [`NONE`].
     overwriter: u32,
@@ -212,8 +212,8 @@ impl RegisterVersions<'_> {
         }
     }
 
-    /// Returns true if a chain begins with this version: its writer read no version, or was not the first to overwrite
-    /// the version that it read.
+    /// Returns true if `version` starts a read-modify-write chain: its writer either did not read the key, or was not
+    /// the first to overwrite the version that it read.
     fn is_head(&self, version: u32) -> bool {
         let previous = self.versions[version as usize].previous;
         previous == NONE || self.versions[previous as usize].next != version
@@ -298,7 +298,7 @@ impl RegisterVersions<'_> {
     /// other versions.
     fn add_timelines(&mut self) -> Vec<u32> {
         let earliest = self.earliest_returns();
-        // Chains by key and earliest return; the first writers of chains by key and invocation.
+        // `ends` lists the chains by key and earliest return. `begins` lists their first writers by key and invocation.
         let mut ends: Vec<(u32, u64, u32)> = Vec::new();
         let mut begins: Vec<(u32, u64, u32)> = Vec::new();
         for (number, version) in (0u32..).zip(&self.versions) {

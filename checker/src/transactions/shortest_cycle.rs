@@ -146,7 +146,7 @@ impl CycleSearch<'_> {
         starts.into_iter().map(|(_, node)| node).collect()
     }
 
-    /// Returns the shortest cycle through a transaction if it has fewer than `shorter_than` edges.
+    /// Returns the shortest cycle through transaction `start`, provided that it has fewer than `shorter_than` edges.
     fn cycle_through(&mut self, start: u32, shorter_than: u32) -> Option<Vec<TransactionEdge>> {
         for state in self.reached.drain(..) {
             self.distances[state as usize] = UNREACHED;

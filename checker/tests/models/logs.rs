@@ -32,7 +32,7 @@ struct Event {
     process: u64,
     step: Step,
     invoked: u64,
-    /// `None` if the operation is indeterminate.
+    /// The return timestamp, or `None` if the operation is indeterminate.
     returned: Option<u64>,
     failed: bool,
     /// True if the operation is a transaction that processes the records which it polls.

@@ -66,7 +66,7 @@ fn group_reads(operations: &[RegisterOperation]) -> Vec<BTreeMap<Arc<str>, Value
     shown.collect()
 }
 
-/// Returns the verdict by the definition of a long fork.
+/// Computes the expected verdict directly from the definition of a long fork.
 fn expected_verdict(operations: &[RegisterOperation]) -> Verdict {
     let happened = operations.iter().filter(|operation| operation.completion != Completion::Fail);
     let mut written = Vec::new();

@@ -12,7 +12,8 @@ use super::versioned::{JsonOperation, porcupine_json};
 use super::{cases, interval};
 use crate::common::{Random, brute_force_by};
 
-/// A register with reads (`null`), writes (`[n]`), and writes of any of several values (`[n, m]`).
+/// Returns the possible next states of a register that supports reads (`null`), writes (`[n]`) and nondeterministic
+/// writes (`[n, m]`).
 fn successors(state: &Json, input: &Json, output: Option<&Json>) -> Vec<Json> {
     match input.as_array() {
         Some(values) => values.clone(),

@@ -19,7 +19,7 @@ pub(super) fn porcupine_json(operations: &[JsonOperation]) -> String {
     operations.iter().map(line).collect()
 }
 
-/// Executes an operation on a value and its version, and returns the output.
+/// Executes `input` on `state`, a value and its version, and returns the output.
 fn execute(state: &mut (Json, u64), input: &Json) -> Json {
     if input["Op"] == 0 {
         return json!({"Value": state.0, "Version": state.1, "Err": if state.1 == 0 { "ErrNoKey" } else { "OK" }});

@@ -36,8 +36,8 @@ pub(crate) fn apply(transaction: &Transaction, state: &State) -> Option<State> {
     Some(state)
 }
 
-/// Returns true if a serial order of all committed and some indeterminate transactions explains all reads. Tries them
-/// all.
+/// Returns true if some serial order explains all reads. Tries every order of the committed transactions plus any
+/// subset of the indeterminate ones.
 pub(crate) fn has_serial_order(all: &[Transaction], level: IsolationLevel) -> bool {
     fn extend(all: &[Transaction], level: IsolationLevel, placed: u32, state: &State) -> bool {
         let is_left = |index: usize| placed >> index & 1 == 0;
@@ -72,7 +72,7 @@ pub(crate) fn has_serial_order(all: &[Transaction], level: IsolationLevel) -> bo
 pub(crate) fn has_snapshot_order(all: &[Transaction]) -> bool {
     struct Search<'a> {
         all: &'a [Transaction],
-        /// For each open transaction: its snapshot, and the keys that others committed since.
+        /// For each open transaction, its snapshot and the keys that other transactions have committed since it began.
         open: Vec<Option<(State, Vec<String>)>>,
     }
     fn extend(search: &mut Search<'_>, begun: u32, state: &State) -> bool {
@@ -200,7 +200,7 @@ fn lists_agree_with_brute_force() {
 #[derive(Debug, Default)]
 struct Tally {
     kinds: BTreeMap<String, u64>,
-    /// The number of results by level; `None` if the level is undecided.
+    /// Counts results by isolation level and by whether the level holds (`None` if undecided).
     statuses: BTreeMap<(IsolationLevel, Option<bool>), u64>,
     undecided: u64,
 }

@@ -40,7 +40,7 @@ fn writes(transaction: &Transaction) -> impl Iterator<Item = (&str, &Value)> {
     })
 }
 
-/// Returns the elements of a list, or the value of a register. Nil has none.
+/// Returns a list's elements or a register's single value. Returns an empty vector for nil.
 fn items(value: &Value) -> Vec<Value> {
     match value {
         Value::List(items) => items.to_vec(),
@@ -260,7 +260,7 @@ impl Definition<'_> {
         keeps_order && !reads.iter().enumerate().any(|(at, read)| misses(at, read))
     }
 
-    /// Returns true if an order that begins with these transactions is a commit order. Tries them all.
+    /// Returns true if `order` can be extended to a valid commit order. Tries every extension.
     fn extend(&self, order: &mut Vec<TransactionIndex>) -> bool {
         let is_committed = |index: &usize| is_committed(&self.all[*index]);
         let is_left =

@@ -78,8 +78,8 @@ fn claim(history: &TransactionHistory, kind: &str, key: Option<&str>, edges: Vec
     }
 }
 
-/// Returns a cycle through these transactions, with edges of random kinds. The evidence of most edges is the whole
-/// history.
+/// Returns a cycle over the transactions in `through`, with random edge kinds. Most edges cite the whole history as
+/// evidence.
 fn random_cycle(history: &TransactionHistory, random: &mut Random, through: &[OpId]) -> Vec<Edge> {
     let all: Vec<OpId> = history.iter().map(|(id, _)| id).collect();
     let next = through.iter().cycle().skip(1);

@@ -88,7 +88,7 @@ fn assign_processes(random: &mut Random, transactions: &mut [Transaction]) {
     }
 }
 
-/// Runs the requests on the simulated store, one or two transactions at a time. The result has no times yet.
+/// Runs the requests on the simulated store, one or two transactions at a time. Timestamps are assigned later.
 fn run(
     random: &mut Random,
     datatype: Datatype,

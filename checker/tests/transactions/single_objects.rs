@@ -98,7 +98,7 @@ fn has_process_order<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>) -> boo
     extend(spec, history, 0, &BTreeMap::new())
 }
 
-/// Returns a random history as JSON Lines. Operations return what some order of events could explain, or nearly so.
+/// Returns a random history as JSON Lines. Its results are consistent, or nearly consistent, with some event order.
 fn random_events(random: &mut Random, functions: &[&str], keys: u64, repeats: bool) -> String {
     let (processes, mut invocations) = (1 + random.pick(4), 2 + random.pick(5));
     let mut open: Vec<Option<(&str, u64, String)>> = vec![None; processes];

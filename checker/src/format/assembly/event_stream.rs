@@ -15,7 +15,7 @@ pub(crate) struct EventStream<'a> {
     source: Source<'a>,
     matching: Matching,
     survey: EventSurvey,
-    /// True if an earlier full pass has already determined the `EventForm`.
+    /// True if an earlier pass over the whole file has already determined how it records events.
     knows_form: bool,
     state: StreamState<'a>,
 }
@@ -24,9 +24,9 @@ enum StreamState<'a> {
     /// No events have been seen yet.
     Empty,
     Pairing(Box<Pairing<'a>>),
-    /// Events of this form cannot be paired.
+    /// Pairing invocations with completions failed under the inferred recording conventions.
     Rejected(EventForm, Rejection),
-    /// Later events contradict the form inferred from the first events.
+    /// Later events contradict the recording conventions inferred from the first events.
     Contradicted,
 }
 
@@ -50,7 +50,7 @@ impl<'a> EventSink<'a> for EventStream<'a> {
 }
 
 impl<'a> EventStream<'a> {
-    /// Reads all events from a source. Also returns the reader's other findings for each chunk.
+    /// Reads all events from `source`. Also returns any other data that the reader collected from each chunk.
     pub(crate) fn read<P: ChunkOutput>(
         source: Source<'a>,
         is_whole: bool,

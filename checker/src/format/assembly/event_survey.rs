@@ -18,7 +18,8 @@ pub(crate) struct EventSurvey {
     has_events: bool,
     has_invocations: bool,
     processes: ProcessList,
-    /// Evidence for keyed values from invocations, and from completions as a fallback for files without invocations.
+    /// Evidence that values are `[key value]` pairs, collected separately for invocations and completions. Completions
+    /// are used only if the file has no invocations.
     keys: [KeyEvidence; 2],
     times: TimeSpan,
 }
@@ -52,7 +53,7 @@ impl EventSurvey {
         }
     }
 
-    /// Returns the form inferred from the events seen so far.
+    /// Returns the recording conventions inferred from the events seen so far.
     pub(crate) fn form(&self) -> EventForm {
         EventForm {
             lacks_invocations: self.has_events && !self.has_invocations,

@@ -37,7 +37,7 @@ impl StepBack {
         }
     }
 
-    /// Returns true if the jump is too large to be jitter, meaning that the timestamps contradict line order.
+    /// Returns true if the largest backward jump is too big to be jitter, so the timestamps contradict line order.
     pub(crate) fn is_large(self, operations: &OperationTable) -> bool {
         self.size > 0 && self.size > median_duration(operations) / JITTER_DIVISOR
     }

@@ -33,7 +33,7 @@ pub(crate) struct KeyEvidence {
 }
 
 impl KeyEvidence {
-    /// Adds an event that begins an operation.
+    /// Updates the evidence with an event that starts an operation.
     #[inline]
     pub(crate) fn add(&mut self, event: &RawEvent<'_>) {
         let function = event.function.as_deref().filter(|_| event.key.is_none());

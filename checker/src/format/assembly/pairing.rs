@@ -34,12 +34,12 @@ pub(crate) const NO_COMPLETION: &str = "no completion";
 /// How a completion is matched to its invocation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Matching {
-    /// A process has one outstanding operation.
+    /// Match by process. Each process has at most one outstanding operation.
     #[default]
     Process,
     /// Like `Process`, but a new invocation abandons the process's outstanding operation.
     Latest,
-    /// Both events have the same process and the same id.
+    /// A completion matches the invocation with the same process and id.
     Id,
 }
 
@@ -77,7 +77,7 @@ impl<'a> Pairing<'a> {
         }
     }
 
-    /// Adds the next events.
+    /// Adds the next batch of events, matching each completion with its invocation.
     pub(crate) fn add(&mut self, events: &mut Events<'_>) -> Result<(), Rejection> {
         self.fault_events += events.fault_events;
         self.notes.log_messages += events.log_messages;
@@ -135,7 +135,7 @@ impl<'a> Pairing<'a> {
         EventPlace::new(event.line, event.offset, time.map(Time::from_ns))
     }
 
-    /// Splits the event's value into key and value, if it is such a pair.
+    /// Splits the event's value into key and value if it is a `[key value]` pair.
     #[inline]
     fn pair(&self, function: &str, event: &RawEvent<'_>) -> Option<(Arc<str>, Value)> {
         let is_pair = self.form.is_keyed && event.key.is_none() && function != TRANSACTION;

@@ -10,7 +10,7 @@ use crate::format::session_table::{SessionSteps, SessionTable, SessionTransactio
 use crate::format::source::Source;
 use crate::history::ProcessId;
 
-/// Builds a recording from sessions, each of which is a list of transactions made up of the given steps.
+/// Builds a recording from per-session lists of transactions and the steps that those transactions refer to.
 pub(crate) fn recording<'a>(
     source: Source<'a>,
     format: Format,

@@ -167,7 +167,7 @@ impl<'a> Rows<'a> {
         &self.keys
     }
 
-    /// Returns each function with the first operation that uses it.
+    /// Returns each operation name in the table, with the id of the first operation that uses it.
     pub(crate) fn functions(&self) -> impl Iterator<Item = (&'static str, OpId)> {
         let first = RowKind::ALL.iter().zip(self.summary.first);
         let mut first: Vec<_> = first.filter_map(|(kind, id)| Some((kind.function(), id?))).collect();
@@ -372,7 +372,8 @@ impl<'a> KeyOperations<'a> for KeyRows<'a> {
         Cow::Borrowed(&self.stamps)
     }
 
-    /// Treats numbers as strings, which is safe because two numbers are equal if and only if their strings are.
+    /// Returns the read or write in row `index`. Numbers are treated as strings, which is safe because two numbers are
+    /// equal if and only if their strings are.
     #[inline]
     fn access(&self, index: usize) -> KeyAccess<'a> {
         let row = &self.rows[index];

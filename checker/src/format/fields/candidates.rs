@@ -14,7 +14,7 @@ use crate::format::ambiguity::MapPairs;
 use crate::hash::HashSet;
 use crate::value::Value;
 
-/// The unknown fields that are candidates for a missing argument or result, plus data from the known fields.
+/// The unknown fields that may contain a missing argument or result, and the statistics used to rank them.
 pub(crate) struct CandidateFields<'r> {
     pub(crate) fields: Vec<(&'r str, &'r Profile)>,
     /// A sample of the first write arguments.
@@ -25,7 +25,7 @@ pub(crate) struct CandidateFields<'r> {
 /// A score for how likely a field is to hold an argument or result. Criteria are listed strongest first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Fit {
-    /// True if the field holds results that match earlier writes.
+    /// True if the field is a candidate for the read result, and over a quarter of its distinct values were written.
     repeats_writes: bool,
     has_fitting_name: bool,
     names_no_other_part: bool,
@@ -36,8 +36,8 @@ struct Fit {
 }
 
 impl CandidateFields<'_> {
-    /// Returns `--map` entries for the fields most likely to hold `part`. No two chosen fields are set in the same
-    /// record.
+    /// Picks the fields most likely to contain the missing argument or result `part`, and returns their `--map`
+    /// entries. The chosen fields are never set in the same record.
     pub(crate) fn choose(&self, part: Part) -> MapPairs {
         let mut left = self.fields.clone();
         left.retain(|(_, field)| !field.where_lacking(part).is_empty());
@@ -46,8 +46,8 @@ impl CandidateFields<'_> {
             left.iter().rev().max_by_key(|(name, field)| self.fit(name, field, part))
         {
             pairs.push((part.name(), name.to_owned()));
-            // Appends may use a different field than writes. A field set only in reads without a result explains why
-            // they have none.
+            // Only arguments may span several fields, because appends and writes may use different ones. Another field
+            // that is set only in reads without a result just explains why the result is missing.
             left.retain(|(_, other)| {
                 part == Part::Value && !other.where_lacking(part).meets(best.where_lacking(part))
             });

@@ -12,7 +12,7 @@ use crate::format::ambiguity::MapPairs;
 use crate::format::error::UnknownName;
 use crate::format::outcomes::OutcomeInterpretation;
 
-/// A part of an operation or event that a column can be mapped to. [`Columns`] supports additional ones.
+/// An operation attribute, such as the key or value, that a column can be mapped to. [`Columns`] supports more.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -25,7 +25,7 @@ pub enum Column {
     F,
     /// The key that the operation acts on.
     Key,
-    /// The value of the invocation, or of both events.
+    /// The value recorded with the invocation, or with both the invocation and the completion.
     Value,
     /// The value that the operation returned.
     Output,
@@ -44,8 +44,8 @@ const FUNCTIONS: &str = "read write append cas delete enqueue dequeue drain push
 const IGNORE: &str = "ignore";
 /// The `--map` key that selects whether JSON strings are taken literally (`text`) or parsed like table cells (`cells`).
 const STRINGS: &str = "strings";
-/// The `--map` key that selects whether a compare-and-set's expected empty string is a value (`text`) or means
-/// `absent`.
+/// The `--map` key that selects what it means when a compare-and-set expects `""`: a literal empty string (`text`) or a
+/// missing key (`absent`).
 pub(crate) const EMPTY: &str = "empty";
 /// The `--map` key that selects whether a file without invocations is in completion order (`ended`) or start order
 /// (`begun`).
@@ -77,7 +77,7 @@ fn words() -> impl Iterator<Item = &'static str> {
     parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, EMPTY, LINES, IGNORE])
 }
 
-/// Returns true if the `--map` value `given` refers to this field.
+/// Returns true if the `--map` value `given` refers to the field `name` in `scope`.
 fn is_named(given: &str, scope: Scope, name: &str) -> bool {
     given.eq_ignore_ascii_case(name)
         || (scope != Scope::Top && given.eq_ignore_ascii_case(&scope.qualified(name)))
@@ -94,7 +94,7 @@ impl Columns {
         self.0.get(word).into_iter().flat_map(|names| names.split(','))
     }
 
-    /// Returns the role of a field.
+    /// Returns how the field `name` is interpreted, based on the user's mappings or else on its name.
     pub(crate) fn role(&self, scope: Scope, name: &str) -> Role {
         let is_given = |word: &str| self.given(word).any(|given| is_named(given, scope, name));
         if let Some((part, ..)) = PARTS.iter().find(|(_, word, _)| is_given(word)) {
@@ -116,7 +116,7 @@ impl Columns {
         if self.is_empty() { None } else { FUNCTIONS.split(' ').find(is_given) }
     }
 
-    /// Returns true if a field is explicitly mapped to `part`.
+    /// Returns true if `--map` explicitly assigns a field to the attribute `part`.
     pub(crate) fn names(&self, part: Part) -> bool {
         self.given(part.name()).any(|given| !given.starts_with(RESULT_OF))
     }
@@ -126,7 +126,7 @@ impl Columns {
         self.given(word).any(|given| given.strip_prefix(RESULT_OF) == Some(function))
     }
 
-    /// Returns the error and status patterns mapped to an interpretation. In a pattern, `*` matches any characters.
+    /// Returns the error and status patterns that `--map` assigns to `interpretation`. `*` is a wildcard.
     pub(crate) fn outcomes(&self, interpretation: OutcomeInterpretation) -> impl Iterator<Item = &str> {
         self.given(interpretation.name())
     }
@@ -136,7 +136,7 @@ impl Columns {
         self.given(STRINGS).last().map(|given| given == "cells")
     }
 
-    /// Returns whether a compare-and-set that expects the empty string expects an absent key, or `None` if unspecified.
+    /// Returns whether `""` as a compare-and-set's expected value means an absent key, or `None` if unspecified.
     pub(crate) fn empty_is_absent(&self) -> Option<bool> {
         self.given(EMPTY).last().map(|given| given == "absent")
     }
@@ -151,8 +151,8 @@ impl Columns {
         words().flat_map(|word| self.given(word).map(move |name| (word, name.to_owned()))).collect()
     }
 
-    /// Returns a copy with `more` added, or `None` if that cannot be written as a flag, for example because a name
-    /// contains a comma.
+    /// Returns a copy with the mappings in `more` added. Returns `None` if the result cannot be written as a `--map`
+    /// flag, for example because a name contains a comma.
     pub(crate) fn with(&self, more: &[(&'static str, String)]) -> Option<Self> {
         let mut pairs = self.pairs();
         pairs.extend(more.iter().filter(|pair| !self.given(pair.0).any(|given| given == pair.1)).cloned());
@@ -161,7 +161,7 @@ impl Columns {
         written.join(",").parse().ok().filter(|_| more.iter().all(is_plain))
     }
 
-    /// Returns the first mapping, as a part and a field name, that matches none of `fields`.
+    /// Returns the first `--map` entry that refers to a field not in `fields`, as `(map key, field name)`.
     pub(crate) fn missing(&self, fields: &[(Scope, &str)]) -> Option<(&'static str, &str)> {
         let mut given =
             PARTS.iter().flat_map(|(_, word, _)| self.given(word).map(move |given| (*word, given)));

@@ -61,7 +61,7 @@ impl Completed {
         outcome
     }
 
-    /// Takes the failure details of a failed or indeterminate operation.
+    /// Moves out the failure details if the operation failed or is indeterminate.
     #[inline]
     pub(crate) fn failure(&mut self, outcome: Outcome) -> Option<Box<FailureDetails>> {
         let Outcome { ending, mismatch, .. } = outcome;
@@ -204,7 +204,7 @@ impl CompletionReader<'_, '_> {
         }
     }
 
-    /// Applies the file's conventions to the completion, and adds results from dedicated fields.
+    /// Applies the file's recording conventions to `completed`, and adds results from fields such as `version`.
     #[inline]
     fn finish(&mut self, mut completed: Completed) -> Completed {
         if let (Signature::Query, Some(Value::Text(text)), true) =
@@ -243,7 +243,7 @@ impl CompletionReader<'_, '_> {
         }
     }
 
-    /// Records the success flag, or its absence, for an operation that appears to have completed.
+    /// Notes whether the record of an apparently successful operation includes a success flag.
     #[inline]
     fn read_flag(&mut self, completed: &mut Completed) {
         let may_lack_flag = match self.signature {

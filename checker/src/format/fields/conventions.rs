@@ -18,7 +18,7 @@ use crate::format::syntax::cell;
 use crate::hash::{IndexMap, IndexSet};
 use crate::value::Value;
 
-/// The maximum number of distinct functions, words or results to keep evidence for.
+/// The maximum number of distinct operation names, keywords or results tracked while detecting conventions.
 const REMEMBERED_MAX: usize = 256;
 /// The maximum length in bytes of a value that may be treated as an outcome keyword.
 const WORD_BYTES_MAX: usize = 60;
@@ -41,9 +41,9 @@ const DEPENDENT_NAMES: [(&str, &str, &[&str]); 8] = [
 pub(crate) struct Conventions {
     /// The `--map` entries that were inferred, each with a message that states the assumption.
     pub(crate) assumed: IndexMap<(&'static str, String), String>,
-    /// The functions whose records omit the success flag when it is false, each with the flag's name.
+    /// Maps an operation name to its success flag, for operations whose records omit the flag when it is false.
     pub(crate) omitted_flags: IndexMap<Arc<str>, String>,
-    /// Outcome keywords that reads return but no operation writes.
+    /// Strings such as `timeout` that reads return but no operation writes, so they denote outcomes rather than values.
     pub(crate) outcome_words: IndexSet<Arc<str>>,
     /// True if the operands of a compare-and-set such as `"1:2"` stay strings, because writes also use numeric strings.
     pub(crate) swaps_texts: bool,
@@ -55,22 +55,22 @@ pub(crate) struct Conventions {
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
     pub(crate) functions: IndexSet<Arc<str>>,
-    /// The unknown functions whose records have an expected value.
+    /// Unrecognized operation names whose records include an expected value, as a compare-and-set does.
     pub(crate) expecting: IndexSet<Arc<str>>,
-    /// For each function, the names of its success flags that were true. An empty name represents a record without a
-    /// flag.
+    /// For each operation name, the success flags that were seen set to true. `""` stands for a record without a flag.
     flags: IndexMap<Arc<str>, IndexSet<String>>,
     read_words: IndexSet<Arc<str>>,
     writes_words: bool,
-    /// True if some write stores a string that a table cell would parse as a number.
+    /// True if any write stores a numeric string, such as `"7"`.
     writes_digits: bool,
     pub(crate) splits_swaps: bool,
     /// True if a compare-and-set may expect the empty string.
     pub(crate) expects_empty: bool,
     pub(crate) has_short_completions: bool,
-    /// The name and byte offset of the first result field in a read that also has a different value in its value field.
+    /// The result field's name and the byte offset of the first read whose result and value fields differ.
     beside_value: Option<(String, usize)>,
-    /// The results of reads that have a separate value, and the results of writes.
+    /// Distinct values seen in the result field. Index 0 covers reads with a separate value field, and index 1 covers
+    /// writes.
     results: [IndexSet<Value>; 2],
 }
 
@@ -92,12 +92,12 @@ fn remember<T: std::hash::Hash + Eq>(set: &mut IndexSet<T>, item: T) {
 }
 
 impl Evidence {
-    /// Records a function name.
+    /// Records that the operation name `function` occurs in the file.
     pub(crate) fn add_function(&mut self, function: &Arc<str>) {
         remember(&mut self.functions, Arc::clone(function));
     }
 
-    /// Adds an unknown function that has an expected value.
+    /// Records that the unrecognized operation `function` includes an expected value, as a compare-and-set does.
     pub(crate) fn add_expecting(&mut self, function: &str) {
         remember(&mut self.expecting, function.into());
     }
@@ -135,7 +135,7 @@ impl Evidence {
         }
     }
 
-    /// Records the result field of a read whose value field holds something different.
+    /// Records the result of a read whose result and value fields differ.
     pub(crate) fn add_result_beside_value(&mut self, result: &Field<'_>, offset: usize) {
         self.beside_value.get_or_insert_with(|| (result.name.to_string(), offset));
         remember(&mut self.results[0], result.datum.to_value().unwrap_or_default());
@@ -191,8 +191,8 @@ impl Evidence {
         self.writes_words.then(|| Ambiguity::new(*offset, question, choices.into()))
     }
 
-    /// Returns the result field if it really holds statuses: outcome keywords, flags, or values that writes also
-    /// return.
+    /// Detects a result field that actually contains statuses: outcome keywords, booleans, or values that writes also
+    /// return. Returns the field's name and byte offset.
     fn status_field(&self, given: &Columns) -> Option<&(String, usize)> {
         let [of_reads, of_writes] = &self.results;
         let is_status = |result: &Value| match result {

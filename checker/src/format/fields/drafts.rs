@@ -1,4 +1,4 @@
-//! Handles files with one record per operation, which includes the call and return times.
+//! Handles files in which each record is a whole operation with call and return times.
 //!
 //! Go serializes every struct field, so a zero may be a real value or an unused field. Telling them apart requires
 //! looking at all operations.
@@ -33,9 +33,9 @@ const NO_END: &str = "no end";
 /// The kind of field that holds the success flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SuccessFlag {
-    /// A field used by all operations, or no field at all.
+    /// The flag is in a field that all operations share, or there is no flag.
     General,
-    /// An output field that only some functions may use, such as `Applied`.
+    /// The flag is in an output field that only some operation types may use, such as `Applied`.
     Special,
     /// The `Ok` output field, which Go programs also use to mean "found".
     Ok,
@@ -49,7 +49,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) process: Process<'a>,
     pub(crate) function: Arc<str>,
     pub(crate) signature: Signature,
-    /// The numeric or boolean opcode, if its meaning was assumed.
+    /// The recorded numeric or boolean opcode, if the operation name was guessed from it.
     pub(crate) number: Option<Cow<'a, str>>,
     pub(crate) key: Option<Cow<'a, str>>,
     pub(crate) input: Option<Value>,
@@ -128,13 +128,13 @@ pub(crate) fn interval(
     }
 }
 
-/// Tracks which fields are non-zero in at least one operation of a function.
+/// Tracks which fields are ever non-zero for one operation type.
 #[derive(Clone, Copy, Default)]
 struct Filled {
     input: bool,
     output: bool,
     success: bool,
-    /// True if a delete has found its key.
+    /// True if any delete reported that its key existed.
     result: bool,
 }
 
@@ -143,7 +143,7 @@ fn is_unfilled(result: &RecordedResult) -> bool {
         || matches!(result, RecordedResult::Unnamed(value) if is_zero(value))
 }
 
-/// Clears zero values in input and output fields that the function does not use.
+/// Clears the zero values that Go writes to input and output fields that an operation type never uses.
 pub(crate) fn clear_unused(drafts: &mut [Draft<'_>]) {
     let is_filled = |value: &Option<Value>| !value.as_ref().is_some_and(is_zero);
     let mut filled: HashMap<Arc<str>, Filled> = HashMap::default();
@@ -189,7 +189,8 @@ pub(crate) fn clear_unused(drafts: &mut [Draft<'_>]) {
     }
 }
 
-/// Resolves each draft's timestamps and outcome. Also records the outcomes in the log and collects write results.
+/// Converts parsed operations to intervals with final timestamps and outcomes. Also logs each outcome and collects
+/// write results.
 pub(crate) fn to_intervals<'a>(
     source: Source<'_>,
     drafts: Vec<Draft<'a>>,

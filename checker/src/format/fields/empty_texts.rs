@@ -25,7 +25,7 @@ fn writes_empty(raw: &RawOperation) -> bool {
     matches!(&*raw.function, "write" | "put" | "w" | "cas") && written == Some(&Value::text(""))
 }
 
-/// Interprets expected empty strings as `--map` specifies, or records an ambiguity if it does not.
+/// Applies the `--map` setting for compare-and-sets that expect `""`, or records an ambiguity if it is unset.
 pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
     if recording.operations().any(|raw| writes_empty(&raw)) {
         return;

@@ -47,13 +47,13 @@ pub(crate) fn read<'a>(
     Ok(recording)
 }
 
-/// A cache of the roles of the fields seen so far.
+/// Caches how each field name seen so far is interpreted.
 struct Roles {
     given: Columns,
     known: HashMap<(Scope, String), Role>,
 }
 
-/// Maps each `Part` to the index of the field that holds it.
+/// Maps each operation attribute (key, value and so on) to the index of its field in a record.
 struct PartPositions([Option<usize>; PARTS.len()]);
 
 impl Roles {
@@ -87,7 +87,7 @@ impl PartPositions {
         self.get(part).is_some()
     }
 
-    /// Returns the `Part` held by the field at `position`.
+    /// Returns the operation attribute stored in the field at `position`, if any.
     fn part(&self, position: usize) -> Option<Part> {
         PARTS.iter().map(|(part, ..)| *part).find(|part| self.get(*part) == Some(position))
     }
@@ -211,7 +211,7 @@ fn keep(record: &Record<'_>, roles: &mut Roles, written: &[(&str, &str)], format
     kept
 }
 
-/// Returns whether a field belongs to an operation's input, its output or both. `part` is what the field holds.
+/// Classifies a field as operation input, output or both. `part` is the attribute that the field is mapped to.
 fn side(scope: Scope, part: Option<Part>) -> FieldSide {
     match (scope, part) {
         (Scope::Input, _) | (Scope::Top, Some(Part::F | Part::Type | Part::Key | Part::Value)) => {

@@ -10,7 +10,7 @@ use crate::format::recording::Recording;
 use crate::hash::HashMap;
 use crate::sort::SharedSort;
 
-/// Interprets line order as `--map` specifies, or records an ambiguity if it does not.
+/// Applies the `--map` setting for line order (start or completion order), or records an ambiguity if it is unset.
 pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
     match given.lines_are_beginnings() {
         Some(true) => begin_at_lines(recording),

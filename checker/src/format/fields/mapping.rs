@@ -48,7 +48,7 @@ pub(crate) struct Layout<'g> {
     pub(crate) is_json: bool,
 }
 
-/// Everything other than events that was collected from one chunk of a file.
+/// The operations, field statistics and other data collected from one chunk of a file, excluding events.
 #[derive(Default)]
 pub(crate) struct Findings<'a> {
     pub(crate) drafts: Vec<Draft<'a>>,
@@ -61,7 +61,7 @@ pub(crate) struct Findings<'a> {
 }
 
 impl Findings<'_> {
-    /// Merges in the findings from the next chunk.
+    /// Merges in the data collected from the next chunk of the file.
     pub(crate) fn merged(mut self, later: Self) -> Self {
         self.drafts.extend(later.drafts);
         self.fault_events += later.fault_events;
@@ -90,7 +90,7 @@ struct Mapped<'g, 'a> {
     layout: Layout<'g>,
     events: Events<'a>,
     findings: Findings<'a>,
-    /// The profile of each field, indexed by field number.
+    /// Statistics about each field's values, indexed by field number.
     profiles: Vec<Profile>,
     /// A cache from recorded operation names to canonical names and signatures.
     functions: Vec<(String, Arc<str>, Signature)>,
@@ -132,7 +132,7 @@ impl<'g, 'a> Mapper<'g, 'a> {
         &mut self.mapped.events
     }
 
-    /// Consumes the mapper and returns what it collected from the fields.
+    /// Consumes the mapper and returns the operations and field statistics that it collected.
     pub(crate) fn into_findings(self) -> Findings<'a> {
         let Mapped { mut findings, profiles, events, .. } = self.mapped;
         let profiles = profiles.into_iter().chain(std::iter::repeat_with(Profile::default));
@@ -187,7 +187,8 @@ impl<'a> Mapped<'_, 'a> {
         Some(split_swap(text, self.layout.conventions.swaps_texts).unwrap_or(value))
     }
 
-    /// Notes the argument of a record that starts an operation, and returns the record's tally.
+    /// Samples the argument of a record that starts an operation. Returns the record's statistics, which are used to
+    /// guess what unknown fields mean.
     #[inline]
     fn begin(&mut self, view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
         if let Some(argument) = argument.filter(|_| signature != Signature::Query) {

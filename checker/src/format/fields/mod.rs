@@ -1,9 +1,9 @@
 //! Maps named fields to operations. Shared by the table, JSON, EDN and Porcupine JSON readers.
 //!
-//! A reader produces [`record::Record`]s. [`names`] determines which part of an operation each field holds, [`mapping`]
-//! builds events and operations from those parts, and [`unused`] accounts for the remaining fields. An unused field is
-//! either harmless, listed in the result, or treated as an ambiguity if it could change the verdict. Outcomes and
-//! results with several possible meanings are ambiguities too.
+//! A reader produces [`record::Record`]s. [`names`] maps each field to an operation attribute, such as the key or
+//! value. [`mapping`] builds events and operations from those attributes, and [`unused`] accounts for the remaining
+//! fields. An unused field is either harmless, listed in the result, or treated as an ambiguity if it could change the
+//! verdict. Outcomes and results with several possible meanings are ambiguities too.
 
 mod candidates;
 pub(crate) mod columns;

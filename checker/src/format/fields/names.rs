@@ -1,12 +1,12 @@
-//! The parts of an operation and the field names recognized for each. Matching ignores case, whitespace and
-//! punctuation.
+//! Operation attributes (process, key, value and so on) and the field names recognized for each. Matching ignores case,
+//! whitespace and punctuation.
 
 use std::sync::LazyLock;
 
 use super::record::Scope;
 use crate::hash::HashMap;
 
-/// A part of an operation or an event that a field may hold.
+/// An attribute of an operation or event, such as its key, value or start time, that a field can be mapped to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Part {
     Process,
@@ -31,7 +31,8 @@ pub(crate) enum Part {
     Duration,
 }
 
-/// Each part with its `--map` key and its recognized field names. If two fields match, the name listed first wins.
+/// The `--map` key and recognized field names for each operation attribute. If two fields match, the name listed first
+/// wins.
 pub(crate) const PARTS: [(Part, &str, &str); 20] = [
     (
         Part::Process,
@@ -59,8 +60,8 @@ pub(crate) const PARTS: [(Part, &str, &str); 20] = [
     (Part::Duration, "duration", "duration latency elapsed"),
 ];
 
-/// Maps each field name to its part and its rank in `PARTS`. Precomputed because trying candidate fixes performs many
-/// lookups.
+/// Maps each recognized field name to its operation attribute and its priority in `PARTS`. Precomputed because testing
+/// `--map` suggestions performs many lookups.
 static MEANINGS: LazyLock<HashMap<&str, (Part, usize)>> = LazyLock::new(|| {
     let meanings = |(part, _, names): (Part, &str, &'static str)| {
         names.split(' ').enumerate().map(move |(rank, name)| (name, (part, rank)))
@@ -81,36 +82,36 @@ const UNITS: [(&[&str], u32); 4] = [
 ];
 
 impl Part {
-    /// Returns the `--map` key for this part.
+    /// Returns the `--map` key for this attribute.
     pub(crate) fn name(self) -> &'static str {
         PARTS[self as usize].1
     }
 
-    /// Returns the bit for this part in a bit set.
+    /// Returns the mask that represents this attribute in a bit set.
     pub(crate) const fn bit(self) -> u32 {
         1 << self as u32
     }
 }
 
-/// The role of a field, as determined by its name.
+/// How a field is interpreted, based on its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// The field holds `part`, unless another field in the record has a lower `rank`. `unit_ns` is a time field's unit
-    /// in nanoseconds.
+    /// The field is mapped to the operation attribute `part`. If several fields qualify, the lowest `rank` wins. For a
+    /// time field, `unit_ns` is its unit in nanoseconds.
     Holds { part: Part, rank: u8, unit_ns: Option<u32> },
     /// The field cannot change a verdict.
     Harmless,
-    /// The field name is not recognized in this scope.
+    /// The field name is not recognized at this nesting level.
     Unknown,
 }
 
 impl Role {
-    /// Returns the part that the field may hold.
+    /// Returns the operation attribute that the field is mapped to, if any.
     pub(crate) fn part(self) -> Option<Part> {
         if let Self::Holds { part, .. } = self { Some(part) } else { None }
     }
 
-    /// Returns the default role for a field name.
+    /// Returns how a field called `name` is interpreted when `--map` does not mention it.
     pub(crate) fn from_name(scope: Scope, name: &str) -> Self {
         let name = normalized(name);
         let (stem, unit_ns) = without_unit(&name);
@@ -133,8 +134,8 @@ impl Role {
         }
     }
 
-    /// Returns the role of a field named after `part` in `scope`. For example, `Value` inside an output object is the
-    /// output.
+    /// Returns the role of a field whose name denotes the attribute `part`, adjusted for where the field is nested. For
+    /// example, `Value` inside an output object is the operation's output.
     pub(crate) fn within(scope: Scope, part: Part, rank: u8, unit_ns: Option<u32>) -> Self {
         use Part::{
             Actual, Error, Expected, F, Found, Key, New, Output, Process, Status, Success, Type, Unknown,
@@ -155,7 +156,8 @@ impl Role {
     }
 }
 
-/// Guesses a part from an unknown field name: `cas_applied` suggests the success flag. Used only to rank suggestions.
+/// Guesses what an unknown field contains from its name: `cas_applied` suggests the success flag. Used only to rank
+/// suggestions.
 pub(crate) fn hinted_part(name: &str) -> Option<Part> {
     let mut spaced = String::new();
     for letter in name.rsplit('.').next()?.chars() {

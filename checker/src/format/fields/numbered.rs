@@ -1,8 +1,8 @@
 //! Handles operations identified by a numeric opcode, as in Porcupine's examples and the labs based on them.
 //!
-//! In those, 0 or true is a read, 1 or false is a write, and 2 is an append, or a compare-and-set if it has an expected
-//! value. Other programs use different opcodes, so this mapping is assumed only if it matches the file's arguments and
-//! results.
+//! In those programs, 0 or true is a read, and 1 or false is a write. 2 is a compare-and-set if it includes an expected
+//! value, and an append otherwise. Other programs use different opcodes, so this mapping is assumed only if it matches
+//! the file's arguments and results.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use crate::format::syntax::datum::is_zero;
 use crate::hash::{HashMap, HashSet};
 use crate::value::Value;
 
-/// Limits the search for appended strings: both the number of reads and the number of trailing bytes per read.
+/// The maximum number of reads, and of trailing bytes per read, that are searched for appended strings.
 const SEARCHED_MAX: usize = 256;
 
-/// Returns the function that an opcode denotes in Porcupine's examples.
+/// Returns the operation name that the opcode `number` denotes in Porcupine's examples.
 pub(crate) fn usual_function(number: &str, has_expected: bool) -> Option<&'static str> {
     match number {
         "0" | "true" => Some("read"),
@@ -110,8 +110,8 @@ pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<S
         .with_advice("name each number, as in --map read=NUMBER,write=NUMBER".to_owned()))
 }
 
-/// Returns the mappings that fit each opcode's arguments and results. If two opcodes store values, only one of them is
-/// a write.
+/// Returns two candidate `--map` settings that name each opcode based on its arguments and results. If two opcodes
+/// store values, only one of them is a write.
 fn likely_meanings(numbers: &BTreeMap<&str, Evidence<'_>>) -> [MapPairs; 2] {
     // If an operation was assumed to be a write, its result may have been parsed as a version.
     let has_reads = numbers.values().any(|it| it.function == "read" || (it.has_result && !it.has_argument));
@@ -132,8 +132,8 @@ fn likely_meanings(numbers: &BTreeMap<&str, Evidence<'_>>) -> [MapPairs; 2] {
         .map(|stores| numbers.iter().map(|(number, it)| (likely(it, stores), (*number).to_owned())).collect())
 }
 
-/// Returns true if a read returned just one of the opcode's string arguments although its key was stored to more than
-/// once. Only then does it matter whether the opcode appends or overwrites.
+/// Returns true if the opcode may overwrite rather than append: a key was written several times, yet a read returned
+/// just one of the opcode's string arguments. Otherwise the distinction does not matter.
 fn may_overwrite(drafts: &[Draft<'_>], evidence: &Evidence<'_>) -> bool {
     let mut stores: HashMap<Option<&str>, usize> = HashMap::default();
     for draft in drafts.iter().filter(|draft| &*draft.function != "read") {

@@ -1,5 +1,5 @@
-//! Copies the function and process from an invocation to a completion that omits them. An outcome cannot be interpreted
-//! without its function:
+//! Copies the operation name and process from an invocation to a completion that omits them. The meaning of an outcome
+//! depends on the operation:
 //!
 //! ```text
 //! {"id": 7, "type": "invoke", "worker": 1, "op": "get", "key": "x"}
@@ -14,7 +14,7 @@ use crate::hash::HashMap;
 /// An operation name as recorded.
 type Function<'a> = Option<Cow<'a, str>>;
 
-/// The functions of outstanding invocations, keyed by id hash and then by process.
+/// The operation names of outstanding invocations, keyed by id hash and then by process.
 #[derive(Default)]
 pub(crate) struct OpenInvocations<'a>(HashMap<u64, HashMap<Process<'a>, Function<'a>>>);
 

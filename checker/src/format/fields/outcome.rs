@@ -22,7 +22,7 @@ use crate::format::syntax::datum::Datum;
 pub(crate) struct Signals {
     /// The outcome stated by the type or status field. Takes precedence over the error.
     pub(crate) stated: Option<Ending>,
-    /// True if a stated failure may also be a timeout.
+    /// True if the status reports a failure that could also have been a timeout.
     pub(crate) is_vague: bool,
     /// True if the status is not recognized.
     pub(crate) has_unknown_status: bool,
@@ -30,7 +30,7 @@ pub(crate) struct Signals {
     /// True if the error is one that Jepsen tests use for a compare-and-set mismatch.
     pub(crate) names_mismatch: bool,
     pub(crate) success: Option<bool>,
-    /// True if the record omits the success flag that other records of the same function have.
+    /// True if the record omits a success flag that other records of the same operation type include.
     pub(crate) lacks_flag: bool,
     pub(crate) found: Option<bool>,
     pub(crate) is_unknown: bool,
@@ -59,7 +59,7 @@ pub(crate) struct Plausible {
 /// Why an outcome has several plausible interpretations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum AmbiguityCause {
-    /// The record hints at the alternative interpretations.
+    /// Something in the record suggests a different outcome, but is not conclusive.
     Hint,
     /// There is no evidence for the strictest interpretation, and the rest of the file may rule it out.
     NoEvidence,
@@ -91,7 +91,7 @@ impl Plausible {
 }
 
 impl Outcome {
-    /// Returns the outcome that an interpretation implies for an operation with this signature.
+    /// Returns the outcome that `interpretation` implies for the kind of operation described by `signature`.
     #[inline]
     pub(crate) fn new(interpretation: OutcomeInterpretation, signature: Signature) -> Self {
         let is_absent = interpretation == Absent && observes_absence(signature);
@@ -106,7 +106,7 @@ impl Outcome {
 }
 
 impl Signals {
-    /// Updates the signals from a type or status field.
+    /// Records what a type or status keyword says about the operation's outcome.
     #[inline]
     pub(crate) fn add_status(&mut self, word: StatusWord) {
         match word {
@@ -118,7 +118,7 @@ impl Signals {
         }
     }
 
-    /// Updates the signals from an error field. Returns false if the field indicates no error.
+    /// Classifies and records the value of an error field. Returns false if the value indicates no error.
     pub(crate) fn add_error(&mut self, datum: &Datum<'_>) -> bool {
         self.names_mismatch = first_word(datum).is_some_and(is_mismatch);
         let kind = ErrorKind::from_datum(datum);
@@ -130,7 +130,7 @@ impl Signals {
         kind != ErrorKind::None
     }
 
-    /// Returns true if all signals are consistent with a normal, successful completion.
+    /// Returns true if the status, error and flags are all consistent with a normal, successful completion.
     #[inline]
     pub(crate) fn is_plain(self) -> bool {
         let is_well =
@@ -148,7 +148,7 @@ impl Signals {
         Outcome::new(if self.is_plain() { Completed } else { self.plausible(signature).usual }, signature)
     }
 
-    /// Returns the plausible interpretations for an operation with this signature.
+    /// Returns the outcomes that the status, error and flags could mean for an operation of kind `signature`.
     pub(crate) fn plausible(self, signature: Signature) -> Plausible {
         match self.stated {
             Some(Ending::Info) => Plausible::only(Indeterminate),
@@ -235,7 +235,7 @@ pub(crate) fn observes_absence(signature: Signature) -> bool {
     matches!(signature, Signature::Query | Signature::Delete)
 }
 
-/// Returns the interpretation of an unsuccessful operation that constrains the state the most.
+/// Returns the strictest way to interpret an unsuccessful operation: the one that says most about the key's state.
 fn strictest(signature: Signature) -> OutcomeInterpretation {
     match signature {
         Signature::Query | Signature::Delete => Absent,

@@ -51,7 +51,7 @@ pub(crate) struct OutcomeLog {
     pub(crate) has_completed: bool,
     /// True if any read or compare-and-set completed normally.
     pub(crate) has_certain_result: bool,
-    /// True if a read has completed with nil.
+    /// True if any read completed and returned nil.
     pub(crate) has_nil_reads: bool,
 }
 
@@ -173,8 +173,8 @@ impl OutcomeLog {
         }
     }
 
-    /// Returns `--map` entries that map each of `texts` to the interpretation picked by `choose`, for all operations
-    /// that use it.
+    /// Builds `--map` entries for the error and status strings in `texts`. `choose` picks an interpretation for each
+    /// kind of operation that reported the string.
     fn pairs(&self, texts: &IndexSet<&str>, choose: &dyn Fn(Plausible) -> OutcomeInterpretation) -> MapPairs {
         let labels = self.counts.keys().filter(|label| texts.contains(label.text.as_str()));
         let pairs: IndexSet<_> = labels.map(|it| (choose(it.plausible).name(), it.text.clone())).collect();

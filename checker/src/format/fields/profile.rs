@@ -11,7 +11,7 @@ use crate::format::syntax::times::Timestamp;
 use crate::hash::{HashMap, HashSet};
 use crate::value::Value;
 
-/// A set of facts, each of which is true of at least one record.
+/// A bit set of properties, each observed in at least one record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts(u32);
 
@@ -38,13 +38,13 @@ pub(crate) enum Fact {
     LacksResult,
     /// The record completes an operation but has no type or status giving the outcome.
     LacksStatus,
-    /// The record is not a mismatch failure.
+    /// The record completes an operation with any outcome other than a compare-and-set mismatch.
     IsNoMismatch,
     /// The record does not complete a compare-and-set.
     CompletesNoCas,
     /// The field value is a collection.
     Collection,
-    /// The field value is neither a word nor zero.
+    /// The field value is non-zero and is not a string or keyword.
     Quantity,
     /// The field value contains several words.
     Sentence,
@@ -54,7 +54,7 @@ pub(crate) enum Fact {
     NoFlag,
     /// The field is false in a record where that could mean failure or an absent key.
     Denial,
-    /// The field is false although the status reports success, in a write or in a read with a result.
+    /// The field is false even though the status reports success. Applies to writes and to reads that returned a value.
     DeniesSuccess,
     /// The field value is a failure keyword, and the record has no status.
     FailureWord,
@@ -62,9 +62,9 @@ pub(crate) enum Fact {
     SuccessWord,
     /// The field value is a negative `errno`, and the record has no status.
     ErrorNumber,
-    /// The field value is true or some other word, and the record has no status.
+    /// The field value is `true` or unrecognized text, and the record has no status.
     OtherWord,
-    /// The field reports a compare-and-set mismatch that the rest of the record does not.
+    /// The field reports a compare-and-set mismatch that no other field in the record indicates.
     MismatchWord,
     /// The field value differs from the first value seen.
     Varies,
@@ -79,7 +79,7 @@ pub(crate) enum Fact {
 }
 
 impl Facts {
-    /// Adds `fact` to the set if `is_true`.
+    /// Adds `fact` to the set if `is_true` is true.
     #[inline]
     pub(crate) fn note(&mut self, fact: Fact, is_true: bool) {
         self.0 |= u32::from(is_true) << fact as u32;
@@ -91,7 +91,7 @@ impl Facts {
     }
 }
 
-/// A count of records and the facts observed in them.
+/// Statistics for a group of records: how many there are, and which properties were observed in them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tally {
     pub(crate) records: usize,
@@ -101,7 +101,7 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Merges another tally into this one.
+    /// Adds the counts and observed properties from `other`.
     #[inline]
     pub(crate) fn add(&mut self, other: Self) {
         self.records += other.records;
@@ -110,9 +110,9 @@ impl Tally {
     }
 }
 
-/// The interpreted record in which a field value appears.
+/// Information about the record that a field value came from.
 pub(crate) struct Context<'c> {
-    /// The tally for this record alone.
+    /// The counts and observed properties for this record alone.
     pub(crate) tally: Tally,
     pub(crate) offset: usize,
     pub(crate) process: &'c Process<'c>,
@@ -144,7 +144,7 @@ impl Sample {
         self.0.is_empty()
     }
 
-    /// Returns true if the two samples share a record.
+    /// Returns true if any record contributed a value to both samples.
     pub(crate) fn meets(&self, other: &Self) -> bool {
         self.0.iter().any(|(offset, _)| other.0.binary_search_by_key(offset, |(own, _)| *own).is_ok())
     }
@@ -160,24 +160,25 @@ impl Sample {
 pub(crate) struct Profile {
     /// The byte offset of the first record with an unused value in this field.
     pub(crate) offset: Option<usize>,
-    /// The tally of records in which the field is set. Empty if the field name is recognized.
+    /// Statistics for the records that set this field. Empty if the field name is recognized.
     pub(crate) tally: Tally,
-    /// Values from records missing an argument. `results` and `swaps` cover missing results and compare-and-set
-    /// operands.
+    /// A sample of this field's values from records that are missing their argument.
     arguments: Sample,
+    /// A sample of this field's values from records that are missing their result.
     results: Sample,
+    /// A sample of this field's values from compare-and-sets that are missing an operand.
     swaps: Sample,
     first: Option<Option<Value>>,
     /// The first and the latest timestamp seen in the field.
     times: Option<(Timestamp, Timestamp)>,
     /// The values seen in records that start an operation, collected until the first duplicate.
     begun: HashSet<Option<Value>>,
-    /// The most recent value for each process.
+    /// The field's most recent value in each process.
     last: HashMap<Process<'static>, (Option<Value>, Option<Timestamp>)>,
 }
 
 impl Profile {
-    /// Returns the values sampled from records that are missing `part`, an argument or a result.
+    /// Returns a sample of this field's values from records in which the argument or result `part` is missing.
     pub(crate) fn where_lacking(&self, part: Part) -> &Sample {
         match part {
             Part::Value => &self.arguments,
@@ -199,7 +200,7 @@ impl Profile {
         }
     }
 
-    /// Updates the profile with the field's value in one record.
+    /// Updates the statistics with `datum`, the field's value in one record.
     pub(crate) fn add(&mut self, datum: &Datum<'_>, context: &Context<'_>) {
         if datum.is_nil() || datum.word() == Some("") {
             return;
@@ -235,7 +236,7 @@ impl Profile {
         }
     }
 
-    /// Merges in the same field's profile from a later chunk of the file.
+    /// Merges in the same field's statistics from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: Self) {
         self.offset = self.offset.or(later.offset);
         self.tally.add(later.tally);

@@ -89,7 +89,7 @@ impl<'a> Record<'a> {
         field.written = written;
     }
 
-    /// Returns the text of the field with exactly this name.
+    /// Returns the value of the field called exactly `name`, as text.
     pub(crate) fn text(&self, name: &str) -> Option<String> {
         self.fields.iter().find(|field| field.name == name)?.text()
     }

@@ -150,7 +150,8 @@ impl<'a> RecordFile<'_, 'a> {
         Ok(Pass { survey, findings, events })
     }
 
-    /// Builds the recording from a pass that used the mappings in `columns`. `given` is the user-specified subset.
+    /// Builds the recording from the results of a pass. `columns` contains all field mappings that the pass used, and
+    /// `given` only those that the user specified.
     fn assemble(
         self,
         pass: Pass<'a>,

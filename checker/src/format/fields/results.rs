@@ -13,7 +13,7 @@ use crate::format::raw::Ending;
 use crate::format::syntax::datum::{Datum, is_zero};
 use crate::value::Value;
 
-/// Returns the tally of a record that begins an operation with this argument.
+/// Computes statistics for a record that starts an operation, such as whether its argument or key is missing.
 #[inline]
 pub(crate) fn beginning_tally(view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
     let mut tally = Tally { records: 1, beginnings: 1, ..Tally::default() };
@@ -37,7 +37,7 @@ pub(crate) fn beginning_tally(view: &View<'_, '_>, signature: Signature, argumen
     tally
 }
 
-/// Adds the facts about a completion record to `tally`.
+/// Updates `tally` with a completion's properties, such as whether its result or status is missing.
 #[inline]
 pub(crate) fn note_completion(
     tally: &mut Tally,
@@ -58,8 +58,8 @@ pub(crate) fn note_completion(
     tally.facts.note(Fact::IsNoMismatch, !outcome.mismatch);
 }
 
-/// Returns true if `value` could just be an echo of the request: `[key nil]`, or transaction steps that only write or
-/// read nil.
+/// Returns true if `value` could be an echo of the request: either `[key nil]`, or a transaction whose reads are all
+/// nil.
 pub(crate) fn is_unanswered(value: &Value) -> bool {
     let is_request = |step: &Value| match step.as_list() {
         Some([Value::Text(function), _, value]) => !matches!(&**function, "r" | ":r") || *value == Value::Nil,
@@ -68,8 +68,8 @@ pub(crate) fn is_unanswered(value: &Value) -> bool {
     matches!(value, Value::List(items) if matches!(**items, [_, Value::Nil]) || items.iter().all(is_request))
 }
 
-/// Consumes the result field of an operation with no return value, if the field only reports the outcome or echoes the
-/// argument.
+/// Marks the result field as used and returns true if it only reports the outcome or echoes the argument. Intended for
+/// operations that return no value.
 pub(crate) fn take_acknowledgement(
     view: &View<'_, '_>,
     argument: Option<&Value>,

@@ -1,4 +1,5 @@
-//! Samples the first records of a file to detect its layout and find candidate fields for parts not recognized by name.
+//! Samples the first records of a file to detect its layout, and to suggest fields for operation attributes that were
+//! not recognized by name.
 
 use super::columns::Columns;
 use super::names::{Part, Role};
@@ -21,7 +22,7 @@ const FIELDS_MAX: usize = 32;
 #[derive(Default)]
 pub(crate) struct Survey<'a> {
     pub(crate) names: FieldNames<'a>,
-    /// A bit set of the parts that have a field.
+    /// A bit set of the operation attributes (key, value and so on) found in the sampled records.
     parts: u32,
     pub(crate) has_invocations: bool,
     /// The byte offset of the first record. `None` if there is none.
@@ -79,7 +80,7 @@ impl<'a> Survey<'a> {
         self.names.all().iter().any(|(scope, _)| *scope == Scope::Input)
     }
 
-    /// Returns true if some field holds `part`.
+    /// Returns true if any sampled field is mapped to the attribute `part`.
     pub(crate) fn has(&self, part: Part) -> bool {
         self.parts & part.bit() != 0
     }
@@ -90,17 +91,17 @@ impl<'a> Survey<'a> {
         !self.has_invocations && (is_timed || self.has(Part::Duration))
     }
 
-    /// Returns true if there is no record.
+    /// Returns true if the file contains no records.
     pub(crate) fn is_empty(&self) -> bool {
         self.offset.is_none()
     }
 
-    /// Returns true if a field has exactly this name.
+    /// Returns true if a top-level field is called exactly `name`.
     pub(crate) fn has_name(&self, name: &str) -> bool {
         self.names.all().contains(&(Scope::Top, name))
     }
 
-    /// Returns an error if a required part, such as the operation name, has no field.
+    /// Returns an error if no field provides a required attribute, such as the operation name.
     pub(crate) fn missing_part(
         &self,
         source: Source<'_>,
@@ -157,8 +158,8 @@ impl<'a> Survey<'a> {
         ["returned", "ret", "response"].iter().any(|name| self.name(number).eq_ignore_ascii_case(name))
     }
 
-    /// Returns a result-like field that is really the return time: each event has either it or a start time, and it
-    /// never precedes the first start.
+    /// Finds a field that is named like a result but actually contains the return time. Each event must set either that
+    /// field or the start time, and its values must not precede the earliest start.
     pub(crate) fn end_among_results(&self) -> Option<String> {
         if !self.has_invocations || self.has(Part::End) || self.has(Part::Time) {
             return None;
@@ -182,8 +183,9 @@ impl<'a> Survey<'a> {
             .map(|number| self.name(number))
     }
 
-    /// Returns `--map` entries for the two fields that look most like start and end times: the second closely follows
-    /// the first and never precedes it. Only this pair is suggested, because wider intervals could hide violations.
+    /// Returns `--map` entries for the two fields that look most like start and end times, where the end closely
+    /// follows the start and never precedes it. Only the best pair is suggested, because wider intervals could hide
+    /// violations.
     pub(crate) fn times(&self) -> Vec<MapPairs> {
         let may_be = |part: Part| {
             let fits = move |number: &usize| match self.names.roles[*number] {

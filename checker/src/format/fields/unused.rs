@@ -5,8 +5,9 @@
 //! write,x,1,,0,5                               reject, and suggest --map value=write_value,output=read_value
 //! ```
 //!
-//! A field is ambiguous if its values fit a part that the file is missing. A history is meaningless without arguments
-//! and results, so the file is rejected immediately if an unused field might hold them.
+//! A field is ambiguous if its values look like an operation attribute that the file is missing, such as the key. A
+//! history is meaningless without arguments and results, so the file is rejected immediately if an unused field might
+//! contain them.
 
 use super::candidates::CandidateFields;
 use super::columns::Columns;
@@ -21,25 +22,25 @@ use crate::sort::SharedSort;
 
 /// The maximum number of fields listed in a message.
 const NAMED_MAX: usize = 4;
-/// A field that is unique across at least this many operations is an id rather than a key: no test uses each key only
-/// once.
+/// The minimum number of operations needed to conclude that a field with no repeated values is an id rather than a key.
+/// No test uses each key only once.
 const IDENTIFIERS_MIN: usize = 12;
 
 /// Tracks a file's fields and how they were used.
 #[derive(Debug, Default)]
 pub(crate) struct FieldUsage {
-    /// The profile of every field, in the order of their first appearance.
+    /// Statistics for each field, in order of first appearance.
     pub(crate) fields: IndexMap<(Scope, String), Profile>,
-    /// A bit set of the parts that have a field in some record.
+    /// A bit set of the operation attributes (key, value and so on) present in at least one record.
     pub(crate) parts: u32,
-    /// The tally of all client records.
+    /// Combined statistics for all client records.
     pub(crate) tally: Tally,
     /// A sample of the first write arguments.
     pub(crate) written: Sample,
 }
 
 impl FieldUsage {
-    /// Merges in the usage from a later chunk of the file.
+    /// Merges in the field statistics from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: Self) {
         self.parts |= later.parts;
         self.tally.add(later.tally);
@@ -49,7 +50,7 @@ impl FieldUsage {
         }
     }
 
-    /// Returns true if no record has a field for `part`.
+    /// Returns true if the attribute `part` is missing from every record.
     pub(crate) fn lacks(&self, part: Part) -> bool {
         self.parts & part.bit() == 0
     }
@@ -60,11 +61,11 @@ impl FieldUsage {
         unused.map(|((scope, name), _)| shortened(&scope.qualified(name), 40)).collect()
     }
 
-    /// Returns an ambiguity for each unused field that may hold a missing part. `has_intervals` is true if each record
-    /// is a whole operation.
+    /// Returns an ambiguity for each unused field that may contain a missing operation attribute, such as the key.
+    /// `has_intervals` is true if each record is a whole operation.
     ///
     /// # Errors
-    /// Rejects the file if such a field may hold an argument or a result.
+    /// Rejects the file if an unused field may contain an argument or a result.
     pub(crate) fn ambiguities(
         &self,
         source: Source<'_>,
@@ -123,8 +124,8 @@ impl FieldUsage {
         Ok(ambiguities)
     }
 
-    /// Returns `--map` entries for the first missing part. Rereading the file with them shows which other fields are
-    /// still needed.
+    /// Returns the most likely `--map` entries for the first missing argument or result. Rereading the file with these
+    /// entries shows which other fields still need mapping.
     fn likeliest(&self, needed: &[NeededField<'_>]) -> Option<MapPairs> {
         let choose = |(part, is_present): (Part, bool)| {
             let may_hold = |field: &&NeededField<'_>| match part {
@@ -148,7 +149,7 @@ impl FieldUsage {
         parts.into_iter().map(choose).find(|pairs| !pairs.is_empty()).filter(|_| needed.len() > 1)
     }
 
-    /// Returns the part that a field may hold if it contains outcome keywords.
+    /// Guesses whether an unknown field is the error or the status, based on the outcome keywords or codes in it.
     fn outcome(&self, field: Tally) -> Option<Part> {
         let is = |fact| field.facts.has(fact);
         if is(Fact::MismatchWord) {
@@ -160,7 +161,8 @@ impl FieldUsage {
         (has_words || has_codes).then_some(if is_error { Part::Error } else { Part::Status })
     }
 
-    /// Returns the part that a field may hold if it is set wherever an argument or result is missing.
+    /// Guesses which argument or result an unknown field contains, based on what is missing from the records that set
+    /// it.
     fn value(&self, scope: Scope, field: Tally) -> Option<Part> {
         let (is, file_has) = (|fact| field.facts.has(fact), |fact| self.tally.facts.has(fact));
         let has_inputs = self.fields.keys().any(|(scope, _)| *scope == Scope::Input);
@@ -182,7 +184,7 @@ impl FieldUsage {
         is(Fact::LacksSwap).then_some(if self.lacks(Part::Expected) { Part::Expected } else { Part::New })
     }
 
-    /// Returns the part that a field may hold if it looks like a timestamp, process or key that the file is missing.
+    /// Guesses whether an unknown field is the timestamp, process or key that the file is missing.
     fn label(&self, field: Tally, has_intervals: bool) -> Option<Part> {
         let (is, file_has) = (|fact| field.facts.has(fact), |fact| self.tally.facts.has(fact));
         let is_label = !is(Fact::Collection) && is(Fact::Varies) && !is(Fact::ChangesInOperation);
@@ -202,7 +204,7 @@ impl FieldUsage {
         (is_key && self.lacks(Part::Key) && file_has(Fact::LacksKey)).then_some(Part::Key)
     }
 
-    /// Returns the parts that a field may hold if it is a flag, the most likely first.
+    /// Returns the possible meanings of an unknown boolean field, such as "succeeded" or "found", most likely first.
     fn flags(&self, field: Tally) -> Vec<Part> {
         let is = |fact| field.facts.has(fact);
         // Jepsen's tests add flags to operations that have simply succeeded.
@@ -216,7 +218,8 @@ impl FieldUsage {
         }
     }
 
-    /// Returns the part that a field may hold if it is set in only some completions.
+    /// Guesses whether an unknown field that only some completions set is an error message or the value that a failed
+    /// compare-and-set observed.
     fn detail(&self, scope: Scope, field: Tally) -> Option<Part> {
         let is = |fact| field.facts.has(fact);
         let is_sparse = is(Fact::OtherWord) && field.records < self.tally.records;
@@ -235,7 +238,7 @@ fn is_flag_of_swaps(field: Tally) -> bool {
         && field.facts.has(Fact::IsNoMismatch)
 }
 
-/// Returns the interpretation in which the unknown field `name` holds `part`.
+/// Returns the interpretation that maps the unknown field `name` to the attribute `part`.
 fn read_as(part: Part, name: &str) -> Choice {
     let strictness = match part {
         Part::Error | Part::Status => Strictness::OtherOutcomes,
@@ -249,11 +252,12 @@ struct NeededField<'p> {
     profile: &'p Profile,
     offset: usize,
     name: String,
-    /// The parts that the field may hold, most likely first.
+    /// The operation attributes that the field could be mapped to, most likely first.
     parts: Vec<Part>,
 }
 
-/// Returns the candidate parts for a field whose values look like `part`.
+/// Refines the initial guess `part` for an unknown field into a ranked list of candidates. A field that only
+/// compare-and-sets use may be the expected value or the new one.
 fn value_parts(part: Part, name: &str, field: Tally) -> Vec<Part> {
     let is_new =
         ["new", "next", "set", "put", "swap", "update"].iter().any(|word| normalized(name).contains(word));

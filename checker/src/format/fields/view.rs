@@ -1,4 +1,5 @@
-//! Gives access to a record's fields by role, and tracks which were used so that no field is silently dropped.
+//! Looks up a record's fields by meaning (key, value and so on), and tracks which were used so that none is silently
+//! dropped.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -21,20 +22,21 @@ use crate::value::Value;
 
 /// The maximum number of distinct fields in a file.
 const FIELDS_MAX: usize = 1_000;
-/// The maximum number of record shapes to cache.
+/// The maximum number of distinct field layouts to cache.
 const SHAPES_MAX: usize = 16;
 
-/// A record's ordered field names and the parts they hold. Most records in a file share one of a few shapes.
+/// A record's field layout: its field names in order, and what each is mapped to. Most records in a file share one of a
+/// few layouts.
 #[derive(Debug, Default)]
 pub(crate) struct Shape<'a> {
     names: Vec<(Scope, Cow<'a, str>)>,
     /// The index of each field in [`FieldNames::roles`].
     pub(crate) numbers: Vec<usize>,
-    /// For each part, the position of its field, and its unit if it is a time.
+    /// The field index for each operation attribute. Time fields also store their unit in nanoseconds.
     positions: [Option<(usize, Option<u32>)>; PARTS.len()],
-    /// A bit set of the parts that have a field.
+    /// A bit set of the operation attributes (key, value and so on) present in this layout.
     pub(crate) parts: u32,
-    /// The positions of fields that are neither mapped to a part nor known to be harmless.
+    /// The indices of fields that are neither mapped to an operation attribute nor known to be safe to ignore.
     pub(crate) unknown: Vec<usize>,
 }
 
@@ -46,7 +48,7 @@ pub(crate) struct FieldNames<'a> {
 }
 
 impl<'a> FieldNames<'a> {
-    /// Resolves the roles of a record's fields and returns a view of it.
+    /// Determines what each field of a record means, and returns a view for looking up fields by meaning.
     pub(crate) fn view<'r>(
         &'r mut self,
         record: &'r Record<'a>,
@@ -110,11 +112,11 @@ impl<'a> FieldNames<'a> {
     }
 }
 
-/// A record whose fields can be looked up by `Part`.
+/// A record whose fields can be looked up by meaning (key, value and so on) rather than by name.
 pub(crate) struct View<'r, 'a> {
     pub(crate) record: &'r Record<'a>,
     pub(crate) shape: &'r Shape<'a>,
-    /// A bit set of the parts marked as used.
+    /// A bit set of the operation attributes whose fields have been consumed.
     used: Cell<u32>,
 }
 
@@ -129,31 +131,31 @@ pub(crate) struct Phase<'a> {
 }
 
 impl<'r, 'a> View<'r, 'a> {
-    /// Returns true if the record has a field for `part`, even an empty one.
+    /// Returns true if the record includes a field for the attribute `part`, even an empty one.
     pub(crate) fn has(&self, part: Part) -> bool {
         self.shape.parts & part.bit() != 0
     }
 
-    /// Returns the field for `part` without marking it as used.
+    /// Returns the field mapped to the attribute `part`, without marking it as used.
     #[inline]
     pub(crate) fn field(&self, part: Part) -> Option<&'r Field<'a>> {
         self.shape.positions[part as usize].map(|(position, _)| &self.record.fields[position])
     }
 
-    /// Returns the non-nil value of `part` without marking it as used.
+    /// Returns the value of the field mapped to `part` without marking it as used, or `None` if it is missing or nil.
     #[inline]
     pub(crate) fn peek(&self, part: Part) -> Option<&'r Datum<'a>> {
         self.field(part).map(|field| &field.datum).filter(|datum| !datum.is_nil())
     }
 
-    /// Marks `part` as used, and returns its value unless it is nil.
+    /// Marks the field mapped to `part` as used and returns its value, or `None` if it is missing or nil.
     #[inline]
     pub(crate) fn take(&self, part: Part) -> Option<&'r Datum<'a>> {
         self.used.set(self.used.get() | part.bit());
         self.peek(part)
     }
 
-    /// Parses the value of `part`, and marks it as used if `parse` succeeds.
+    /// Parses the field mapped to `part`, and marks it as used if `parse` succeeds.
     #[inline]
     pub(crate) fn take_if<T>(&self, part: Part, parse: impl FnOnce(&Datum<'a>) -> Option<T>) -> Option<T> {
         parse(self.peek(part)?).inspect(|_| self.used.set(self.used.get() | part.bit()))
@@ -218,7 +220,7 @@ impl<'r, 'a> View<'r, 'a> {
         key.map(Some).ok_or_else(|| UNSUPPORTED_KEY.to_owned())
     }
 
-    /// Reads the type, the status and the name of the operation.
+    /// Parses the record's event type, status and operation name.
     pub(crate) fn phase(&self) -> Result<Phase<'a>, String> {
         let mut phase = Phase::default();
         if let Some(name) = self.take(Part::F) {

@@ -34,7 +34,7 @@ pub(crate) enum StatusWord {
     Unsuccessful,
     /// The status is true or false.
     Flag(bool),
-    /// The status is an error.
+    /// The status field contains an error message.
     Error(ErrorKind),
 }
 
@@ -141,7 +141,8 @@ impl ErrorKind {
     }
 }
 
-/// Returns the datum's word, or the first word of a list such as `[:precondition "saw 3"]`.
+/// Returns the text of a string or keyword value. For a list such as `[:precondition "saw 3"]`, returns the text of the
+/// first item.
 pub(crate) fn first_word<'d>(datum: &'d Datum<'_>) -> Option<&'d str> {
     match datum {
         Datum::Value(Value::List(items)) => match items.first() {

@@ -5,8 +5,8 @@
 //! put x elm -> oak     the value before
 //! ```
 //!
-//! The field name may determine the meaning. Otherwise it is an ambiguity, and the verdict must also hold with the
-//! result ignored.
+//! A field name such as `version` may determine what a result means. Otherwise the result is ambiguous, and the verdict
+//! must also hold when it is ignored.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::kv::access::ValueRef;
 use crate::sort::SharedSort;
 use crate::value::Value;
 
-/// The functions of the models that check write results.
+/// The operation names supported by the models that check write results.
 const KEY_VALUE: [&str; 9] = ["read", "get", "r", "write", "put", "w", "cas", "append", "delete"];
 
 /// A write or delete result as recorded.
@@ -43,7 +43,7 @@ pub(crate) enum RecordedResult {
 /// A file's write results, keyed by the byte offset of their records.
 pub(crate) type RecordedResults = HashMap<usize, RecordedResult>;
 
-/// The completed operations of one function, each with its offset, and its result or nil.
+/// The completed operations of one type, as `(byte offset, operation, result)`. A missing result is nil.
 type Completions = Vec<(usize, RawOperation, Value)>;
 
 /// Interprets the results of a recording's writes and deletes.
@@ -121,13 +121,13 @@ fn completed_writes<'r>(recording: &'r Recording<'_>) -> impl Iterator<Item = (u
     completed.filter_map(|raw| Some((raw.completion?.offset, raw.into_owned())))
 }
 
-/// Moves results out of completion values, for functions where most completions carry a result. An isolated write that
-/// completes with a different value counts as a wrong reply instead.
+/// Treats completion values as write results for operation types where most completions carry a result. If only an
+/// occasional write completes with a different value, it counts as a wrong reply instead.
 fn move_from_values(recording: &mut Recording<'_>, recorded: &mut RecordedResults, given: &Columns) {
     let has_result = |raw: &RawOperation| {
         raw.output.as_ref().is_some_and(|it| *it != Value::Nil) && raw.output != raw.input
     };
-    // For each function, the number of completions that repeat their invocation, and of those with a result.
+    // For each operation name, counts the completions that echo their invocation and those that carry a result.
     let mut counts: HashMap<Arc<str>, (usize, usize)> = HashMap::default();
     for (_, raw) in completed_writes(recording) {
         let (repeating, with_result) = counts.entry(Arc::clone(&raw.function)).or_default();
@@ -177,7 +177,8 @@ fn interpret_named(
     results
 }
 
-/// Returns the completions of each function that has a result other than its argument.
+/// Groups completed writes and deletes by operation name, along with their generic result field. Keeps only groups in
+/// which some result differs from the argument.
 fn unnamed(recording: &Recording<'_>, recorded: &RecordedResults) -> IndexMap<Arc<str>, Completions> {
     let mut functions: IndexMap<Arc<str>, Completions> = IndexMap::default();
     for (offset, raw) in completed_writes(recording) {
@@ -198,7 +199,7 @@ fn is_informative(raw: &RawOperation, result: &Value) -> bool {
     *result != Value::Nil && Some(result) != raw.input.as_ref()
 }
 
-/// Interprets one function's results as `--map` specifies, or else with the first meaning that fits.
+/// Interprets the results of one operation type as `--map` specifies, or else with the first plausible meaning.
 fn interpret_unnamed(
     recording: &mut Recording<'_>,
     function: &str,
@@ -247,7 +248,7 @@ fn interpret_unnamed(
     Ok(completions.iter().filter_map(result).collect())
 }
 
-/// Returns the `--map` keys for the meanings that fit a function's results.
+/// Returns the plausible meanings of one operation type's results, as `--map` keys such as `version` or `previous`.
 fn fitting_meanings(
     recording: &Recording<'_>,
     function: &str,

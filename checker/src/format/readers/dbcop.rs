@@ -61,7 +61,7 @@ enum TaggedEvent {
 }
 
 impl StoredEvent {
-    /// Adds the step to a list, unless it failed.
+    /// Appends this read or write to `steps`, unless it failed.
     fn add_to(self, steps: &mut SessionSteps) {
         let (is_write, key, value) = match self {
             Self::Flat { success: false, .. } => return,

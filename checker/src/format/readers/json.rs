@@ -44,7 +44,7 @@ fn plain_records<'a>(source: Source<'a>, arrangement: &Arrangement) -> JsonRecor
     JsonRecords::new(source, JsonObjects::new(source, arrangement, 0..source.text.len()), Dialect::default())
 }
 
-/// Returns how the records are arranged in the source, and the field names of the wrapper object, if any.
+/// Detects the layout of the JSON records. Also returns the wrapper object's field names, if there is a wrapper.
 fn arrangement(source: Source<'_>, given: &Columns) -> Result<(Arrangement, Vec<String>), FormatError> {
     let plain = (Arrangement::from_text(source.text), Vec::new());
     let Some(fields) = wrapper_fields(source.text) else { return Ok(plain) };
@@ -73,8 +73,8 @@ fn arrangement(source: Source<'_>, given: &Columns) -> Result<(Arrangement, Vec<
     }
 }
 
-/// Returns the scope for a field's members if it is a nested input or output object. Any other object is treated as a
-/// value.
+/// Returns whether `field` is a nested input object or a nested output object. Returns `None` for plain values,
+/// including other objects.
 fn inner_scope(field: &Field<'_>, given: &Columns) -> Option<Scope> {
     let scope = match given.role(Scope::Top, &field.name) {
         Role::Holds { part: Part::Value, rank: 0, .. } => Scope::Input,

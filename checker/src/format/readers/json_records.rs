@@ -19,7 +19,7 @@ use crate::format::syntax::values::ValueBuilder;
 /// Options that control how JSON fields are interpreted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Dialect {
-    /// The nested objects to flatten, each with the scope assigned to its fields.
+    /// The names of the nested objects to flatten, each marked as the operation's input or output.
     pub(crate) nested: Vec<(String, Scope)>,
     /// True if strings are parsed like table cells, so that `"1"` becomes 1.
     pub(crate) has_cells: bool,
@@ -80,7 +80,7 @@ impl<'a> Records<'a> for JsonRecords<'a> {
     }
 }
 
-/// Deserializes an object's fields into a record. Any other JSON value is returned as a datum.
+/// Deserializes a JSON object's fields into a record. Any other JSON value is returned as a single field value.
 struct FieldsSeed<'s, 'a> {
     record: &'s mut Record<'a>,
     builder: &'s mut ValueBuilder,
@@ -96,7 +96,7 @@ impl<'a> DeserializeSeed<'a> for FieldsSeed<'_, 'a> {
     }
 }
 
-/// Defines visitor methods that convert a scalar to a datum.
+/// Defines visitor methods that convert JSON scalars to field values.
 macro_rules! visit_scalars {
     ($($method:ident($kind:ty)),*) => {$(
         fn $method<E: serde::de::Error>(self, scalar: $kind) -> Result<Self::Value, E> {

@@ -10,7 +10,8 @@ use crate::format::syntax::datum::Datum;
 use crate::hash::IndexMap;
 use crate::value::Value;
 
-/// Adapts a stream of Porcupine events into one record per operation. Event values must be in the input scope.
+/// Adapts a stream of Porcupine events into one record per operation. Each event's `Value` must have been parsed as a
+/// nested input object.
 pub(crate) struct JoinedEvents<'a, R> {
     source: Source<'a>,
     events: R,

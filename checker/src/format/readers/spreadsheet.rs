@@ -26,7 +26,7 @@ const HEADER_MAX: (usize, usize) = (30, 1 << 14);
 struct Header {
     offset: usize,
     delimiter: u8,
-    /// A bit set of the parts that have a column.
+    /// A bit set of the operation attributes (key, value and so on) for which the header defines a column.
     parts: u32,
 }
 

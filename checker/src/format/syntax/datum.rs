@@ -31,7 +31,8 @@ impl<'a> Datum<'a> {
         value.map_or(Self::Unsupported, Self::Value)
     }
 
-    /// Converts the datum to a [`Value`], if it is representable. Keywords keep their colon, so `:a` and `"a"` differ.
+    /// Converts the field value to a [`Value`], if it is representable. Keywords keep their colon, so `:a` and `"a"`
+    /// differ.
     pub(crate) fn to_value(&self) -> Option<Value> {
         match self {
             Self::Value(value) | Self::Map(value) => Some(value.clone()),
@@ -51,7 +52,7 @@ impl<'a> Datum<'a> {
         }
     }
 
-    /// Returns a word, number or boolean as a string.
+    /// Returns the text of a string, keyword, number or boolean.
     pub(crate) fn scalar(&self) -> Option<Cow<'a, str>> {
         match self {
             Self::Text(text) => Some(text.clone()),
@@ -75,7 +76,7 @@ impl<'a> Datum<'a> {
         }
     }
 
-    /// Interprets the datum as a boolean, also accepting 0, 1 and words such as `yes`.
+    /// Interprets the value as a boolean, also accepting 0, 1 and words such as `yes`.
     pub(crate) fn flag(&self) -> Option<bool> {
         match self.scalar()?.to_ascii_lowercase().as_str() {
             "true" | "1" | "yes" | "y" | "t" => Some(true),
@@ -85,7 +86,7 @@ impl<'a> Datum<'a> {
     }
 }
 
-/// A non-owning datum that can be passed in registers.
+/// A scalar field value that owns no memory and can be passed in CPU registers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PlainDatum<'a> {
     Nil,

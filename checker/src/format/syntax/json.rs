@@ -47,11 +47,11 @@ impl<'de> Deserialize<'de> for JsonName<'de> {
     }
 }
 
-/// Parses any JSON value into a datum.
+/// Deserializes any JSON value into a field value.
 pub(crate) struct DatumSeed<'b>(pub(crate) &'b mut ValueBuilder);
 
 impl DatumSeed<'_> {
-    /// Adds a datum to the innermost collection.
+    /// Adds a parsed value to the innermost open collection.
     fn push(&mut self, datum: Datum<'_>) {
         let item = match datum {
             Datum::Text(text) => Some(self.0.text(&text)),

@@ -27,7 +27,7 @@ pub(crate) enum Notation {
 }
 
 impl Timestamp {
-    /// Parses a timestamp. Returns `None` unless the datum is a date or a non-negative number.
+    /// Parses a timestamp. Returns `None` unless `datum` is a date or a non-negative number.
     #[inline]
     pub(crate) fn parse(datum: &Datum<'_>) -> Option<Self> {
         match datum {
@@ -106,7 +106,8 @@ fn date(text: &str) -> Option<Timestamp> {
 /// concurrent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StampScale {
-    /// The time of timestamp 0 and the size of one tick, in billionths. `None` if all times are already integers.
+    /// The recorded time that maps to timestamp 0, and the tick size, both in billionths of the file's time unit.
+    /// `None` if all times are already integers.
     origin_and_step: Option<(u128, u128)>,
 }
 
@@ -129,7 +130,7 @@ impl TimeSpan {
         self.has_dates |= time.notation == Notation::Date;
     }
 
-    /// Returns the scale for these times. Integer times are used as timestamps unchanged.
+    /// Returns a conversion from the times seen so far to integer timestamps. Integer times are left unchanged.
     pub(crate) fn scale(self) -> StampScale {
         let Some((earliest, latest)) = self.range.filter(|_| self.has_fractions || self.has_dates) else {
             return StampScale { origin_and_step: None };

@@ -15,7 +15,7 @@ pub(crate) struct ValueBuilder {
     /// A stack of the items in all open collections, innermost last. `None` marks an item that a [`Value`] cannot
     /// represent.
     items: Vec<Option<Value>>,
-    /// A cache of short strings. Every transaction step starts with one of only a few.
+    /// A cache of short strings, such as the few operation names that every transaction step starts with.
     texts: Vec<Option<Arc<str>>>,
 }
 

@@ -125,8 +125,8 @@ impl Recording<'_> {
         Ok(events.into_iter().map(|(_, completes, id)| (id, completes)).collect())
     }
 
-    /// Checks that no operation is invoked at the timestamp at which another from the same process returns. The error
-    /// is the offending operation.
+    /// Checks that no process invokes an operation at the same timestamp as another of its operations returns. On
+    /// failure, returns the offending operation.
     fn check_processes(&self, tied: &[(u64, bool, OpId)]) -> Result<(), OpId> {
         let mut begun = BTreeMap::new();
         for (_, completes, id) in tied {

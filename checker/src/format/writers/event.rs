@@ -8,7 +8,7 @@ pub(crate) struct OutputEvent<'r> {
     /// The zero-based index of the event.
     pub(crate) index: u64,
     pub(crate) raw: &'r RawOperation,
-    /// `invoke`, `ok`, `fail` or `info`.
+    /// The event type: `invoke`, `ok`, `fail` or `info`.
     pub(crate) event_type: &'static str,
     /// The value of the invocation or of the completion.
     pub(crate) value: &'r Value,

@@ -56,7 +56,7 @@ impl ConservedTotal {
     /// Verifies that the certificate in a `bank` check outcome proves its verdict.
     ///
     /// # Errors
-    /// [`NotProven`] if the certificate does not prove the verdict.
+    /// Returns [`NotProven`] if the certificate does not prove the verdict.
     pub fn verify(
         bank: &Bank,
         history: &History<BankAction, BankRet>,

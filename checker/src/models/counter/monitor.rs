@@ -1,7 +1,7 @@
 //! The counter monitor: detects out-of-bounds reads, and linearizes histories in which all additions are equal.
 //!
-//! A read returns at least the sum of the additions that returned before its invocation, and at most the sum of those
-//! that were invoked before its return. For negative amounts it is the other way round.
+//! A read returns at least the sum of the additions that completed before it began, and at most the sum of those that
+//! began before it completed. The bounds are reversed for negative amounts.
 //!
 //! If all additions have the same amount, a read of `n` times that amount follows exactly `n` additions. The monitor
 //! then places additions greedily: among those invoked before the next remaining read returns, it picks the one that

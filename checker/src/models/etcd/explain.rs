@@ -15,7 +15,7 @@ const LISTED_MAX: usize = 2;
 /// a revision gap that no write can fill.
 pub(super) type DeadEnd = (usize, Option<Contradiction>);
 
-/// Returns the violation that a dead end proves. Its message begins with `preface`.
+/// Builds a violation from the contradiction that stopped the search. The message starts with `preface`.
 pub(super) fn explain(
     schedule: &Schedule<'_>,
     (index, contradiction): DeadEnd,

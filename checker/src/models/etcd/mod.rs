@@ -98,7 +98,7 @@ impl CheckFailure {
 }
 
 impl EtcdHistory {
-    /// Describes an operation with its process.
+    /// Describes operation `id` and the process that invoked it.
     fn by(&self, id: OpId) -> String {
         by_process(&self.0.get(id).op.words, self.0.get(id).process)
     }

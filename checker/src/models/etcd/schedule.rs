@@ -16,7 +16,7 @@ use crate::verdict::ViolationKind;
 /// The revision of an empty store.
 const FIRST_REVISION: i64 = 1;
 
-/// A step of the schedule.
+/// One step in the revision-ordered sequence of requests.
 pub(super) enum Step<'h> {
     /// A completed request and the revision at which it executed.
     Request {

@@ -92,7 +92,8 @@ fn fillers<'s>(
     fillers
 }
 
-/// Executes the schedule with all possible writes at every gap. A dead end refutes the history.
+/// Replays the schedule, applying all candidate writes at each unexplained revision. A contradiction proves that the
+/// history is invalid.
 fn refute(
     schedule: &Schedule<'_>,
     trusts_responses: bool,
@@ -122,7 +123,7 @@ fn refute(
     Ok(None)
 }
 
-/// A depth-first search that tries one write per gap.
+/// A depth-first search that assigns an indeterminate write to each revision that no completed request created.
 struct FillerSearch<'s, 'h> {
     schedule: &'s Schedule<'h>,
     store: Store,
@@ -234,7 +235,7 @@ fn blamed_keys(fact: &Fact, contradiction: &Contradiction) -> Vec<KeySpan> {
     }
 }
 
-/// Returns true if a branch may write one of the keys.
+/// Returns true if the transaction branch `branch` may write to any key range in `keys`.
 fn touches(branch: &Branch, keys: &[KeySpan]) -> bool {
     branch.writes.iter().any(|fact| fact.key().is_none_or(|key| keys.iter().any(|span| span.contains(key))))
 }

@@ -87,7 +87,7 @@ impl Store {
         }
     }
 
-    /// Returns the keys that a fact may change or contradict.
+    /// Returns the keys that the observation or write `fact` may modify or conflict with.
     pub(super) fn keys_of(&self, fact: &Fact) -> Vec<Arc<str>> {
         match fact {
             _ if fact.key().is_some() => fact.key().into_iter().cloned().collect(),

@@ -26,7 +26,7 @@ pub(crate) use total_queue::TOTAL_QUEUE;
 /// An operation on an object, paired with its ID.
 type ObjectOperation<'h, S> = Indexed<'h, <S as Spec>::Op, <S as Spec>::Ret>;
 
-/// The verdict of a rule on one object.
+/// The result of checking one object against an eventual consistency rule.
 enum RuleVerdict {
     Holds,
     /// The rule holds vacuously: no operation made a relevant observation.

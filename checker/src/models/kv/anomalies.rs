@@ -17,17 +17,17 @@ impl Explanation {
         Self::from_steps(kind, message, Vec::new())
     }
 
-    /// A read returned a value that no operation writes. `wrote` is the verb: `wrote` or `appended`.
+    /// Explains a read of a value that no operation wrote. `wrote` is the verb to use: `wrote` or `appended`.
     pub(super) fn unwritten(saw: &str, wrote: &str) -> Self {
         Self::new(ViolationKind::Phantom, format!("{saw}, which no operation {wrote}"))
     }
 
-    /// A read returned a value before the write of that value began.
+    /// Explains a read that returned a value before the write of that value began.
     pub(super) fn written_later(saw: &str, writer: &str) -> Self {
         Self::new(ViolationKind::Phantom, format!("{saw} although {writer} began only after it"))
     }
 
-    /// A list contains an element twice. `written` is the participle: `written` or `appended`.
+    /// Explains a list that contains `element` twice. `written` is the verb to use: `written` or `appended`.
     pub(super) fn duplicated(reader: &str, element: &str, written: &str) -> Self {
         Self::new(
             ViolationKind::Duplicated,
@@ -35,13 +35,13 @@ impl Explanation {
         )
     }
 
-    /// A read missed a write that had completed before the read began. The kind is `stale` if another read
+    /// Explains a read that missed a write that completed before the read began. `kind` is `stale` if another read
     /// shows that the value was still there, and `lost` otherwise.
     pub(super) fn missed_write(kind: ViolationKind, returned: &str, writer: &str) -> Self {
         Self::new(kind, format!("{returned} although {writer} had been acknowledged before it began"))
     }
 
-    /// A read missed a value that another read had returned before.
+    /// Explains a read that missed a value that an earlier read returned.
     pub(super) fn missed_value(returned: &str, earlier_read: &str, value: &str) -> Self {
         Self::new(
             ViolationKind::Stale,
@@ -49,7 +49,7 @@ impl Explanation {
         )
     }
 
-    /// A read returned the later of two writes but not the earlier one.
+    /// Explains a read that observed the later of two writes but not the earlier one.
     pub(super) fn overtaken(
         kind: ViolationKind,
         reader: &str,
@@ -60,7 +60,7 @@ impl Explanation {
         Self::new(kind, format!("{shows} although {earlier} had been acknowledged before {later} began"))
     }
 
-    /// A read returned two elements in the opposite order of their appends.
+    /// Explains a read that returned two elements in the reverse of their append order.
     pub(super) fn reordered(
         reader: &str,
         (earlier, earlier_value): &WriteDescription,

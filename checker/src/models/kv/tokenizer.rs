@@ -55,7 +55,7 @@ impl Tokenizer {
         Some(Self::Lengths(lengths))
     }
 
-    /// Returns the number of lengths that are tried for each token.
+    /// Returns how many candidate lengths the tokenizer tries when matching a token.
     pub(super) fn lengths(&self) -> usize {
         match self {
             Self::Terminator(_) => 1,

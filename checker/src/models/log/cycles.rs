@@ -4,7 +4,7 @@
 //! poll -> q: [0 2], send p 1        poll -> p: [0 1], send q 2        each would have to commit first
 //! ```
 //!
-//! A transaction that polls its own record is such a cycle too.
+//! A transaction that polls its own record also forms a cycle.
 
 use super::{KeyUse, LogHistory, NAME, UsesByKey};
 use crate::ending::Ending;

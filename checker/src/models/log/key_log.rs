@@ -190,7 +190,7 @@ impl<'h> KeyLog<'_, 'h> {
     /// Finds a record whose send began only after that record, or a later one, had been observed.
     fn reordered(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<LogAnomaly> {
         let returned = |id: OpId| self.history.get(id).returned;
-        // For each record, the poll that returned it first in time.
+        // For each record, the earliest poll that returned it.
         let mut polled: HashMap<u64, OpId> = HashMap::default();
         for (id, shown) in self.polls() {
             for (offset, _) in shown {
@@ -200,7 +200,7 @@ impl<'h> KeyLog<'_, 'h> {
                 }
             }
         }
-        // The earliest return that shows a record with this offset or a larger one.
+        // The earliest completion that observed a record at this offset or a later one.
         let mut earliest: Option<(u64, OpId)> = None;
         for (offset, record) in records.iter().rev() {
             let mut show = |id: OpId| {
@@ -282,7 +282,7 @@ impl<'h> KeyLog<'_, 'h> {
             .map(|poll| LogAnomaly::Unseen { offset: *offset, poll: poll.id })
     }
 
-    /// Finds a record that two committed transactions polled, if that is forbidden.
+    /// Finds a record that two committed transactions polled, if the model requires exactly-once processing.
     fn processed_twice(&self) -> Option<LogAnomaly> {
         let mut processed: HashMap<u64, OpId> = HashMap::default();
         for (other, shown) in self.polls().filter(|_| self.history.is_exactly_once) {
@@ -314,7 +314,7 @@ impl<'h> KeyLog<'_, 'h> {
             steps.push((latest, *offset, false, sent_by));
         }
         let added = added_offsets(records);
-        // A poll follows the last record that it, or an earlier step of its operation, shows.
+        // A poll is ordered after the last record observed by it or by an earlier step of the same operation.
         for operation in self.uses.chunk_by(|one, other| one.0 == other.0) {
             let mut largest = None;
             for &(id, key_use) in operation {

@@ -43,7 +43,7 @@ pub enum LogRet {
     Offset(u64),
     /// The polled values in offset order, starting at the requested offset.
     Records(Arc<[Value]>),
-    /// The log was assigned.
+    /// The log was assigned to the consumer. There is no return value.
     Done,
 }
 

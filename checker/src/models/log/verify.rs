@@ -243,7 +243,7 @@ fn contradicts(history: &LogHistory, uses: &Uses<'_>, kept: &[OpId]) -> bool {
         || is_processed_twice(history, uses, |id| kept.contains(&id))
 }
 
-/// Returns true if one of the records was never polled, but a later one was.
+/// Returns true if a record in `few` was never polled although a record at a later offset was.
 fn is_lost(uses: &Uses<'_>, few: &[Observation<'_>]) -> bool {
     let last = few.iter().filter(|(.., is_poll)| *is_poll).map(|(offset, ..)| *offset).max();
     let polled: HashSet<u64> = polled_records(uses).map(|(offset, _)| offset).collect();

@@ -47,7 +47,7 @@ pub enum RegisterStep {
 }
 
 impl RegisterStep {
-    /// Returns the name of the register that the step reads or writes. For a swap it is the first one.
+    /// Returns the name of the register that the step accesses. For a swap, returns the first register.
     pub fn key(&self) -> &Arc<str> {
         match self {
             Self::Read { key } | Self::Write { key, .. } | Self::Swap { key, .. } => key,
@@ -59,7 +59,7 @@ impl RegisterStep {
         matches!(self, Self::Read { .. })
     }
 
-    /// Returns the registers of the step: two for a swap, otherwise one.
+    /// Returns the registers that the step accesses: two for a swap, otherwise one.
     fn keys(&self) -> impl Iterator<Item = &Arc<str>> {
         let other = if let Self::Swap { other, .. } = self { Some(other) } else { None };
         std::iter::once(self.key()).chain(other)

@@ -36,7 +36,7 @@ pub(super) struct FencedState {
 
 impl Spec for FencedMutex {
     type Op = HolderOp;
-    /// The result of an acquisition; nil if it has none.
+    /// The fencing token returned by an acquire, or nil if there is none.
     type Ret = Value;
     type State = FencedState;
 

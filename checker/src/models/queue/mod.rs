@@ -139,7 +139,7 @@ impl QueueState {
         }
     }
 
-    /// Removes an element. Returns false if the discipline does not allow it.
+    /// Removes `value`. Returns false if the collection's removal order (such as FIFO) does not allow that.
     fn remove(&mut self, value: &Value, discipline: Discipline) -> bool {
         match self {
             Self::Sequence(elements) if discipline == Discipline::Fifo => {

@@ -36,7 +36,7 @@ pub(super) struct Element {
 /// A proof that a queue, stack or bag history is not linearizable. Operations are identified by history index.
 #[derive(Clone, Debug)]
 pub(in crate::models) enum QueueRefutation {
-    /// A removal returned an element that was never inserted, or whose insertion `failed`.
+    /// A removal returned an element that was never successfully inserted. `failed` is its failed insertion, if any.
     Phantom { remove: u32, failed: Option<u32> },
     /// Two removals returned the same element.
     Duplicated { insert: u32, one: u32, other: u32 },

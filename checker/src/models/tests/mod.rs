@@ -14,7 +14,7 @@ pub(super) use random::Random;
 /// Generates `count` operations that take effect sequentially. Each operation's interval extends less than `stretch`
 /// ticks on either side of its linearization point. Most operations complete; some fail or are indeterminate.
 ///
-/// `next` returns an operation and its return value, given its number and whether it takes effect.
+/// `next` generates an operation and its return value from the operation's index and whether it takes effect.
 pub(super) fn legal_history<O, R>(
     random: &mut Random,
     (count, stretch): (u64, u64),

@@ -37,7 +37,7 @@ pub(super) struct LongestList<'h> {
 /// The inferred append order of every list.
 pub(super) struct ListOrder<'h> {
     pub(super) longest: Vec<LongestList<'h>>,
-    /// For each element of each longest list, the step that appended it, or [`NONE`].
+    /// The step that appended each element of each key's longest observed list, or [`NONE`].
     appends: Vec<u32>,
     /// For each append step, the position of its element in the longest list, or [`NONE`].
     positions: Vec<u32>,
@@ -146,8 +146,8 @@ impl<'h> ListOrder<'h> {
         (self.positions[append as usize] as usize) < observed.len()
     }
 
-    /// Returns the transaction that appended the last element of a list of this length; [`NONE`] if the list is empty, or if the
-    /// append did not take effect.
+    /// Returns the transaction that appended the last of the first `length` elements of `key`. Returns [`NONE`] if
+    /// `length` is zero or the append did not take effect.
     pub(super) fn last_writer(&self, observations: &Observations<'_>, key: u32, length: usize) -> u32 {
         match length.checked_sub(1).map(|last| self.appends_of(key)[last]) {
             None | Some(NONE) => NONE,

@@ -70,7 +70,7 @@ impl<'h> Observations<'h> {
         &self.reads[first..end]
     }
 
-    /// Returns the elements of the list that a read observed, or the value of the register.
+    /// Returns the list elements or register value that `read` observed.
     pub(super) fn observed(&self, read: VersionRead) -> &'h [u32] {
         match self.history.effect(self.history.steps[read.step as usize]) {
             StepEffect::Read(observed) => observed,

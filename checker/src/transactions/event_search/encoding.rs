@@ -1,4 +1,4 @@
-//! Turns transactions into a [`Problem`].
+//! Encodes transactions as a [`Problem`]: events, reads, writes and ordering constraints.
 //!
 //! An indeterminate transaction is an ordinary event. It has no outgoing edges and its reads are unknown, so it can be
 //! ordered last, which is equivalent to never executing. A list is encoded as a register that holds its last appender,
@@ -25,7 +25,7 @@ pub(super) struct Encoding<'h> {
     /// For lists, the longest read of each key among the `kept` transactions.
     longest: HashMap<u32, &'h [u32]>,
     problem: Problem,
-    /// For each event, its transaction.
+    /// The transaction that each event belongs to.
     transactions: Vec<Option<OpId>>,
     /// The begin and commit events of each transaction and helper node.
     events: HashMap<u32, (u32, u32)>,
@@ -146,7 +146,7 @@ impl<'h> Encoding<'h> {
         }
     }
 
-    /// Returns the kept transactions that appended the elements of a list.
+    /// Returns the transactions that appended the elements of `list`, skipping those excluded from the search.
     fn appenders(&self, key: u32, list: &'h [u32]) -> impl DoubleEndedIterator<Item = u32> + use<'h> {
         let (writes, kept) = (self.writes, self.kept);
         let appenders = list.iter().filter_map(move |element| match writes.writer(key, *element) {

@@ -24,7 +24,7 @@ pub(super) struct KeyRead {
     pub(super) key: u32,
     pub(super) value: u32,
     pub(super) event: u32,
-    /// The index in [`Problem::sources`] of the writes that the read may have observed.
+    /// An index into [`Problem::sources`], which lists the writes that this read may have observed.
     pub(super) sources: u32,
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Problem {
     pub(super) edges: Vec<(u32, u32)>,
     /// Optional edges that only improve the initial order: session order, if the level does not require it.
     pub(super) likely_edges: Vec<(u32, u32)>,
-    /// For each key, the write of its initial value by [`ORIGIN`].
+    /// For each key, the write that sets its initial value. These writes belong to the [`ORIGIN`] event.
     pub(super) initial: Vec<u32>,
     pub(super) writes: Vec<KeyWrite>,
     pub(super) reads: Vec<KeyRead>,

@@ -28,7 +28,7 @@ pub(in super::super) enum Answer<T> {
     Undecided,
 }
 
-/// Searches for an order of the events that solves a problem.
+/// Searches for an event order that satisfies all constraints in `problem`.
 pub(super) fn solve(mut problem: Problem, budget: &mut Budget<'_>) -> Answer<u32> {
     guesses::improve(&mut problem);
     let Some(order) = known_edges::add(&mut problem, budget) else { return Answer::Impossible };

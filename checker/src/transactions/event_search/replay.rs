@@ -26,7 +26,7 @@ pub(super) struct Replay<'p> {
     latest: Vec<u32>,
     /// For each key, the write that has begun and not committed, or [`NONE`].
     open: Vec<u32>,
-    /// For each committed write, the one that it replaced.
+    /// For each committed write, the write that it overwrote.
     replaced: Vec<u32>,
     /// The number of reads and writes visited since the caller last reset this counter.
     pub(super) work: usize,

@@ -13,7 +13,7 @@ use crate::sort::SharedSort;
 use crate::value::Value;
 use crate::value_numbers::ValueNumbers;
 
-/// The effect of a step that is being added to a history.
+/// The value read or written by a transaction step, as passed to the history builder.
 #[derive(Clone, Copy, Debug)]
 pub(in super::super) enum StepInput<'v> {
     /// The step appends or writes this value.

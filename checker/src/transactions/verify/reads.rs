@@ -184,7 +184,7 @@ impl<'h> ReadClaim<'h> {
             })
     }
 
-    /// Returns true if no other transaction wrote a value to the key, not even one that aborted.
+    /// Returns true if no transaction other than `id`, even an aborted one, wrote `value` to the key.
     fn is_by_no_other(&self, id: u32, value: u32) -> bool {
         let mut others = (0..self.history.count()).filter(|other| *other != id);
         !others.any(|other| self.history.writes(other, self.key).contains(&value))

@@ -75,7 +75,7 @@ struct BranchPoint {
 /// A linearization under construction.
 struct LinearizationBuilder<'o> {
     operations: &'o [&'o BankOperation],
-    /// The effects of the operations; `None` if an operation has none.
+    /// The transfer or read that each operation performs, or `None` if it has no effect.
     steps: Vec<Option<BankStep>>,
     allows_negative: bool,
     /// The completed operations, sorted by return time. An event is an index into this list.
@@ -98,7 +98,7 @@ pub(super) fn propose(operations: &[&BankOperation], allows_negative: bool) -> O
 }
 
 impl<'o> LinearizationBuilder<'o> {
-    /// Returns `None` if the operations do not agree on the bank's accounts.
+    /// Creates a builder. Returns `None` if there are too many operations or they disagree on the set of accounts.
     fn new(operations: &'o [&'o BankOperation], allows_negative: bool) -> Option<Self> {
         if operations.len() > OPERATIONS_MAX {
             return None;
@@ -243,7 +243,7 @@ impl<'o> LinearizationBuilder<'o> {
         self.allows_negative || !self.progress.is_known || balances[transfer.from] >= transfer.amount
     }
 
-    /// Returns sequences of pending transfers after which a read is legal, each followed by the read.
+    /// Returns the sequences of `pending` transfers that produce the balances seen by `read`. Each ends with `read`.
     fn sequences_to(&mut self, read: u32, pending: &[u32]) -> Vec<Vec<u32>> {
         let Some(BankStep::Read(wanted)) = &self.steps[read as usize] else { unreachable!("a read") };
         let transfer = |index: &u32| match self.steps[*index as usize] {
@@ -276,7 +276,7 @@ impl<'o> LinearizationBuilder<'o> {
         found
     }
 
-    /// Returns transfers in an order in which none overdraws an account.
+    /// Orders `transfers` so that none overdraws an account. Returns `None` if no such order is found.
     fn affordable_order(&self, mut transfers: Vec<(u32, Transfer)>) -> Option<Vec<u32>> {
         let mut balances = self.progress.balances.clone();
         let mut order = Vec::with_capacity(transfers.len() + 1);
@@ -420,7 +420,7 @@ impl<'t> TransferSubsets<'t> {
         }
     }
 
-    /// Decides whether the next transfer is in the subset.
+    /// Includes the next transfer in the subset if `is_chosen` is true, and excludes it otherwise.
     fn decide(&mut self, is_chosen: bool, difference: &mut [i128]) {
         let (_, transfer) = self.transfers[self.is_chosen.len()];
         if is_chosen {

@@ -8,7 +8,7 @@ use crate::value::Value;
 
 const ACCOUNTS: usize = 4;
 
-/// A pending operation. It has a return value once it took effect.
+/// An in-flight operation. Its return value is set once it takes effect.
 struct Pending {
     invoked: u64,
     action: BankAction,

@@ -148,7 +148,8 @@ impl Ledger {
         ledger
     }
 
-    /// Adds the appends of a key. Returns `None` if the key is used in other ways, or its elements cannot be distinguished.
+    /// Adds the appends to `key` to the ledger. Returns `None` if the key sees operations other than reads and appends,
+    /// or if its elements cannot be distinguished.
     fn add_key(&mut self, key: &str, operations: &[Indexed<'_, KvOp, KvRet>]) -> Option<()> {
         let lists = strings_as_lists(operations)?;
         let lists: Vec<_> = lists.iter().map(|(id, operation)| (*id, &**operation)).collect();
@@ -182,7 +183,7 @@ impl Ledger {
         &self.entries
     }
 
-    /// Returns the entry of an operation. `None` if the operation is not an append, or its key was skipped.
+    /// Returns the ledger entry for operation `id`, or `None` if it is not an append or its key was skipped.
     pub fn entry(&self, id: OpId) -> Option<&LedgerEntry> {
         let at = self.entries.binary_search_by_key(&id, |entry| entry.id).ok()?;
         Some(&self.entries[at])

@@ -41,7 +41,7 @@ impl<'h> KeyViolations<'_, 'h> {
         Explanation { edges, ..anomaly }.violation(NAME, Some(self.key), operations)
     }
 
-    /// Finds a read that shows an element twice.
+    /// Finds a read that returned the same element twice.
     fn duplicated(&self) -> Option<Violation> {
         let (read, element) = self.history.reads.iter().find_map(|read| Some((read, read.repeated?)))?;
         let append = self.history.appends_in(read).find(|append| append.element == element);
@@ -242,7 +242,7 @@ impl<'h> KeyViolations<'_, 'h> {
         None
     }
 
-    /// Returns the precedence edge from an append to a read that shows its element.
+    /// Returns the precedence edge from `append` to a `read` that observed its element.
     fn shows(&self, append: &AppendRecord<'h>, read: &ListRead<'h>) -> Edge {
         let (reader, writer) = (self.by(read.operation), self.by(append.operation));
         let reason = reads_from(&reader, "shows", &append.element.to_string(), &writer);

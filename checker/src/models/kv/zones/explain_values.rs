@@ -31,7 +31,8 @@ impl<'h> Explainer<'_, '_, 'h> {
             .or_else(|| writers().find(|(_, operation)| has_failed(operation) && !read.precedes(operation)))
     }
 
-    /// Returns the part of a read's value that has no writer, and an operation that would have written it.
+    /// Returns the phantom value or element that `reader` observed, and an operation that attempted to write it, if
+    /// any.
     fn unwritten_part(&self, reader: u32) -> (String, Option<Indexed<'h, KvOp, KvRet>>) {
         let value = self.seen(reader).expect("it read");
         // If every append failed, the key counts as a register, but its reads return lists.

@@ -202,7 +202,7 @@ impl<'h> KeyHistory<'h> {
         }
     }
 
-    /// Returns the first write of a value.
+    /// Returns the index of the first write of `value`.
     pub(super) fn writer(&self, value: ValueRef<'_>) -> Option<u32> {
         self.writers.get(value, &self.writes)
     }

@@ -57,7 +57,7 @@ impl Placement {
             let groups = &mut groups[position.block as usize];
             *groups = (*groups).max(position.group + 1);
         }
-        // The first group of each block, then the first operation of each group.
+        // `groups` now gives the index of each block's first group. `starts` will give each group's first operation.
         let mut starts = vec![0; sizes_to_starts(&mut groups) as usize];
         let group_of = |position: &BlockPosition| (groups[position.block as usize] + position.group) as usize;
         for position in placed() {

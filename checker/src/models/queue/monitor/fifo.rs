@@ -85,8 +85,8 @@ fn precedence_order(items: &[Element]) -> Result<Vec<u32>, QueueRefutation> {
     }
 }
 
-/// Merges the insertions and the removals of sorted elements into one linearization. Each removal comes as early as
-/// it can.
+/// Interleaves the insertions and removals of the elements in `order` into a linearization, placing each removal as
+/// early as possible.
 fn merged(items: &[Element], order: &[u32]) -> Vec<u32> {
     let mut operations = Vec::with_capacity(2 * items.len());
     let item = |at: usize| &items[order[at] as usize];

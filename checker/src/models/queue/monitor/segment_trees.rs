@@ -113,8 +113,8 @@ impl CoverTree {
         self.update_above(last);
     }
 
-    /// Returns the positions in `from..until` that no range covers, in ascending order, except those that were
-    /// returned before.
+    /// Returns the uncovered positions in `from..until` in ascending order. Each position is returned only once across
+    /// calls.
     pub(super) fn take_uncovered(&mut self, from: usize, until: usize) -> Vec<usize> {
         let mut found = Vec::new();
         // Each entry is a node, its first position, its width, and the number of ranges that cover its parent.

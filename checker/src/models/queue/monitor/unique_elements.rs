@@ -117,7 +117,7 @@ impl<'h> UniqueElements<'h> {
     }
 }
 
-/// Records that the operation `remove` returned an element. Returns a refutation if it cannot have done so.
+/// Records that the operation `remove` returned an element. Returns a refutation if that result is impossible.
 fn match_removal(
     operations: &[&QueueOperation],
     element: &mut ElementOperations,

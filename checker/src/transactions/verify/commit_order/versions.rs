@@ -14,7 +14,7 @@ struct WrittenValue {
     place: u32,
     /// True if this is the transaction's final write to the key.
     is_last: bool,
-    /// The number of writes of the value in transactions that did not abort.
+    /// The number of times that non-aborted transactions wrote this value.
     writes: u32,
 }
 
