@@ -31,11 +31,11 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 enum Mistake {
     /// Echo: truncates the message.
     CutText,
-    /// Ids: every node counts from 1.
+    /// Ids: every node counts up from 1, so different nodes generate the same ids.
     IdsWithoutNode,
     /// Ids: uses the current time, although two requests can arrive simultaneously.
     IdsFromTime,
-    /// Broadcast and sets: sends each element once, so that partitions lose it.
+    /// Broadcast and sets: never retransmits, so elements sent during a partition are lost.
     NoRetransmission,
     /// Broadcast and sets: overwrites the local set with a neighbour's list instead of merging.
     ReplacesInsteadOfMerging,
@@ -51,7 +51,7 @@ enum Mistake {
     PartByPart,
     /// Registers: serves reads from the last value that this node has seen.
     StaleReads,
-    /// Registers: compares and sets in two steps.
+    /// Registers: performs compare-and-set in two non-atomic steps.
     CasInTwoSteps,
 }
 
@@ -76,9 +76,9 @@ struct State {
     elements: BTreeSet<i64>,
     /// The elements that each neighbour has acknowledged.
     confirmed: BTreeMap<String, BTreeSet<i64>>,
-    /// The sum of the additions at each node.
+    /// The total amount added to the counter at each node.
     sums: BTreeMap<String, i64>,
-    /// The last value of each key that this node has seen.
+    /// The most recent value that this node has seen for each key.
     cache: BTreeMap<String, Value>,
     ids: u64,
 }
@@ -330,7 +330,7 @@ impl Node {
         }
     }
 
-    /// Executes a transaction on one value that holds all keys.
+    /// Executes a transaction against the database, which is stored as a single value containing all keys.
     fn execute_transaction(&self, transaction: &Value) -> Option<Value> {
         let parts = transaction.as_array()?;
         let execute = |store: &mut Value, part: &Value| {

@@ -70,7 +70,7 @@ struct Server {
     value: u8,
     /// The number of writes so far.
     version: u64,
-    /// The version that the backup is known to have.
+    /// The latest version that the backup has acknowledged.
     copied: u64,
     /// Each client's latest write, as its request number, value and version.
     writes: BTreeMap<NodeId, (u64, u8, u64)>,
@@ -181,7 +181,7 @@ impl<const FLAW: u8> Protocol for TwoCopies<FLAW> {
     }
 }
 
-/// Two clients on two servers. The servers have no disks, so they must not crash.
+/// Sets up model checking with two clients and two servers. The servers have no disks, so they must not crash.
 fn exploration<const FLAW: u8>() -> OwnExploration<TwoCopies<FLAW>> {
     squall::explore::<TwoCopies<FLAW>>(2)
         .client([Operation::Write(1), Operation::Read])

@@ -1,6 +1,6 @@
 //! Serde functions that encode `Arc<[u8]>` as one byte string instead of a sequence of numbers.
 //!
-//! Postcard writes the same bytes for both, but a byte string of several thousand bytes is many times faster.
+//! Postcard produces identical output either way, but encodes a byte string of several kilobytes many times faster.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -44,7 +44,7 @@ pub enum Routing {
 pub struct ClientConfig {
     /// The address of the client.
     pub id: NodeId,
-    /// The id under which the client sends requests. See [`client_identity`].
+    /// The client ID included in every request. See [`client_identity`].
     pub client: ClientId,
     /// The addresses of all servers.
     pub servers: Vec<NodeId>,
@@ -52,9 +52,9 @@ pub struct ClientConfig {
     pub home: NodeId,
     /// How the client finds the server for a request.
     pub routing: Routing,
-    /// The time after which the client tries the next server.
+    /// The minimum and maximum time to wait for a reply before trying the next server.
     pub resend: RangeInclusive<Micros>,
-    /// The time after which the client gives up.
+    /// How long the client keeps retrying before it gives up on an operation.
     pub give_up: Micros,
     /// The enabled planted bugs.
     pub bugs: Bugs,
@@ -336,7 +336,7 @@ impl ClientNode {
         self.send_request(context);
     }
 
-    /// Uses up one redirect. Returns false if none was left.
+    /// Consumes one of the outstanding request's allowed redirects. Returns false if none remain.
     fn take_redirect(&mut self) -> bool {
         let Some(outstanding) = &mut self.outstanding else { return false };
         let may = outstanding.redirects_left > 0;

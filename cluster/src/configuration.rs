@@ -32,9 +32,9 @@ pub struct Configuration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refusal {
-    /// A joining group is already in the configuration, is the controller, or has no members; or the list is empty.
+    /// The join request lists no groups, or a group that has already joined, is the controller or has no members.
     CannotJoin,
-    /// A leaving group is not in the configuration, or the list is empty.
+    /// The leave request lists no groups, or a group that is not in the configuration.
     CannotLeave,
     /// The change would remove the last group.
     LastGroup,

@@ -29,12 +29,12 @@ macro_rules! kinds {
         $($nested:pat => $kind:expr,)*
     ) => {
         impl$(<$generic>)? $type {
-            /// The names of all kinds of messages or events that the enum can hold.
+            /// The kind names of all messages or events that this enum can represent.
             pub const KINDS: &[&str] = &$crate::kinds::join::<{ [$($name),*].len() $(+ $more.len())* }>(
                 &[&[$($name),*] $(, $more)*],
             );
 
-            /// Returns the name of the kind, as used in filters, triggers and statistics.
+            /// Returns the kind name used in filters, triggers and statistics.
             pub fn kind(&self) -> &'static str {
                 match self {
                     $(Self::$variant { .. } => $name,)*

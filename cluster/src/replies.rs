@@ -28,7 +28,7 @@ pub(crate) trait Replies {
     /// Sends a response, such as a rejection, without reporting it to the monitors.
     fn respond(&mut self, to: NodeId, request: &Request, outcome: Outcome);
 
-    /// Reports an execution to monitors if it was a mutation.
+    /// Notifies the monitors that `request` was executed, if it was a mutation.
     fn executed(&mut self, request: &Request, execution: &Execution);
 }
 

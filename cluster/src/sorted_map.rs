@@ -64,7 +64,7 @@ impl<K: Ord + Copy, V> SortedMap<K, V> {
         }
     }
 
-    /// Returns the value of a key, and inserts `value()` first if the key is absent.
+    /// Returns the value for `key`, inserting the result of `value()` if the key is absent.
     pub(crate) fn or_insert_with(&mut self, key: K, value: impl FnOnce() -> V) -> &mut V {
         let place = self.place(&key).unwrap_or_else(|place| {
             self.0.insert(place, (key, value()));
@@ -120,7 +120,7 @@ impl<K: Ord + Copy, V> SortedMap<K, V> {
 }
 
 impl<K: Ord + Copy, V: Default> SortedMap<K, V> {
-    /// Returns the value of a key, and inserts the default value first if the key is absent.
+    /// Returns the value for `key`, inserting the default value if the key is absent.
     pub(crate) fn or_default(&mut self, key: K) -> &mut V {
         self.or_insert_with(key, V::default)
     }
@@ -133,7 +133,7 @@ mod tests {
 
     use super::*;
 
-    /// A random sequence of calls gives the same results as on a `BTreeMap`.
+    /// A random sequence of calls produces the same results as it does on a `BTreeMap`.
     #[test]
     fn a_sorted_map_behaves_like_a_btree_map() {
         let mut map = SortedMap::default();

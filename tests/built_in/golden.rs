@@ -1,7 +1,7 @@
 //! Golden digests of one run per mode and workload.
 //!
-//! They change only with the protocol, the nemesis, the random sampler or the recorder, never with the machine, the thread or
-//! the day. If a digest changes, the commit message must say why.
+//! The digests change only when the protocol, the nemesis, the random sampler or the recorder changes. They never
+//! depend on the machine, the thread or the date. If a digest changes, the commit message must say why.
 
 use squall::experiment::{ExperimentConfig, cluster_workloads};
 use squall::node::{BuiltInCluster, Mode, RequestMapping};

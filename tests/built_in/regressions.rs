@@ -1,6 +1,6 @@
-//! Saved plans of earlier failures: each fails with its planted bug, and is valid without it.
+//! Regression tests from saved plans. Each plan must fail with its planted bug enabled, and pass without it.
 //!
-//! Replace a plan that no longer fails with its bug; do not delete it.
+//! If a plan stops exposing its bug, replace the plan instead of deleting it.
 
 use std::fs;
 use std::path::Path;

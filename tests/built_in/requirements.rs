@@ -8,7 +8,7 @@ use squall::trial::Outcome;
 
 use crate::common::written;
 
-/// Runs seed 1, which must be valid.
+/// Runs seed 1 with the fault plan `faults`, and asserts that the run is valid.
 fn run(mode: &str, workload: &str, faults: &str, adjust: impl FnOnce(&mut ExperimentConfig)) -> Outcome {
     written::run((mode, workload, 1), faults, adjust)
 }
@@ -20,7 +20,7 @@ fn successes_ms(outcome: &Outcome) -> Vec<u64> {
     ok.map(|line| (line.time / 1_000_000).saturating_sub(began_ms)).collect()
 }
 
-/// Counts the successful completions between two times.
+/// Counts the operations that succeeded between `from_ms` and `to_ms`.
 fn successes_between(outcome: &Outcome, from_ms: u64, to_ms: u64) -> usize {
     successes_ms(outcome).iter().filter(|at_ms| (from_ms..to_ms).contains(*at_ms)).count()
 }
@@ -130,7 +130,7 @@ fn groups_that_are_cut_off_from_each_other_serve_their_own_shards() {
 /// A group that has left serves no shards, so most of its replicas may stop without affecting any key.
 #[test]
 fn a_group_that_has_left_is_not_needed() {
-    // The third group lives on n3, n4 and n5; the others keep a majority without the first two.
+    // Group 3 runs on n3, n4 and n5. The other groups keep a majority without n3 and n4.
     let faults =
         "at 300ms: reconfigure leave g3 for 50ms\nat 1.5s: pause n3 for 3s\nat 1.5s: pause n4 for 3s";
     for workload in ["append", "multi"] {

@@ -6,12 +6,12 @@ use squall::trial::Outcome;
 
 use crate::common::written;
 
-/// Runs five seconds under these faults. The run must be valid.
+/// Runs the sharded cluster for five seconds with the fault plan `faults`, and asserts that the run is valid.
 fn run(workload: &str, seed: u64, faults: &str) -> Outcome {
     written::run(("sharded", workload, seed), faults, |requested| requested.duration_ms = Some(5_000))
 }
 
-/// Counts the events of a kind on all servers.
+/// Counts the events of the given `kind` across all servers.
 fn count(outcome: &Outcome, kind: &str) -> usize {
     outcome.node_events.iter().filter(|event| event.kind == kind).count()
 }
@@ -45,7 +45,7 @@ fn the_cluster_survives_all_faults_at_once() {
     }
 }
 
-/// A shard cannot leave a group that is down. It moves when the group is back, and the other shards are served meanwhile.
+/// A shard migration waits until the source group is back up. The other shards stay available in the meantime.
 #[test]
 fn a_move_waits_for_a_group_that_is_down() {
     // Group 2 lives on n7, n1 and n2: two of its three hosts are stopped.
@@ -57,7 +57,7 @@ fn a_move_waits_for_a_group_that_is_down() {
     assert!(late > 0, "no shard moved after the group was back: {installed:?}");
 }
 
-/// A minority of every group is isolated, including the controller.
+/// Isolates a minority of the replicas in every group, including the controller group.
 #[test]
 fn a_majority_of_each_group_is_sufficient() {
     let faults = "at 200ms: isolate n2, clients reach all for 4.5s\nat 1s: reconfigure leave g3 for 50ms";
@@ -92,7 +92,8 @@ fn a_restart_of_all_servers_loses_nothing() {
     }
 }
 
-/// A valid run ends without locks, open transactions and moving shards, so participants must request a lost decision again.
+/// Participants must ask again for a lost decision, because a valid run cannot end with held locks, open transactions
+/// or migrating shards.
 #[test]
 fn a_lost_decision_is_requested_again() {
     run("multi", 6, "at 500ms: filter transaction-decision between servers for 1.5s");

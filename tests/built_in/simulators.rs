@@ -1,6 +1,7 @@
 //! Both simulators must produce identical events for all modes, workloads, faults, scenarios and bugs.
 //!
-//! Both process the events of one millisecond in the order (node, arrival); see `harness/engine/src/sim/event_loop.rs`.
+//! Within each millisecond, both simulators order events by node and then by arrival. See
+//! `harness/engine/src/sim/event_loop.rs`.
 
 use std::ops::Range;
 

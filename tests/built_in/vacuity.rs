@@ -1,4 +1,5 @@
-//! A run in which too little happened is vacuous, not valid: few operations, no concurrency, or faults without effect.
+//! Tests that a run is reported as vacuous rather than valid if it has too few operations, no concurrency, or only
+//! faults that had no effect.
 
 use squall::checker::Verdict;
 use squall::trial;

@@ -117,7 +117,7 @@ fn recorded_histories_get_the_same_verdict_as_the_run() {
         let (_, judged) = judge("history.jsonl", history.as_bytes(), &options, &Bounds::default())
             .unwrap_or_else(|error| panic!("{workload}: {error}"));
         assert_eq!(judged.outcome.verdict, Verdict::Valid, "{workload}: {:?}", judged.outcome.reason);
-        // The two count a failed compare-and-set differently, as a result or as a failure.
+        // The checker and the recorder disagree on whether a failed compare-and-set is a result or a failure.
         let (counts, recorded) = (judged.operations, outcome.operations);
         let all = recorded.ok + recorded.fail + recorded.info;
         assert_eq!((counts.total() as u64, counts.info as u64), (all, recorded.info), "{workload}");

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use crate::common::command::{done, squall, stderr};
 
-/// The memory limit passed to `squall check`. `MEMORY_GRANTED_MB` is the hard limit enforced by the OS.
+/// The memory limit passed to `squall check`.
 const MEMORY_MB: u64 = 200;
+/// The hard memory limit enforced by the OS.
 const MEMORY_GRANTED_MB: u64 = 300;
 
 fn gzip(text: &str) -> Vec<u8> {

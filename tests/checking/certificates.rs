@@ -1,4 +1,4 @@
-//! `squall check --verify` and `squall verify`: the proof of every verdict is checked by independent code.
+//! Tests `squall check --verify` and `squall verify`, which check each verdict's proof with an independent verifier.
 
 use std::path::Path;
 
@@ -70,7 +70,7 @@ fn a_certificate_is_verified_or_refused() {
     }
 }
 
-/// Writes a history and the proof of its violation without reductions, so that the proof consists of all operations.
+/// Writes `history` and a violation proof that uses no reductions, so that the proof includes every operation.
 fn put_with_unreduced_proof(directory: &Path, history: &str) {
     put(directory, "h.tsv", history);
     done(directory, "check h.tsv --certificate c.json");

@@ -75,7 +75,7 @@ fn judged(directory: &Path, name: &str) -> (Option<i32>, Vec<String>) {
     (done(directory, &format!("check {name} --model kv")).status.code(), words.collect())
 }
 
-/// Converts a history to every format, to stdout and to a file. Returns the names of the files.
+/// Converts a history to every format, writing both to stdout and to a file. Returns the file names.
 fn assert_kept(directory: &Path, name: &str) -> Vec<String> {
     let expected = judged(directory, name);
     let mut written = Vec::new();

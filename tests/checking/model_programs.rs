@@ -16,7 +16,7 @@ const PUTS: &str = r#"[
 {"ClientId":1,"Input":{"Op":1,"Key":"k","Value":"off","Version":0},"Call":5,"Output":{"Err":"SECOND"},"Return":9}
 ]"#;
 
-/// Returns the exit code and the messages of a command with a model program.
+/// Runs `squall` with the model program `model`, and returns its exit code and messages.
 fn judged(directory: &Path, arguments: &str, model: &str) -> (i32, String) {
     let mut command = squall(directory, arguments);
     command.env("PYTHONDONTWRITEBYTECODE", "1").args(["--model-command", model]);

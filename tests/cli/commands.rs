@@ -44,7 +44,7 @@ fn json(output: &Output) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-/// Runs squall with these arguments, and returns the output and the directory of the run.
+/// Runs `squall run` with the extra arguments `more`, and returns its output and the stored run's directory.
 fn stored(directory: &TempDir, more: &[&str]) -> (Output, PathBuf) {
     let output = squall(directory, &[&["run", "--json"], &TINY[..], more].concat());
     let results = json(&output)["results"].as_str().expect("stored").to_owned();
@@ -527,7 +527,7 @@ fn check_prints_the_detected_format_and_model() {
     assert!(code(&output) == 2 && stderr(&output).contains("free some space"), "{}", stderr(&output));
 }
 
-/// Concurrent compare-and-sets between seven values. Only a search can decide this history, and it gets no memory.
+/// Checking concurrent compare-and-sets over seven values requires a search, which exceeds the memory limit.
 #[test]
 fn a_check_that_reaches_its_memory_limit_is_unknown() {
     let directory = directory();

@@ -55,7 +55,7 @@ pub(crate) fn directory() -> TempDir {
     tempfile::tempdir().expect("a directory")
 }
 
-/// Returns the directory with the examples that cargo builds with the tests.
+/// Returns the directory of the example binaries, which Cargo builds along with the tests.
 pub(crate) fn examples() -> PathBuf {
     let program = std::env::current_exe().expect("a test program");
     program.ancestors().nth(2).expect("a directory of the build").join("examples")

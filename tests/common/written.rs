@@ -4,7 +4,8 @@ use squall::checker::Verdict;
 use squall::experiment::{ExperimentConfig, PlanText};
 use squall::trial::Outcome;
 
-/// Runs a mode and workload under these faults. The run must be valid. `adjust` changes other defaults.
+/// Runs a mode and workload with the given fault plan, and asserts that the run is valid. `adjust` can override other
+/// settings.
 pub(crate) fn run(
     (mode, workload, seed): (&str, &str, u64),
     faults: &str,

@@ -55,7 +55,7 @@ impl Layer {
     }
 }
 
-/// Returns a layer with a shell, its tools and their libraries, and with the user `app`.
+/// Returns a base layer that contains a shell, basic tools, their libraries and the user `app`.
 pub(super) fn base() -> Layer {
     let (mut layer, mut libraries) = (Layer::new(), BTreeSet::new());
     for name in PROGRAMS {
@@ -73,7 +73,7 @@ pub(super) fn base() -> Layer {
     layer.file("etc/group", "root:x:0:\napp:x:71:\nkeys:x:72:app\n")
 }
 
-/// Returns an archive with the image `app`, as `docker save` writes it.
+/// Returns an archive in `docker save` format that contains the image `app`.
 pub(super) fn archive(layers: &[Vec<u8>], settings: &Value) -> Vec<u8> {
     let digests: Vec<_> = layers.iter().map(|layer| format!("sha256:{:x}", Sha256::digest(layer))).collect();
     let configuration =
@@ -96,7 +96,7 @@ pub(super) fn service(script: &str, mut keys: Value) -> Value {
 pub(super) struct Project(pub(super) TempDir);
 
 impl Project {
-    /// Creates a project whose image has these layers on top of a shell.
+    /// Creates a project whose image consists of `layers` on top of the base layer.
     pub(super) fn new(services: Value, layers: Vec<Layer>) -> Option<Self> {
         let project = (can_simulate_servers() && has_program("setpriv")).then(|| Self(directory()))?;
         project.set_image(layers, &json!({}));
@@ -136,7 +136,7 @@ impl Project {
         printed(code, self.command(arguments).env("PATH", self.path("bin")).env_remove("SQUALL_IMAGES"))
     }
 
-    /// Runs the project with these faults.
+    /// Runs the project with the fault plan `faults`, and expects the exit code `code`.
     #[track_caller]
     pub(super) fn run(&self, code: i32, faults: &str) -> String {
         self.write("faults", faults);

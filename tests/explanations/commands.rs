@@ -22,7 +22,7 @@ fn report(path: &Path) -> Value {
     embedded(&fs::read_to_string(path).expect("a report"))
 }
 
-/// Returns a directory whose latest result is a stale read, with its shrunk run.
+/// Returns a directory in which the latest stored run failed with a stale read and has been shrunk.
 pub(crate) fn stale_read() -> TempDir {
     let directory = command::directory();
     let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == ["local-reads"]);

@@ -78,7 +78,7 @@ fn values_of_a_run_cannot_change_the_page() {
     assert_eq!(page.matches("</script>").count(), 2);
 }
 
-/// Decodes the columns, like `model.js`.
+/// Decodes the report's columnar operation data, as `model.js` does.
 fn decoded(data: &Value) -> Vec<ReportOperation> {
     let columns = &data["operations"];
     let number = |name: &str, id: usize| columns[name][id].as_i64().expect("an integer");

@@ -1,7 +1,7 @@
 //! Tests unmodified Maelstrom programs in several languages: correct programs pass, bugs are found, and every run is
 //! reproducible.
 //!
-//! The quick tests have one case of each mechanism. `SQUALL_MORE_SEEDS=100` runs more seeds of each correct program.
+//! The quick tests cover each mechanism once. Set `SQUALL_MORE_SEEDS=100` to run more seeds for each correct program.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Output};
@@ -90,7 +90,7 @@ fn common_mistakes_are_found() {
     }
 }
 
-/// The directory with the programs in other languages.
+/// The directory of example programs written in languages other than Rust.
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/programs");
 
 /// Returns the command for a script in `PROGRAMS`, or `None` if its runtime is not installed.
@@ -138,7 +138,7 @@ fn programs_can_run_in_real_time() {
     assert!(!wrong.trace.is_empty(), "a run that does not repeat is recorded at once");
 }
 
-/// Programs in other languages, with the command that starts them.
+/// The non-Rust example programs, each with the command that starts it.
 const LANGUAGES: [(&str, &[&str]); 6] = [
     ("python3", &["g_set.py"]),
     ("node", &["g_set.js"]),
@@ -193,7 +193,7 @@ pub(crate) fn seeds(few: u64) -> u64 {
     std::env::var("SQUALL_MORE_SEEDS").map_or(few, |seeds| seeds.parse().expect("a number"))
 }
 
-/// Runs each seed twice at the same time. Both runs must pass, with the same history, messages and system calls.
+/// Runs each seed twice concurrently. Both runs must pass, with identical histories, messages and system calls.
 pub(crate) fn assert_repeats(name: &str, run: impl Fn(u64) -> Outcome + Sync) {
     let digests = |seed| {
         let outcome = run(seed);
@@ -212,7 +212,7 @@ pub(crate) fn assert_repeats(name: &str, run: impl Fn(u64) -> Outcome + Sync) {
     println!("{name}: {} seeds repeat", first.len());
 }
 
-/// Runs `squall` with these options and a program.
+/// Runs `squall` with `options` against `program`.
 fn squall(directory: &Path, options: &str, program: &[&str]) -> Output {
     let mut squall = command::squall(directory, options);
     if !program.is_empty() {

@@ -21,7 +21,7 @@ fn example() -> String {
         .to_string()
 }
 
-/// Runs `squall` with these options, and the example node with these arguments.
+/// Runs `squall` with `options` against the example node, which is started with `arguments`.
 fn with_example(directory: &Path, options: &str, arguments: &str) -> Output {
     command::squall(directory, options)
         .arg("--")

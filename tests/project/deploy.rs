@@ -1,4 +1,4 @@
-//! The files in `deploy/` are valid YAML, and their commands exist.
+//! Checks that the files in `deploy/` are valid YAML, and that the commands they use exist.
 
 use std::process::Command;
 
@@ -14,7 +14,7 @@ fn words(list: &Value) -> Vec<String> {
     list.as_sequence().expect("a list").iter().map(word).collect()
 }
 
-/// Fails if squall does not accept these arguments.
+/// Asserts that `squall` accepts `arguments`.
 fn is_known(arguments: &[String]) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
     let output = command.args(arguments).arg("--help").output().expect("it runs");

@@ -32,7 +32,7 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
         let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
         let (subcommand, options) = words.split_first().expect("a subcommand");
         command.current_dir(root).env("SQUALL_RESULTS", results.path()).arg(subcommand);
-        // A smaller failure has the same verdict.
+        // Skip shrinking, which does not change the verdict.
         command.args((*subcommand != "doctor").then_some("--shrink=0s"));
         let output = command.args(options).output();
         let output = output.expect("it runs");
@@ -54,7 +54,7 @@ fn guide_for_rust() -> String {
     guide
 }
 
-/// This builds Squall a second time, as a user does.
+/// Follows the Rust guide as a user would, which builds Squall a second time.
 #[test]
 #[ignore = "slow: .ci/long guides"]
 fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
@@ -85,7 +85,8 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
     fs::write(home.path().join("Cargo.toml"), manifest).expect("a file");
     let guide =
         guide_for_rust().replace(BY_PATH, &format!("--path {}/squall{version}", crates.path().display()));
-    // The last step builds the commands, which the step `packages` has built from these archives already.
+    // Skip the guide's last step. It builds the binaries, which the `packages` step has already built from these
+    // archives.
     follow(guide.split_once("## 6.").expect("a sixth step").0, home.path());
 }
 

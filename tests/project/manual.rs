@@ -35,7 +35,7 @@ fn blocks<'a>(text: &'a str, language: &'a str) -> impl Iterator<Item = &'a str>
         .filter_map(move |block| block.strip_prefix(language)?.strip_prefix('\n'))
 }
 
-/// Returns the anchors of all headings, as GitHub makes them.
+/// Returns the anchors that GitHub generates for the headings in `text`.
 fn anchors(text: &str) -> Vec<String> {
     let anchor = |heading: &str| {
         let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
@@ -44,7 +44,7 @@ fn anchors(text: &str) -> Vec<String> {
     prose(text).filter(|line| line.starts_with('#')).map(anchor).collect()
 }
 
-/// Returns the targets of all links to files of the project.
+/// Returns the targets of all links in `text` that point to project files.
 fn links(text: &str) -> Vec<&str> {
     let outside_code = prose(text).flat_map(|line| line.split('`').step_by(2));
     let targets =
@@ -77,7 +77,7 @@ fn printed(arguments: &str) -> String {
     stdout(&output)
 }
 
-/// Returns the first words of the lines in a section of `squall --help`.
+/// Returns the first word of each line under `heading` in `squall --help`.
 fn help_section(heading: &str) -> BTreeSet<String> {
     let help = printed("--help");
     let section = help.split(heading).nth(1).and_then(|rest| rest.split("\n\n").next()).expect("a section");
@@ -254,7 +254,7 @@ fn every_command_in_a_document_has_known_options() {
             let mut words =
                 line.trim_start_matches("$ ").split(' ').take_while(|word| !["--", "#"].contains(word));
             let (Some("squall"), Some(command)) = (words.next(), words.next()) else { continue };
-            // The options of `squall test` are those of cargo.
+            // `squall test` takes Cargo's options.
             if command == "test" || !command.starts_with(|first: char| first.is_ascii_lowercase()) {
                 continue;
             }

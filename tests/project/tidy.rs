@@ -1,4 +1,4 @@
-//! Project rules that the compiler and the linter cannot check: the use of crates, file headers and file lengths.
+//! Enforces project rules that the compiler and linter cannot check: crate usage, file headers and file lengths.
 
 use std::fs;
 use std::path::Path;
@@ -407,7 +407,7 @@ fn every_ignored_test_runs_in_a_long_step() {
     complain("an ignored test names its step: #[ignore = \"slow: .ci/long STEP\"]", &left_out);
 }
 
-/// Imports, comments and empty lines do not count.
+/// The line limit for adapters excludes imports, comments and blank lines.
 #[test]
 fn adapters_of_examples_have_at_most_60_lines() {
     let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//") && !line.starts_with("use ");

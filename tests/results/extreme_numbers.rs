@@ -54,7 +54,7 @@ fn replace_each(value: &Value, read: impl Fn(Value)) {
     assert!(panics.is_empty(), "panics at {panics:#?}");
 }
 
-/// Returns the configuration of an experiment with two clients that work for a short time.
+/// Returns the configuration for a short experiment with two clients.
 fn experiment_config(mode: &str, workload: &str, bugs: &[&str]) -> ExperimentConfig {
     ExperimentConfig {
         mode: Some(mode.into()),
@@ -95,7 +95,7 @@ fn plans_with_absurd_numbers_are_refused_or_run() {
             assert!(outcome.violations.iter().all(|violation| violation.check != "panic"));
             run.set(run.get() + 1);
         });
-        // Zero and one are possible in many places, and the other numbers in few.
+        // Zero and one are valid in many fields, while the other numbers are rarely valid.
         assert!((tried / 10..tried / 2).contains(&run.get()), "{mode}: {} of {tried} plans ran", run.get());
     }
 }

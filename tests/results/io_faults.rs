@@ -63,7 +63,7 @@ fn write(root: &Path, files: &Files) {
     }
 }
 
-/// Stores a run, a soak, a merged soak and a page, which the commands read and replace.
+/// Stores a run, a soak, a merged soak and an HTML report for the commands under test to read and overwrite.
 fn stored() -> Files {
     let directory = directory();
     let step = |command: &str| {
@@ -82,7 +82,7 @@ fn stored() -> Files {
     files(directory.path())
 }
 
-/// Runs a command under strace with these options.
+/// Runs `command` under strace, passing `options` to strace.
 fn traced(directory: &TempDir, command: &str, options: &[&str]) -> Output {
     let command = squall(directory.path(), &command.replace("DIR", &directory.path().display().to_string()));
     let strace = [&["strace", "-f", "--seccomp-bpf", "-qq", "-y", "-o", "trace"], options].concat();
@@ -110,7 +110,7 @@ fn calls(stored: &Files, command: &str) -> (BTreeSet<Call>, (Option<i32>, usize)
     (found, (output.status.code(), files(directory.path()).len()))
 }
 
-/// Returns a file that is lost or incomplete.
+/// Returns the name of a file that is missing or incomplete in `after`, if any.
 fn corrupt<'a>(before: &'a Files, after: &'a Files) -> Option<&'a String> {
     let may_change = |name: &str| name.starts_with("united/") || name.ends_with(".html");
     let is_lost = |(name, old): &(&String, &Vec<u8>)| {

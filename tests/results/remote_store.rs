@@ -1,4 +1,4 @@
-//! Soaks that are uploaded to an object store: a local directory, or an S3 bucket in memory.
+//! Tests uploading soaks to an object store, using either a local directory or an in-memory S3 bucket.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -126,7 +126,7 @@ fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     let summary = || {
         let text = std::fs::read_to_string(copy.join("summary.json")).expect("a summary");
         let mut summary: Value = serde_json::from_str(&text).expect("JSON");
-        // The failures contain the directory.
+        // Compare only the number of failures, because their entries contain directory paths.
         summary["failures"] = summary["failures"].as_array().expect("failures").len().into();
         summary
     };
@@ -142,7 +142,7 @@ fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     let output = done(second.path(), &arguments);
     assert!(stderr(&output).contains("3 runs are finished"), "{}", stderr(&output));
     assert_eq!(summary(), before);
-    // A run whose line is missing in the middle runs again.
+    // A seed whose result line is missing from the middle of the file is run again.
     std::fs::remove_file(copy.join("summary.json")).expect("removed");
     std::fs::write(copy.join("lines/000001.jsonl"), [lines[0], lines[2], ""].join("\n")).expect("written");
     let third = directory();

@@ -12,7 +12,7 @@ use crate::common::command::{directory, done, squall, stderr};
 
 /// The number of times that a soak is killed.
 const KILLS: u64 = 100;
-/// The command for a soak whose seeds take a few milliseconds. Some of them fail.
+/// The command for a soak in which each seed takes a few milliseconds and some seeds fail.
 const SMALL: &str =
     "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --shrink 0s --vacuous-max 100";
 
@@ -81,7 +81,8 @@ fn assert_complete(soak: &Path) {
     }
 }
 
-/// Starts a soak and kills it some time after it has written `lines_more` lines. Returns true if the soak had already ended.
+/// Starts a soak, waits for `lines_more` new result lines and the delay `then`, and kills it. Returns true if the soak
+/// had already exited.
 fn killed_after(directory: &Path, arguments: &str, lines_more: u64, then: Duration) -> bool {
     let lines = || soaks(directory).first().map_or(0, |soak| complete_lines(soak) as u64);
     let enough = lines() + lines_more;
@@ -240,7 +241,7 @@ impl Drop for Running {
     }
 }
 
-/// Starts a soak, and waits until it has written this number of lines.
+/// Starts a soak, and waits until it has written `lines` result lines.
 fn started(directory: &Path, arguments: &str, lines: usize) -> Running {
     let mut command = squall(directory, arguments);
     command.env("GITHUB_STEP_SUMMARY", directory.join("step"));
@@ -343,7 +344,7 @@ fn a_second_signal_ends_a_soak_at_once() {
     assert_eq!(running.end_by("TERM").status.code(), Some(143));
 }
 
-/// Counts the complete lines of a soak.
+/// Counts the complete lines in a soak's `seeds.jsonl`.
 fn complete_lines(soak: &Path) -> usize {
     let bytes = std::fs::read(soak.join("seeds.jsonl")).expect("lines");
     bytes.iter().filter(|byte| **byte == b'\n').count()
@@ -366,7 +367,7 @@ fn an_incomplete_line_is_reported_and_its_seed_runs_again() {
         "{output}"
     );
     assert_eq!(lines(&only_soak(directory.path())), before);
-    // An error in another line ends the soak.
+    // Corruption in any line but the last aborts the soak.
     std::fs::write(soak.join("seeds.jsonl"), format!("{{}}\n{text}")).expect("written");
     std::fs::remove_file(soak.join("summary.json")).expect("removed");
     let output = done(directory.path(), &arguments);
@@ -404,7 +405,7 @@ fn two_merged_shares_equal_one_soak() {
     let failures = std::fs::read_dir(merged.join("failures")).expect("failures").count();
     assert!((1..=5).contains(&failures), "{failures} failures of one cause");
 
-    // Different soaks cannot be merged, and two lines of one seed must describe the same run.
+    // Different soaks cannot be merged, and two result lines for the same seed must describe the same run.
     done(apart.path(), &format!("{arguments} --keys 2"));
     let other = soaks(apart.path()).pop().expect("a soak").display().to_string();
     let output = done(apart.path(), &format!("merge merged {other}"));
@@ -456,7 +457,7 @@ fn a_soak_over_everything_lists_each_mode_and_workload() {
         summary["simulated_ms"].as_u64() > Some(0)
             && summary["faults"]["partition"]["injected"].as_u64() > Some(0)
     );
-    // The command in a line runs the seed again, with the same digest.
+    // The replay command in a result line reruns the seed and produces the same digest.
     let line: Value = serde_json::from_str(text.lines().next().expect("a line")).expect("JSON");
     let replay = line["replay"].as_str().expect("a command").strip_prefix("squall ").expect("of ours");
     let again = done(directory.path(), &format!("{replay} --json"));

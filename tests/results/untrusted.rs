@@ -13,7 +13,7 @@ use crate::common::command::{directory, done, squall, stderr, wrapped};
 const SECRET: &str = "the key of the vault";
 const RUN: &str = "run --nodes 3 --duration 500ms --clients 4 --nemesis none";
 
-/// Stores a soak with failures in `soak`, and returns the directory of the first failure.
+/// Stores a failing soak in the `soak` subdirectory, and returns the directory of its first failure.
 fn soak(directory: &TempDir) -> PathBuf {
     let output = done(
         directory.path(),
@@ -29,7 +29,7 @@ fn soak(directory: &TempDir) -> PathBuf {
     failures.map(|entry| entry.expect("an entry").path()).min().expect("a failure")
 }
 
-/// Stores a run in `run`.
+/// Stores a run in the `run` subdirectory.
 fn run(directory: &TempDir) -> PathBuf {
     let output = done(directory.path(), RUN);
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
@@ -227,7 +227,7 @@ fn the_next_command_removes_what_killed_processes_left() {
     assert_eq!(names(running.id()).map(|path| path.exists()), [true; 2]);
 }
 
-/// Kills runs at different times. The next run leaves only complete results.
+/// Kills runs at various times, and checks that only complete results remain after the next run.
 #[test]
 fn a_killed_run_leaves_nothing_behind() {
     let directory = directory();

@@ -29,7 +29,7 @@ type Data = Rc<RefCell<BTreeMap<String, Vec<i64>>>>;
 #[derive(Clone, Debug, Default)]
 struct Store {
     data: Data,
-    /// Returns the time that an operation takes, in milliseconds; 3 if it is not set.
+    /// A function that returns an operation's duration in milliseconds. If `None`, operations take 3 ms.
     duration_ms: Option<fn() -> u64>,
     /// True if the store forgets some appends that it has acknowledged.
     forgets: bool,
@@ -263,7 +263,7 @@ struct Replicas {
     store: Store,
     /// True if a node exits when its file is corrupt. Otherwise it keeps running.
     checks_its_file: bool,
-    /// The content of each node's file at its last start.
+    /// The contents of each node's file when the node last started.
     files: RefCell<BTreeMap<NodeName, Vec<u8>>>,
 }
 

@@ -119,7 +119,7 @@ fn a_stored_run_keeps_its_workload_and_level() {
     }
 }
 
-/// Only the final reads can show that these writes are lost.
+/// When stale reads are allowed, only the final reads can reveal lost writes.
 #[test]
 fn lost_writes_are_found_where_old_reads_are_allowed() {
     if can_run() {

@@ -1,4 +1,5 @@
-//! The workloads for versions, watches, leases, queues and convergence pass a correct server, and find its planted bugs.
+//! Tests that the versions, watch, lease, queue and convergence workloads pass on a correct server and detect its
+//! planted bugs.
 
 use crate::common::replicas::{Replicas, SAMPLES};
 

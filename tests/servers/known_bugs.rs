@@ -74,7 +74,7 @@ impl Server {
         None
     }
 
-    /// Runs one seed. Returns its line of `seeds.jsonl` and the output.
+    /// Runs one seed, and returns its entry in `seeds.jsonl` and the command's output.
     fn soak(&self, directory: &Path, seed: u64, options: &str) -> (Value, String) {
         let text = self.run(directory, &format!("soak --seed {seed} {options}"));
         let line = fs::read_to_string(directory.join("results/latest/seeds.jsonl"));

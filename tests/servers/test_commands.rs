@@ -20,7 +20,7 @@ fn can_run() -> bool {
     missing.inspect(|error| skip(&error.to_string())).is_none()
 }
 
-/// A project with a cluster of the example server, and shell scripts as its test commands.
+/// A test project that runs a cluster of example servers and uses shell scripts as test commands.
 struct Project(TempDir);
 
 impl Project {

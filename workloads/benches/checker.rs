@@ -1,8 +1,8 @@
 //! Checker benchmarks. They parse and check small versions of every history shape that `squall bench-check` measures,
 //! both valid and with a planted violation.
 //!
-//! Run them with `cargo bench -p squall-workloads --features benchmarks`. They are in this crate because it simulates
-//! the histories.
+//! Run the benchmarks with `cargo bench -p squall-workloads --features benchmarks`. They live in this crate because it
+//! generates the histories.
 
 use criterion::{Criterion, Throughput};
 use squall_checker::format::write_tsv;
@@ -12,7 +12,7 @@ use squall_workloads::simulated_history::{OperationMix, PlantedViolation, Simula
 
 const OPERATIONS: u64 = 20_000;
 
-/// Name, operations, clients, keys, and the number of indeterminate operations per thousand.
+/// The histories to benchmark, as (name, operation mix, clients, keys, indeterminate operations per thousand).
 const SHAPES: [(&str, OperationMix, u64, u64, u64); 6] = [
     ("key-value, 200 keys", OperationMix::KeyValue, 10, 200, 0),
     ("append, 200 keys", OperationMix::Log, 20, 200, 0),

@@ -38,7 +38,7 @@ impl WorkloadSettings {
 }
 
 impl WorkloadChoice {
-    /// Chooses a workload without settings.
+    /// Selects the workload `name` with default settings.
     pub fn named(name: &str) -> Self {
         Self { name: name.into(), settings: WorkloadSettings::default() }
     }

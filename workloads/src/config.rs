@@ -105,7 +105,7 @@ pub struct SeenConfiguration {
 }
 
 impl SeenConfiguration {
-    /// Returns true if every shard has an owner in the configuration. Configuration 0 has no groups.
+    /// Returns true if every shard is owned by a group in the configuration, or if this is the empty configuration 0.
     fn is_whole(&self) -> bool {
         self.num == 0 || self.shards.iter().all(|group| self.groups.contains(group))
     }

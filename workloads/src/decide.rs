@@ -17,7 +17,7 @@ pub const SIP_KEY_FIRST: u64 = 0x7371_7561_6c6c_2f64;
 pub const SIP_KEY_SECOND: u64 = 0x6563_6964_652d_3031;
 /// The maximum size of an encoded decision point, in bytes.
 const POINT_BYTES_MAX: usize = 128;
-/// A probability of 1 in parts per million.
+/// A probability of 100%, expressed in parts per million.
 pub const PPM_ALWAYS: u32 = 1_000_000;
 
 /// The increment of SplitMix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators, 2014).
@@ -31,7 +31,7 @@ pub struct Decide {
 }
 
 impl Decide {
-    /// Creates a source of decisions from a key.
+    /// Creates a source of random decisions derived from `key`.
     pub const fn new(key: u64) -> Self {
         Self { key }
     }
@@ -142,7 +142,7 @@ impl Draw {
         value
     }
 
-    /// Returns a uniform number in a closed range.
+    /// Returns a uniformly distributed number in the inclusive `range`.
     #[inline]
     pub fn range(&mut self, range: RangeInclusive<u64>) -> u64 {
         let (first, last) = (*range.start(), *range.end());
@@ -161,7 +161,7 @@ impl Draw {
         self.below(u64::from(PPM_ALWAYS)) < u64::from(ppm)
     }
 
-    /// Returns a uniform index into a list of `length` elements.
+    /// Returns a uniformly random index into a list of `length` elements.
     #[inline]
     pub fn index(&mut self, length: usize) -> usize {
         assert!(length > 0, "nothing to choose from");
@@ -200,7 +200,8 @@ mod tests {
 
     #[test]
     fn golden_vectors() {
-        // If this fails, every stored plan has become a different run. Repair the sampler; do not update the values.
+        // If this fails, every stored plan now produces a different run. Fix the sampler instead of updating the
+        // values.
         let decide = Decide::new(0x5eed);
         let mut draw = decide.at("golden", &[1, 2, 3]);
         let bits: Vec<u64> = (0..4).map(|_| draw.u64()).collect();

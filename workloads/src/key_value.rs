@@ -1,7 +1,7 @@
 //! The key-value workloads: `register`, `get-put`, `append` and `kv`.
 //!
-//! Written values are unique in the run, so a read identifies the write that it observed. A compare-and-set expects
-//! the value that its client observed last.
+//! Written values are unique within a run, so each read identifies the write that it observed. A compare-and-set uses
+//! the value that its client last observed as the expected value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub enum Flavour {
 pub struct KeyValue {
     flavour: Flavour,
     keys: Keys,
-    /// False if registers are only read and written.
+    /// True if the workload issues compare-and-set operations as well as reads and writes.
     has_cas: bool,
     /// The number of keys written after the faults end, to verify that the system has recovered.
     recovered_keys: u32,
@@ -140,7 +140,7 @@ pub enum Function {
     Write,
     /// Appends a unique element to the key's list.
     Append,
-    /// Replaces the value if it is the one that the client observed last.
+    /// Compare-and-set: replaces the key's value if it equals the value that the client last observed.
     Cas,
     /// Removes the key and its value.
     Delete,
@@ -156,7 +156,7 @@ pub struct KeyValueStep {
     pub slot: u32,
 }
 
-/// The last value of each key that a client observed.
+/// The most recent value that a client has observed for each key.
 #[derive(Clone, Debug, Default)]
 pub struct LastSeen(BTreeMap<Arc<str>, Value>);
 

@@ -49,7 +49,7 @@ pub enum MaelstromWorkload {
     Echo,
     /// Clients ask for unique ids.
     UniqueIds,
-    /// Clients broadcast numbers to all nodes, and read those that have arrived.
+    /// Clients broadcast numbers to all nodes, and read the numbers that a node has received.
     Broadcast,
     /// Clients add elements to a grow-only set.
     GSet,
@@ -129,7 +129,7 @@ impl MaelstromWorkload {
         (operations, guarantee)
     }
 
-    /// Returns the workload with this name.
+    /// Looks up a workload by `name`.
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|workload| workload.name() == name)
     }

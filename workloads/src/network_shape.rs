@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use crate::decide::Draw;
 
-/// The latency of messages between nodes and to services.
+/// The message latency between nodes, and between nodes and Maelstrom's services.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Latency {
     pub(super) mean_ms: u64,
@@ -65,7 +65,7 @@ pub enum Topology {
     Grid,
     /// A chain, in which each node is connected to the previous and the next node.
     Line,
-    /// A tree in which each node has up to this number of children.
+    /// A tree in which each node has at most the given number of children.
     Tree(usize),
     /// Every node is a neighbour of every other.
     Total,

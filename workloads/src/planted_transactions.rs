@@ -55,7 +55,7 @@ impl PlantedAnomaly {
         },
     ];
 
-    /// Returns the name of the anomaly, which is also the kind of the violation that the checker reports.
+    /// Returns the anomaly's name, which matches the violation kind that the checker reports.
     pub fn name(self) -> &'static str {
         self.name
     }

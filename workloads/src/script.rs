@@ -45,7 +45,7 @@ pub(crate) fn weighted<T: Copy>(draw: &mut Draw, mix: &[(u64, T)]) -> T {
     unreachable!("the draw is below the sum of the weights")
 }
 
-/// Returns the value that the step with this id writes. It is unique in the run.
+/// Returns the value that step `id` writes, which is unique within the run.
 pub(crate) fn element(id: u32) -> i64 {
     i64::from(id) + 1
 }
@@ -106,7 +106,7 @@ impl Keys {
         u32::try_from(draw.below(u64::from(self.0))).expect("below the number of keys")
     }
 
-    /// Returns the name of the key in a slot at `now_ms`.
+    /// Returns the name of the key at index `slot` in the table of keys active at `now_ms`.
     pub(crate) fn name(self, slot: u32, now_ms: u64) -> Arc<str> {
         format!("k{}", self.number(slot, now_ms)).into()
     }
@@ -118,12 +118,12 @@ impl Keys {
         generation * u64::from(self.0) + u64::from(slot)
     }
 
-    /// Returns the names of all keys in use.
+    /// Returns the names of all keys active at `now_ms`.
     pub(crate) fn names(self, now_ms: u64) -> impl Iterator<Item = Arc<str>> {
         (0..self.0).map(move |slot| self.name(slot, now_ms))
     }
 
-    /// Returns the numbers of all keys in use.
+    /// Returns the numeric IDs of all keys active at `now_ms`.
     #[cfg(feature = "maelstrom")]
     pub(crate) fn numbers(self, now_ms: u64) -> impl Iterator<Item = u64> {
         (0..self.0).map(move |slot| self.number(slot, now_ms))

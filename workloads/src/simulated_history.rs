@@ -13,10 +13,11 @@ use squall_checker::{Completion, History, Operation, ProcessId, Spec, Value};
 
 use crate::decide::{Decide, Draw};
 
-/// The maximum operation duration, and the maximum pause between a client's operations, in abstract time units.
+/// The maximum operation duration, in abstract time units.
 pub(crate) const DURATION_MAX: u64 = 200;
+/// The maximum pause between a client's operations, in abstract time units.
 pub(crate) const PAUSE_MAX: u64 = 46;
-/// The number of earlier states of a key that are kept for stale reads.
+/// The number of past states kept per key for planting stale reads.
 const STATES_KEPT: usize = 64;
 /// The maximum number of positions at which to try planting a violation.
 const PLACES_MAX: u64 = 200;
@@ -26,11 +27,11 @@ type KvOperation = Operation<KvOp, KvRet>;
 /// The operations that clients issue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperationMix {
-    /// Half reads, half writes.
+    /// 50% reads and 50% writes.
     Register,
     /// 50% reads, 10% writes and 40% compare-and-set. With unique values, a compare-and-set expects the current value.
     Cas,
-    /// Half reads, half appends.
+    /// 50% reads and 50% appends.
     Log,
     /// 50% reads, 45% appends and 5% puts.
     KeyValue,
@@ -104,7 +105,7 @@ impl SimulatedHistory {
     ///
     /// # Panics
     ///
-    /// If there are no clients or keys, or if the history is too short for the violation.
+    /// If there are no clients or keys, or if the history is too short to plant the violation.
     pub fn history(&self) -> History<KvOp, KvRet> {
         assert!(self.clients > 0 && self.keys > 0, "a history has clients and keys");
         let Some(planted) = self.planted else {
@@ -151,7 +152,7 @@ fn is_certain(
             let shown = read(operation);
             shown.is_some_and(|shown| occurrences(&shown, &planted_at.value) == 2)
         }),
-        // A read that began after the acknowledgement and before any other write could replace the value.
+        // Look for a read that began after the acknowledgement and before any other write could replace the value.
         PlantedViolation::Lost => {
             let overwrites =
                 |operation: &&KvOperation| matches!(operation.op, KvOp::Put { .. } | KvOp::Cas { .. });
@@ -182,9 +183,9 @@ fn occurrences(shown: &Value, element: &Value) -> usize {
 /// A scheduled event in the history generator.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SimulationEvent {
-    /// The operation or transaction with this index takes effect.
+    /// The operation or transaction at the given index takes effect.
     Effect(usize),
-    /// The client with this number begins its next operation or transaction.
+    /// The given client invokes its next operation or transaction.
     Call(u64),
 }
 
@@ -345,7 +346,7 @@ impl<'s> Simulation<'s> {
         }
     }
 
-    /// Returns the violation to plant at this operation, if it is the first suitable one.
+    /// Returns the violation to plant if the operation at `index` is the first one suitable for it.
     fn wrong(&self, index: usize, number: u64) -> Option<PlantedViolation> {
         let planted =
             self.shape.planted.filter(|_| self.planted_at.is_none() && number >= self.planted_from)?;

@@ -27,7 +27,7 @@ pub struct SimulatedTransactions {
     pub clients: u64,
     /// The number of keys in use at a time.
     pub keys: u64,
-    /// The number of writes after which a new key replaces an old one. It limits the length of lists.
+    /// The number of writes after which a key is replaced by a fresh one. This bounds the length of lists.
     pub writes_per_key: u64,
     /// The maximum number of micro-operations per transaction. Half of them are reads.
     pub steps_max: u64,

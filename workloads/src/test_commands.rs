@@ -157,7 +157,7 @@ impl Spec for CommandSpec {
 }
 
 impl TestCommands {
-    /// Returns the commands of a kind.
+    /// Returns the test commands of the given `kind`.
     fn of_kind(&self, kind: CommandKind) -> impl Iterator<Item = &Arc<str>> {
         self.commands.iter().filter(move |(of, _)| *of == kind).map(|(_, name)| name)
     }

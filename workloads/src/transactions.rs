@@ -32,7 +32,7 @@ pub struct Transactions {
     keys: Keys,
     level: ConsistencyLevel,
     is_level_chosen: bool,
-    /// The name of the workload, with the level if one was chosen.
+    /// The workload name, including the consistency level if one was specified.
     name: Cow<'static, str>,
 }
 
@@ -326,7 +326,7 @@ impl Workload for Transactions {
         [MicroOp::Read { key: "ping".into() }].into()
     }
 
-    /// Returns one transaction per key, and one that appends to all keys.
+    /// Returns one append transaction per key, plus a transaction that appends to several keys at once.
     fn recovery(&self, now_ms: u64, next_id: &mut dyn FnMut() -> u32) -> Vec<TransactionOp> {
         let mut append = |key| MicroOp::Append { key, element: element(next_id()) * i64::from(STEPS_MAX) };
         let mut all: Vec<TransactionOp> = self.keys.names(now_ms).map(|key| [append(key)].into()).collect();

@@ -22,7 +22,7 @@ pub struct ScriptedStep<T> {
     pub id: u32,
     /// The pause before the step, in simulated milliseconds.
     pub pause_ms: u32,
-    /// The operation, possibly with placeholders.
+    /// The operation to issue, which may contain placeholders for values known only at run time.
     pub step: T,
 }
 
@@ -62,7 +62,7 @@ pub trait Workload: Sync + 'static {
     type Spec: Spec;
     /// A script step: an operation with placeholders for values that are known only at run time.
     type Step: Clone + Debug + PartialEq + Serialize + DeserializeOwned + Sync + 'static;
-    /// A client's observations, used to fill in the placeholders.
+    /// What a client remembers from earlier results, used to fill in the placeholders in its script steps.
     type Memory: Default + Debug + 'static;
 
     /// Returns the name of the workload on the command line, such as `register`.
@@ -91,7 +91,7 @@ pub trait Workload: Sync + 'static {
     /// Generates a script for each client.
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<Self::Step>>;
 
-    /// Checks a step from a script that may have been edited by hand.
+    /// Validates a script step, which may have been edited by hand.
     ///
     /// # Errors
     ///
@@ -134,13 +134,14 @@ pub trait Workload: Sync + 'static {
         true
     }
 
-    /// Returns reads of everything that the `issued` operations may have changed. They run on every server at the end.
+    /// Returns reads that cover everything the `issued` operations may have changed. These reads are sent to every
+    /// server at the end of the run.
     fn final_reads(&self, issued: &[<Self::Spec as Spec>::Op]) -> Vec<<Self::Spec as Spec>::Op>;
 
     /// Returns the checks to apply to a run's history.
     fn checks(&self) -> Vec<Box<dyn Check<Self::Spec>>>;
 
-    /// Returns the representation of an operation and its result in history files.
+    /// Encodes an operation or its result for a history file.
     fn encode(&self, op: &<Self::Spec as Spec>::Op, ret: Option<&<Self::Spec as Spec>::Ret>) -> Encoded {
         let value = ret.map_or_else(|| serde_json::to_value(op), serde_json::to_value);
         Encoded { function: "operation".into(), key: None, value: value.unwrap_or_default() }

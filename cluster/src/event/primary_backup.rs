@@ -7,7 +7,7 @@ use crate::view::View;
 pub enum ViewEvent {
     /// The view service chose a new view, or recovered its view from disk.
     Chosen {
-        /// The view with its primary and backup.
+        /// The new view, which identifies the primary and the backup.
         view: View,
     },
     /// The view service received the primary's acknowledgement of the current view.

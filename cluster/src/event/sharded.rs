@@ -98,7 +98,7 @@ pub enum ShardEvent {
         /// The transaction attempt that was prepared.
         attempt: Attempt,
     },
-    /// The coordinator decided a transaction.
+    /// The coordinator decided to commit or abort a transaction.
     Decided {
         /// The decided transaction.
         id: TransactionId,
@@ -107,7 +107,7 @@ pub enum ShardEvent {
         /// The digest of the committed writes and reply, or `None` if the transaction aborted.
         commit: Option<u64>,
     },
-    /// A prepared participant applied the decision on a transaction.
+    /// A prepared participant applied the coordinator's commit or abort decision.
     Finished {
         /// The transaction that the participant finished.
         id: TransactionId,

@@ -628,7 +628,7 @@ mod tests {
         assert_eq!(verdict(&[leader(ONE), leader(ONE)]), Some("X5"));
     }
 
-    /// The monitor finds two values with a majority each, although no node reports a choice.
+    /// The monitor detects that majorities accepted two different values, even if no node reports either as chosen.
     #[test]
     fn two_chosen_values_are_found_although_no_node_reports_them() {
         let events =

@@ -83,7 +83,7 @@ struct ObservedExecution {
 struct ObservedAttempt {
     /// `Some(None)` if the attempt was aborted, `Some(Some(digest))` if it was committed.
     decided: Option<Option<u64>>,
-    /// The commit that a participant reported before the coordinator's decision was observed.
+    /// The commit digest that a participant reported before the monitor saw the coordinator's decision.
     claimed: Option<u64>,
     /// True if a participant has aborted the attempt.
     given_up: bool,
@@ -105,7 +105,7 @@ pub struct ShardMonitor {
     committed: BTreeMap<TransactionId, Attempt>,
     /// The last slot that any replica of a group has applied.
     furthest: VecMap<GroupId, Slot>,
-    /// True if a snapshot contains slots whose application was never observed.
+    /// True if a snapshot covers slots that the monitor never saw being applied.
     has_missed_events: bool,
     /// For each replica, whether it applied its latest slot before any other replica in its group.
     is_first: VecMap<(NodeId, GroupId), bool>,

@@ -214,7 +214,8 @@ proptest! {
         prop_assert_eq!(contents, map.into_iter().collect::<Vec<_>>());
     }
 
-    /// Two-phase commit relies on this: it locks the key set and writes each key once.
+    /// An operation touches only its declared keys. Two-phase commit relies on this, because it locks those keys and
+    /// writes each one once.
     #[test]
     fn resolution_stays_within_the_key_set(script in operations()) {
         let mut store = Store::default();

@@ -33,7 +33,7 @@ impl Transaction {
     }
 }
 
-/// A key and its value, or `None` if the key is absent.
+/// A key-value pair. The value is `None` if the key is absent.
 pub type Assignment = (Key, Option<Value>);
 
 /// The result of a committed transaction.
@@ -77,7 +77,7 @@ pub enum GroupCommand {
         /// The shard whose copy is deleted.
         shard: ShardId,
     },
-    /// Prepares a transaction as participant: votes yes and locks its keys, or votes no.
+    /// Prepares a transaction on a participant, which either locks the keys and votes yes, or votes no.
     Prepare(Transaction),
     /// Records the coordinator's decision for a transaction. The first decision in the log wins.
     Decide {
@@ -88,7 +88,7 @@ pub enum GroupCommand {
         /// The writes and the reply to commit, or `None` to abort.
         commit: Option<Commit>,
     },
-    /// Applies the coordinator's decision as participant.
+    /// Applies the coordinator's decision on a participant.
     Finish {
         /// The decided transaction.
         id: TransactionId,

@@ -40,7 +40,7 @@ pub enum Message {
     },
     /// A message between replicas in `paxos` mode, which has a single group.
     Paxos(PaxosMessage<Request>),
-    /// A message between primary, backup, view service and clients.
+    /// A message in primary-backup mode, exchanged among the servers, the view service and clients.
     PrimaryBackup(PrimaryBackupMessage),
     /// A message to this host's replica of a shard group.
     Group {

@@ -103,7 +103,7 @@ pub enum PaxosMessage<C> {
         /// The send time on the leader's clock, or 0 if the group does not use leases.
         sent: Micros,
     },
-    /// A follower confirms a heartbeat: it has promised no higher ballot.
+    /// A follower acknowledges a heartbeat, confirming that it has not promised a higher ballot.
     HeartbeatAck {
         /// The ballot of the heartbeat.
         ballot: Ballot,
@@ -159,9 +159,9 @@ pub struct PromisePage<C> {
     pub from: Slot,
     /// The sender's commit index: all slots up to this one are chosen.
     pub commit: Slot,
-    /// Accepted entries above `commit`, with the ballots in which they were accepted.
+    /// The accepted entries above the sender's commit index, each with the ballot in which it was accepted.
     pub accepted: Vec<(Slot, Ballot, Entry<C>)>,
-    /// Chosen entries up to `commit`.
+    /// The chosen entries in slots up to the sender's commit index.
     pub chosen: Vec<(Slot, Entry<C>)>,
     /// The first slot of the next page, or `None` if this is the last.
     pub next: Option<Slot>,

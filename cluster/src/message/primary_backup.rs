@@ -14,7 +14,7 @@ use crate::view::View;
 pub enum PrimaryBackupMessage {
     /// A server tells the view service that it is alive and which view it acknowledges.
     Ping {
-        /// The number of the acknowledged view, or 0.
+        /// The number of the acknowledged view, or 0 if there is none.
         view: u64,
         /// The boot number of the server.
         boot: u64,

@@ -118,7 +118,7 @@ impl<C: Command> Paxos<C> {
         self.lead_if_elected(context);
     }
 
-    /// Handles a page of a promise, and requests the next page or counts the promise.
+    /// Handles one page of an acceptor's promise. Requests the next page, or counts the promise if it is complete.
     pub(super) fn on_promise(
         &mut self,
         context: &mut PaxosContext<'_, C>,

@@ -30,18 +30,19 @@ pub(super) struct Proposal<C> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader<C> {
     pub(super) ballot: Ballot,
-    /// The last slot that was chosen before the election. The leader learns slots up to here and never proposes in
+    /// The last slot chosen before the election. The leader learns the entries up to this slot instead of proposing
     /// them.
     pub(super) chosen_before: Slot,
     pub(super) next: Slot,
     pub(super) proposals: SortedMap<Slot, Proposal<C>>,
-    /// The last slot that phase 1 reported as accepted or chosen. Acknowledged writes can be in slots up to here.
+    /// The last slot that phase 1 reported as accepted or chosen. Any slot up to this one may hold an acknowledged
+    /// write.
     pub(super) recovered: Slot,
     /// The replicas that have responded in the current election period.
     pub(super) heard_from: VecSet<NodeId>,
     /// The number of the latest heartbeat round.
     pub(super) round: u64,
-    /// The number of the latest heartbeat round that a read waits for.
+    /// The latest heartbeat round that a pending read is waiting for.
     pub(super) wanted_round: u64,
     pub(super) heartbeat_replies: VecMap<NodeId, HeartbeatReply>,
 }

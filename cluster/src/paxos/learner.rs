@@ -110,7 +110,7 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Returns true if the chosen entry proves that another replica has led since this leader's election.
+    /// Returns true if the chosen `entry` proves that another leader has been elected since this one.
     fn is_superseded_by(&self, slot: Slot, entry: &Entry<C>) -> bool {
         let ReplicaRole::Leader(leader) = &self.role else { return false };
         if slot >= leader.next {

@@ -67,7 +67,7 @@ impl<C: Command> Log<C> {
         self.base
     }
 
-    /// Returns the number of accepted or of chosen entries in the log, whichever is larger.
+    /// Returns the number of accepted entries or the number of chosen entries, whichever is larger.
     pub fn len(&self) -> usize {
         self.accepted.len().max(self.chosen.len())
     }
@@ -123,7 +123,7 @@ impl<C: Command> Log<C> {
         slot <= self.base || self.chosen.contains_key(&slot)
     }
 
-    /// Returns the chosen entry of a slot above the snapshot.
+    /// Returns the entry chosen in `slot`, if it is known and has not been compacted into the snapshot.
     pub fn chosen(&self, slot: Slot) -> Option<&Entry<C>> {
         self.chosen.get(&slot)
     }
@@ -235,7 +235,7 @@ mod tests {
         Limits { batch_entries_max, ..Limits::default() }
     }
 
-    /// A log with slots 1 and 2 chosen, and 3 and 5 accepted.
+    /// Creates a log in which slots 1 and 2 are chosen, and slots 3 and 5 are accepted.
     fn log() -> Log<u64> {
         let mut log = Log::default();
         for slot in [1, 2, 3, 5] {

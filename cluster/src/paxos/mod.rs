@@ -126,7 +126,7 @@ pub struct Paxos<C> {
     can_vote: bool,
     /// The highest promised ballot. It is persisted before any message that depends on it is sent.
     promised: Ballot,
-    /// The first slot of the last promise page sent for `promised`.
+    /// The starting slot of the most recent promise page sent for the promised ballot.
     promised_page: Slot,
     log: Log<C>,
     leader_status: LeaderStatus,
@@ -134,7 +134,7 @@ pub struct Paxos<C> {
     leader: Option<NodeId>,
     /// The highest round in any ballot seen so far.
     highest_round: u64,
-    /// The first slot of the last unanswered request for chosen entries.
+    /// The starting slot of the outstanding request for chosen entries, if any.
     requested: Option<Slot>,
     /// The latest snapshot and any snapshot transfers in progress.
     transfers: SnapshotTransfers,

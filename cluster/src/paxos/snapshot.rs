@@ -92,7 +92,7 @@ impl SnapshotTransfers {
         Some(progress)
     }
 
-    /// Appends a page to the incoming snapshot if it is the next one.
+    /// Appends `page` to the incoming snapshot if it is the next page expected.
     fn receive(&mut self, from: NodeId, page: &SnapshotPage) -> PageReceipt {
         let is_same = |known: &IncomingSnapshot| (known.from, known.last) == (from, page.last);
         let starts = page.offset == 0 && !self.incoming.as_ref().is_some_and(is_same);

@@ -170,7 +170,7 @@ fn heartbeat(ballot: Ballot, commit: u64) -> PaxosMessage<u64> {
     PaxosMessage::Heartbeat { ballot, commit: Slot(commit), id: 1, sent: Micros(0) }
 }
 
-/// The reply to a heartbeat in ballot 1.1.
+/// Builds a heartbeat reply for ballot 1.1.
 fn heartbeat_ack(commit: u64, round: u64, sent: u64) -> PaxosMessage<u64> {
     PaxosMessage::HeartbeatAck { ballot: ballot(1, 1), commit: Slot(commit), id: round, sent: Micros(sent) }
 }
@@ -446,7 +446,7 @@ impl Script {
 }
 
 proptest! {
-    /// The disk alone restores the promise and all accepted entries, and promises never decrease.
+    /// A restart recovers the promise and all accepted entries from disk, and the promised ballot never decreases.
     #[test]
     fn boot_restores_what_was_promised_and_accepted(script in inputs()) {
         let mut subject = Script::new();

@@ -58,7 +58,7 @@ impl ServerView for PrimaryBackupHost {
         self.as_server().is_some_and(Server::is_serving)
     }
 
-    /// Returns the view number and the primary as a ballot.
+    /// Returns a ballot made of the view number and the view's primary.
     fn ballot(&self) -> Ballot {
         let view = match self {
             Self::ViewService(service) => service.view,

@@ -28,14 +28,14 @@ struct StatePage {
     bytes: Arc<[u8]>,
 }
 
-/// The state of the backup, as the primary knows it.
+/// The backup's replication status, as tracked by the primary.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum BackupStatus {
     /// The view has no backup, or its backup is dead.
     Absent,
     /// The backup is receiving the state as of operation `opnum`, and has acknowledged `received` bytes.
     Transferring { opnum: u64, state: Arc<[u8]>, received: usize },
-    /// The backup has the state and executes every operation before the primary.
+    /// The backup has received the primary's state, and executes every operation before the primary does.
     InSync,
 }
 

@@ -44,7 +44,7 @@ struct TestCluster {
     answers: Vec<(u64, Reply)>,
     monitor: Monitor,
     breaches: Vec<Breach>,
-    /// Selects the messages that are held back.
+    /// A predicate that returns true for messages to hold back instead of delivering.
     held: fn(&Envelope) -> bool,
 }
 
@@ -71,7 +71,7 @@ impl TestCluster {
         cluster
     }
 
-    /// Creates a cluster with A as primary, B as backup in sync, and C as spare.
+    /// Creates a cluster in which A is the primary, B is an in-sync backup, and C is a spare.
     fn settled(bugs: &[Bug]) -> Self {
         let mut cluster = Self::new(3, bugs);
         cluster.intervals(3, &[A, B, C]);
@@ -201,7 +201,7 @@ fn is_ack(envelope: &Envelope) -> bool {
     matches!(envelope.message, Message::PrimaryBackup(PrimaryBackupMessage::ForwardAck { .. }))
 }
 
-/// Selects the messages between A and the view service.
+/// Returns true for messages between server A and the view service.
 fn is_unheard(envelope: &Envelope) -> bool {
     (envelope.from, envelope.to) == (A, SERVICE) || (envelope.from, envelope.to) == (SERVICE, A)
 }
@@ -348,8 +348,8 @@ fn a_primary_does_not_continue_alone_when_its_backup_restarts() {
     }
 }
 
-/// The backup restarts before it has the state. The view cannot have changed, because its primary has not acknowledged
-/// it.
+/// The backup restarts before it receives the state. The view cannot have changed, because the primary has not
+/// acknowledged it.
 #[test]
 fn a_primary_continues_alone_when_its_new_backup_restarts() {
     let mut cluster = TestCluster::new(3, &[]);

@@ -8,7 +8,7 @@ use alloc::collections::VecDeque;
 use crate::ids::{Ballot, Slot};
 use crate::sorted_map::SortedMap;
 
-/// Requests that wait for a slot to be applied or for a heartbeat round to be confirmed.
+/// Requests that are waiting for a log slot to be applied or for a heartbeat round to be confirmed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PendingRequests<R> {
     by_slot: SortedMap<Slot, R>,
@@ -33,23 +33,23 @@ impl<R> PendingRequests<R> {
         }
     }
 
-    /// Adds a request that waits for a slot.
+    /// Registers a request to be answered once `slot` is applied.
     pub(super) fn insert(&mut self, slot: Slot, request: R) {
         assert!(slot > Slot::ZERO, "slots count from 1");
         self.by_slot.insert(slot, request);
     }
 
-    /// Adds a read that waits for a heartbeat round.
+    /// Registers a read to be served once heartbeat round `round` is confirmed.
     pub(super) fn insert_read(&mut self, round: u64, request: R) {
         self.reads.push_back((round, request));
     }
 
-    /// Returns true if any read waits for a heartbeat round.
+    /// Returns true if any read is waiting for a heartbeat round.
     pub(super) fn has_reads(&self) -> bool {
         !self.reads.is_empty()
     }
 
-    /// Removes and returns the next read whose round is confirmed.
+    /// Removes and returns the next read whose heartbeat round has been confirmed.
     pub(super) fn take_confirmed_read(&mut self, confirmed: u64) -> Option<R> {
         if self.reads.front().is_none_or(|(round, _)| *round > confirmed) {
             return None;
@@ -57,7 +57,7 @@ impl<R> PendingRequests<R> {
         self.reads.pop_front().map(|(_, request)| request)
     }
 
-    /// Removes and returns the request that waits for a slot.
+    /// Removes and returns the request that is waiting for `slot` to be applied.
     pub(super) fn take(&mut self, slot: Slot) -> Option<R> {
         self.by_slot.remove(&slot)
     }
@@ -67,7 +67,7 @@ impl<R> PendingRequests<R> {
         self.by_slot.forget_up_to(&last);
     }
 
-    /// Returns the first request that satisfies `holds`.
+    /// Returns the first pending request that matches the predicate `holds`.
     pub(super) fn find(&mut self, holds: impl Fn(&R) -> bool) -> Option<&mut R> {
         let reads = self.reads.iter_mut().map(|(_, request)| request);
         self.by_slot.values_mut().chain(reads).find(|request| holds(request))

@@ -48,7 +48,7 @@ impl Controller {
     ///
     /// # Panics
     ///
-    /// Never, because configuration 0 always exists.
+    /// Never panics, because configuration 0 always exists.
     pub fn latest(&self) -> &Arc<Configuration> {
         self.history.last().expect("there is always configuration 0")
     }

@@ -65,7 +65,7 @@ pub struct GroupReplica {
     pub(super) applied: Slot,
     led: Option<Ballot>,
     waiting: VecMap<ClientId, PendingRequest>,
-    /// The digests of the commands that this leader has proposed and not yet applied, so that none is proposed twice.
+    /// The digests of commands that this leader has proposed but not yet applied, used to avoid duplicate proposals.
     proposed: VecSet<u64>,
     pub(super) leader: LeaderState,
 }

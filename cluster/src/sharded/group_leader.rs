@@ -61,7 +61,7 @@ pub(super) struct LeaderState {
     /// The next configuration, if the controller has sent it.
     pub(super) next: Option<Arc<Configuration>>,
     votes: VecMap<(TransactionId, Attempt), Votes>,
-    /// The tick in which each prepared transaction was first found undecided.
+    /// The tick at which this leader first saw each prepared transaction awaiting a decision.
     undecided_since: VecMap<(TransactionId, Attempt), u64>,
     /// The presumed leader of each of the other groups.
     peer_leaders: VecMap<GroupId, PeerLeader>,
@@ -206,7 +206,7 @@ impl GroupReplica {
         }
     }
 
-    /// Asks coordinators for the decisions on prepared transactions.
+    /// Asks the coordinators of prepared transactions whether to commit or abort.
     fn request_decisions(&mut self, context: &mut Context<'_, Self>) {
         let ticks = self.leader.ticks;
         let open: Vec<(Transaction, Arc<[Assignment]>)> = self

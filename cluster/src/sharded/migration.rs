@@ -83,7 +83,7 @@ impl GroupState {
         }
     }
 
-    /// Returns the content of a frozen shard for its new owner.
+    /// Returns the contents of a frozen shard to send to its new owner.
     pub(super) fn payload(&self, frozen: &Arc<Shard>, bugs: Bugs) -> Arc<Shard> {
         if bugs.has(Bug::SessionsNotTransferred) {
             return Arc::new(frozen.without_sessions());

@@ -35,7 +35,7 @@ pub enum Holding {
     Outgoing {
         /// The group that owns the shard from now on.
         to: GroupId,
-        /// The content of the shard when it was last served.
+        /// The shard's contents at the time the group stopped serving it.
         frozen: Arc<Shard>,
     },
 }
@@ -201,7 +201,7 @@ impl GroupState {
         }
     }
 
-    /// Returns the shards that an operation touches. The first one is its home shard.
+    /// Returns the shards that `operation` touches. The lowest-numbered shard is the operation's home shard.
     pub(super) fn shards_of(&self, operation: &Operation) -> VecSet<ShardId> {
         operation.keys().into_iter().map(|key| self.configuration.shard_of(key)).collect()
     }

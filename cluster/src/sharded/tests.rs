@@ -165,7 +165,7 @@ fn each_group_serves_its_shards_only() {
     assert_eq!(script.ask(ONE, get(7, 3, 0)), value(&[701]));
 }
 
-/// A rejected request is not stored, so it can run once in the group that owns the shard.
+/// Rejections are not cached, so a retried request runs exactly once in the group that owns the shard.
 #[test]
 fn a_shard_moves_with_its_sessions() {
     let mut script = Script::new(&[]);

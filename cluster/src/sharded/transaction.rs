@@ -46,7 +46,7 @@ impl Locks {
         Self { read, written }
     }
 
-    /// Returns true if two operations with these locks cannot run at the same time.
+    /// Returns true if these locks conflict with `other`, so that the two operations cannot run concurrently.
     pub(super) fn conflicts_with(&self, other: &Self) -> bool {
         let meets = |left: &VecSet<Key>, right: &VecSet<Key>| !left.is_disjoint(right);
         meets(&self.written, &other.written)
@@ -62,25 +62,25 @@ pub struct Coordination {
     pub(super) transaction: Transaction,
     /// The other groups that own some of the transaction's keys.
     pub(super) participants: VecSet<GroupId>,
-    /// The locks that this group holds until the decision.
+    /// The locks that this group holds until the transaction commits or aborts.
     pub(super) locks: Locks,
     /// The committed result, kept until all participants have finished. Aborted attempts are removed at once.
     pub(super) commit: Option<Commit>,
 }
 
-/// A transaction that this group has prepared as participant.
+/// A transaction that this group has prepared as a participant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Prepared {
     /// The transaction, its attempt and its coordinator.
     pub(super) transaction: Transaction,
-    /// The locks that this group holds until it knows the decision.
+    /// The locks that this group holds until it learns the coordinator's decision.
     pub(super) locks: Locks,
     /// The values that the transaction read in this group.
     pub(super) values: Arc<[Assignment]>,
 }
 
 impl GroupState {
-    /// Begins a transaction as coordinator, because other groups own some of the keys.
+    /// Starts coordinating a transaction for a request whose keys span several groups.
     pub(super) fn begin(&mut self, context: &mut ApplyContext, request: &Request) {
         let id = request.id();
         let slot = if context.bugs.has(Bug::AttemptByClient) { Slot(request.seq) } else { context.slot };
@@ -149,13 +149,13 @@ impl GroupState {
         context.send(coordinator, PeerMessage::Vote { id, attempt, values });
     }
 
-    /// Returns the values of the operation's keys that this group owns.
+    /// Reads the keys in `operation` that this group owns, and returns their values.
     pub(super) fn values_read(&self, operation: &Operation) -> Arc<[Assignment]> {
         let own = operation.keys().into_iter().filter(|key| self.owns(key));
         own.map(|key| (key.clone(), self.value(key))).collect()
     }
 
-    /// Computes the writes and the reply of a transaction from the participants' values.
+    /// Computes a transaction's writes and reply from the values that the participants read.
     pub(super) fn resolve(&self, request: &Request, votes: &[Assignment]) -> Commit {
         let read = |key: &Key| -> Option<Value> {
             if self.owns(key) {

@@ -91,7 +91,7 @@ pub trait Store {
         Ok(Vec::new())
     }
 
-    /// Returns the durable length of a file; 0 for a new one.
+    /// Returns the durable length of `file`, or 0 if the file is new.
     fn durable_length(&self, file: u64) -> u64;
 
     /// Returns true if disk space is durably allocated for the page, that is, it is not a hole.
@@ -265,7 +265,7 @@ impl<S: Store> Journal<S> {
         self.changes.iter().any(|(_, change)| change.concerns(file))
     }
 
-    /// Forgets a file that the store has freed.
+    /// Stops tracking a file that the store has freed.
     pub fn forget(&mut self, file: u64) {
         self.written.remove(&file);
         self.replaced.remove(&file);

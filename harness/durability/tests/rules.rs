@@ -121,7 +121,7 @@ fn execute(history: &str, store: &mut Memory, journal: &mut Journal<Memory>) {
     }
 }
 
-/// Returns all states that power losses leave, such as `a=x*4096y b=`.
+/// Returns every disk state that a power loss can leave after `history`, formatted like `a=x*4096y b=`.
 fn states(rules: Rules, tearing: Tearing, history: &str) -> Vec<String> {
     let state = |mut seed: u64| {
         let (mut store, mut journal) = (Memory::default(), Journal::new(rules));

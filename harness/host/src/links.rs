@@ -1,4 +1,4 @@
-//! The interface to the simulated network, which decides how each message arrives.
+//! The interface to the simulated network, which decides whether and when each message is delivered.
 
 /// A message between two hosts: the data from one write, or a TCP control message.
 #[derive(Clone, Copy, Debug)]
@@ -16,7 +16,7 @@ pub struct Message<'a> {
 /// Describes when a message is delivered and whether it is corrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
-    /// The time from sending to arrival, in milliseconds.
+    /// The delivery delay, in milliseconds.
     pub after_ms: u64,
     /// A random number that selects the bit to flip in flight; `None` if the message is intact.
     pub corrupt: Option<u64>,

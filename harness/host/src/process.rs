@@ -53,7 +53,7 @@ pub trait Process {
     fn before_crash(&mut self) {}
 }
 
-/// Starts software on the current thread.
+/// Starts a host's software on the current thread.
 pub(crate) fn launch_here(Launch { now_ms, mut runtime, software, .. }: Launch) -> Box<dyn Process> {
     let runtime = runtime.start_paused(true).build().expect("a runtime without threads needs no system call");
     let tasks = LocalSet::new();
@@ -150,7 +150,7 @@ impl RunningSoftware {
                 if ended.is_pending() && !signal.is_idle.load(Ordering::Relaxed) {
                     signal.is_idle.store(true, Ordering::Relaxed);
                     signal.runtime.get_or_init(|| context.waker().clone());
-                    // The set is ready if it has no tasks.
+                    // Ignore the result: `Ready` only means that the task set is empty.
                     let _ = Pin::new(&mut *tasks).poll(&mut Context::from_waker(&Arc::clone(signal).into()));
                 }
                 ended

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 pub(crate) const STEP: Duration = Duration::from_millis(1);
 
 thread_local! {
-    /// The deadlines that the running host has set. `None` while no host runs.
+    /// The timer deadlines set by the running host, or `None` if no host is running.
     static REPORTED: RefCell<Option<Vec<Instant>>> = const { RefCell::new(None) };
 }
 
@@ -27,7 +27,7 @@ pub(crate) fn report_deadline(deadline: Instant) {
     let _ = REPORTED.try_with(|reported| reported.borrow_mut().as_mut().map(|all| all.push(deadline)));
 }
 
-/// Calls `act`, and ignores the deadlines that it sets.
+/// Calls `act` without recording the timer deadlines that it sets.
 pub(crate) fn unreported<R>(act: impl FnOnce() -> R) -> R {
     let reported = REPORTED.take();
     let result = act();

@@ -48,7 +48,7 @@ impl Bundle {
         Ok(Self::Archive(file, entries))
     }
 
-    /// Opens a file. Only one may be read at a time.
+    /// Opens the file `name` in the bundle. Only one file may be read at a time.
     pub(crate) fn file(&self, name: &str) -> io::Result<impl BufRead + use<>> {
         let missing = || io::Error::new(io::ErrorKind::NotFound, format!("the file {name:?} is missing"));
         let path = normal(Path::new(name)).ok_or_else(missing)?;

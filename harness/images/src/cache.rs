@@ -53,7 +53,7 @@ pub(crate) fn unpack(cache: &Path, bundle: &Bundle, listed: &Listed) -> io::Resu
     fs::write(image.join(CONFIGURATION), bytes)?;
     match fs::rename(image, &directory) {
         Err(error) if !directory.exists() => Err(error),
-        // Another process may have been faster.
+        // Another process may have unpacked the same image first.
         _ => Ok(directory),
     }
 }

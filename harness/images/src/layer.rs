@@ -12,8 +12,9 @@ use tar::EntryType;
 use crate::bundle::{BYTES_MAX, Bounded, DESCRIPTION_BYTES_MAX, too_large};
 use crate::tree::{Entry, FILES_MAX, Kind, Tree};
 
-/// Whiteout markers. The prefix deletes one file from lower layers, and the opaque marker clears a whole directory.
+/// The file name prefix of a whiteout, which deletes one file from lower layers.
 const WHITEOUT: &str = ".wh.";
+/// The file name of an opaque whiteout, which clears a whole directory.
 const OPAQUE: &str = ".wh..wh..opq";
 /// The maximum number of characters of an entry name shown in an error message.
 const SHOWN_CHARS_MAX: usize = 200;
@@ -130,7 +131,7 @@ impl<'a> Layers<'a> {
     }
 }
 
-/// Returns the path that an entry removes, if it is a whiteout.
+/// If `path` is a whiteout entry, returns the path that it deletes.
 fn removed_by(path: &Path) -> io::Result<Option<PathBuf>> {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     match name.strip_prefix(WHITEOUT) {

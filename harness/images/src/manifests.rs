@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use crate::bundle::Bundle;
 
-/// The annotations that name an image.
+/// The annotation keys that may hold an image's name.
 const NAMES: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
 /// The maximum nesting depth of image indexes.
 const DEPTH_MAX: usize = 4;
@@ -43,7 +43,7 @@ fn short(name: &str) -> &str {
     name.strip_suffix(":latest").unwrap_or(name)
 }
 
-/// An index, or the manifest of one image.
+/// An OCI image index or image manifest.
 #[derive(Deserialize)]
 struct Manifest {
     manifests: Option<Vec<Descriptor>>,
@@ -96,7 +96,7 @@ pub(crate) fn list(bundle: &Bundle) -> io::Result<Vec<Listed>> {
     fitting(index.manifests).into_iter().map(|top| follow(bundle, top)).collect()
 }
 
-/// Follows an entry of the index to its image.
+/// Resolves an OCI index entry to the image that it refers to.
 fn follow(bundle: &Bundle, mut entry: Descriptor) -> io::Result<Listed> {
     let names = Some(NAMES.iter().filter_map(|key| entry.annotations.remove(*key)).collect());
     for _ in 0..DEPTH_MAX {

@@ -91,7 +91,8 @@ impl Tree {
         Ok(resolved)
     }
 
-    /// Adds an entry whose parent has been resolved. It replaces what was there, unless both are directories.
+    /// Inserts `entry` at `path`, whose parent must already be resolved. Replaces any existing entry, unless both are
+    /// directories.
     pub(crate) fn insert(&mut self, path: &Path, entry: Entry) -> io::Result<()> {
         check_length(path)?;
         if let Kind::Link(target) = &entry.kind {

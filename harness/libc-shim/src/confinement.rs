@@ -78,9 +78,9 @@ pub struct Stall {
 /// A function call that terminates the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Termination {
-    /// `exit`, with any status. The standard library hides the status if two runs call the function at once.
+    /// The node called `exit`, with any status. The standard library hides the status if two runs exit concurrently.
     Exit,
-    /// `abort`, or a failed assertion in C.
+    /// The node called `abort`, or a C assertion failed.
     Abort,
 }
 

@@ -1,4 +1,4 @@
-//! The error for a program whose runs are not reproducible.
+//! The error returned when time and randomness cannot be simulated, so that runs are not reproducible.
 
 /// The reason why runs are not reproducible in this program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

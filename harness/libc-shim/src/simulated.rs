@@ -64,7 +64,7 @@ thread_local! {
             node_clock_reads: Cell::new(0),
         }
     };
-    /// The state of the thread that drives the run, if the current thread belongs to one of its nodes.
+    /// On a node's thread, points to the state of the thread that drives the run. Null on other threads.
     static SHARED: Cell<*const State> = const { Cell::new(std::ptr::null()) };
 }
 

@@ -7,7 +7,7 @@ use std::thread;
 
 use crate::confinement::{Confinement, Escape, LockWait, NodeExit, Stall};
 
-/// Calls `act` on a new thread with a stack of this size.
+/// Calls `act` on a new thread with a stack of `stack_bytes` bytes.
 ///
 /// # Errors
 ///
@@ -37,7 +37,7 @@ pub fn heartbeat() {}
 /// Does nothing, because this platform does not detect escapes.
 pub fn watch(_: bool) {}
 
-/// Does nothing: all software shares one thread.
+/// Does nothing, because all nodes share one thread on this platform.
 pub fn notice_thread_locals(_: [&str; 2]) {}
 
 /// Always returns `None`, because this platform does not detect escapes.

@@ -40,7 +40,7 @@ unsafe impl GlobalAlloc for HangingAllocator {
         WAS_ENTERED_TWICE.fetch_or(IS_STUCK.get(), Relaxed);
         IS_STUCK.set(MUST_GET_STUCK.take());
         while std::hint::black_box(&IS_STUCK).get() {}
-        // SAFETY: the layout is that of the caller.
+        // SAFETY: the caller's layout is forwarded unchanged.
         unsafe { System.alloc(layout) }
     }
 
@@ -93,7 +93,7 @@ fn use_memory_of_calls() -> std::io::Result<Vec<String>> {
     let count = other.read_vectored(&mut [IoSliceMut::new(&mut first), IoSliceMut::new(&mut second)])?;
     seen.push(format!("{count} {first:?} {second:?}"));
 
-    // SAFETY: the calls get one event, and room for one.
+    // SAFETY: each event pointer is valid for one event.
     unsafe {
         let poller = libc::epoll_create1(0);
         for (end, mark) in [(&one, 1), (&other, 2)] {
@@ -143,7 +143,7 @@ fn calls_use_their_memory_as_the_kernel_does() {
 #[test]
 fn a_thread_that_waits_for_a_mutex_of_c_lets_its_holder_run() {
     struct Lock(UnsafeCell<libc::pthread_mutex_t>);
-    // SAFETY: a mutex is made to be shared.
+    // SAFETY: a pthread mutex can be shared between threads.
     unsafe impl Sync for Lock {}
     static LOCK: Lock = Lock(UnsafeCell::new(libc::PTHREAD_MUTEX_INITIALIZER));
 
@@ -215,7 +215,7 @@ fn after_power_loss(software: fn()) -> Vec<u8> {
 #[test]
 fn msync_covers_what_the_kernel_maps_in_its_range() {
     const WRITABLE: i32 = libc::PROT_READ | libc::PROT_WRITE;
-    /// Fills pages of a mapping, and syncs some of them.
+    /// Fills `pages` pages of the mapping at `start`, and syncs the pages in `synced`.
     ///
     /// # Safety
     ///
@@ -230,7 +230,7 @@ fn msync_covers_what_the_kernel_maps_in_its_range() {
             );
         }
     }
-    // SAFETY: each of the cases stores only in what it has mapped.
+    // SAFETY: each case writes only to memory that it has mapped.
     let cases: [(fn(), [u8; 4]); 4] = unsafe {
         [
             (|| store(map("/data/a", 1, 3, WRITABLE), 3, 1..2), [0, 0, 7, 0]),

@@ -37,7 +37,7 @@ fn by_number() -> u64 {
     number
 }
 
-/// Observes a run at its start and one second later, on a fresh thread.
+/// Returns the time and randomness that a run sees at its start and one second later. Uses a fresh thread.
 fn run(seed: u64) -> String {
     let observed = thread::spawn(move || {
         let _run = Run::enter(seed);
@@ -137,7 +137,7 @@ fn random_numbers_do_not_depend_on_how_many_earlier_steps_drew() {
     assert_ne!(by_number(), of_one_host, "hosts with different clocks draw different numbers in one step");
 }
 
-/// An hour of simulated time passes in each of these loops.
+/// Loops that wait for an hour of simulated time must terminate.
 #[test]
 fn loops_that_wait_for_a_time_end() {
     const HOUR: Duration = Duration::from_secs(3_600);

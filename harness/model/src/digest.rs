@@ -23,8 +23,8 @@ pub fn mix(word: u64) -> u64 {
 }
 
 impl Digest {
-    /// Creates an empty digest for values of one kind, so that equal contents of different kinds have different
-    /// digests.
+    /// Creates an empty digest tagged with `kind`, so that different kinds of values with equal contents hash
+    /// differently.
     pub fn new(kind: u64) -> Self {
         Self(BASIS).word(kind)
     }

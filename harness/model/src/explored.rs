@@ -13,7 +13,7 @@ use crate::node::ComparableNode;
 
 /// A node whose state can be canonicalized for model checking.
 pub trait Explored: ComparableNode {
-    /// Returns true if the node behaves the same after every start, whatever its `incarnation`.
+    /// Returns true if the node's behavior after a restart does not depend on its incarnation number.
     fn ignores_incarnation(_config: &Self::Config) -> bool {
         false
     }

@@ -30,7 +30,7 @@ impl fmt::Display for ClientId {
 /// A Paxos ballot number. Ballots are ordered by round, then by node, so two nodes never use the same ballot.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
-    /// The round; each candidacy takes a higher one than any seen before.
+    /// The election round. Each candidate picks a higher round than any it has seen.
     pub round: u64,
     /// The candidate or leader that owns this ballot.
     pub node: NodeId,
@@ -85,7 +85,7 @@ impl Debug for Slot {
 pub struct GroupId(pub u32);
 
 impl GroupId {
-    /// The controller. It serves no shards, so a configuration assigns unowned shards to it.
+    /// The controller's group ID. The controller serves no shards, so this ID also marks a shard as unowned.
     pub const CONTROLLER: Self = Self(0);
 }
 

@@ -33,14 +33,14 @@ pub struct Wait {
     pub thread: u32,
     /// The duration of the wait, in nanoseconds.
     pub length_ns: u64,
-    /// The reason why the thread waits.
+    /// Why the thread is waiting.
     pub reason: WaitReason,
     /// The thread's stack trace, innermost frame first. Code without symbols produces a single entry, such as
     /// `server at 0x4f20`. Empty if the stack is unknown or was not requested.
     pub stack: Vec<String>,
 }
 
-/// The reason why a thread waits.
+/// Why a thread is waiting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WaitReason {
@@ -217,7 +217,7 @@ pub enum Loss {
     },
     /// The replacement of a file was rolled back, so the path refers to the old file again.
     Replacement {
-        /// The path of both files.
+        /// The path of the file that was being replaced.
         name: String,
         /// The printable text in the lost new file.
         text: String,

@@ -1,9 +1,9 @@
-//! The contract between a node and its host: one input in, a list of effects out.
+//! The contract between a node and its host: each step takes one input and produces a list of effects.
 //!
-//! The host (a simulator, an event loop, a model checker, real sockets) owns time, randomness, the network and the
-//! disk; the node owns only its state. Steps are atomic. Outputs leave in step order, and only after the records of
-//! their step *and of every earlier step* are durable, unless the node [requests its syncs](SyncRequest::Explicit) by
-//! itself. A crash falls between two steps and keeps only durable records.
+//! The host (a simulator, an event loop, a model checker or real sockets) controls time, randomness, the network and
+//! the disk. The node owns only its state. Steps are atomic. Outputs are released in step order, and only after the
+//! records of their step *and of every earlier step* are durable, unless the node [requests syncs
+//! explicitly](SyncRequest::Explicit). A crash occurs between two steps, and only durable records survive it.
 
 use alloc::vec::Vec;
 use core::fmt::{self, Debug};
@@ -12,12 +12,12 @@ use core::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
-/// The address of a node. Servers count from 1, clients from [`NodeId::FIRST_CLIENT`].
+/// A node's address. Servers are numbered from 1, and clients from [`NodeId::FIRST_CLIENT`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u32);
 
 impl NodeId {
-    /// The smallest address of a client.
+    /// The lowest client address.
     pub const FIRST_CLIENT: u32 = 1_000;
 
     /// Returns true if this is the address of a client.
@@ -64,7 +64,7 @@ pub trait Node: Sized + 'static {
     type Timer: Copy + Ord + Hash + Debug + 'static;
     /// A record that the node writes to its disk.
     type Record: Clone + Debug + 'static;
-    /// An operation that the user of a node requests. Servers have none.
+    /// An operation that can be invoked on a client node. Servers take no invocations.
     type Invocation: Clone + Debug;
     /// The result of an invocation.
     type Answer: Clone + Debug;
@@ -129,7 +129,7 @@ pub enum Input<N: Node> {
     },
     /// A timer fired.
     Timer(N::Timer),
-    /// The user of the node requests an operation.
+    /// An operation was invoked on the node.
     Invoke(N::Invocation),
 }
 
@@ -152,7 +152,7 @@ impl<R> Write<R> {
     }
 }
 
-/// An output of a step. It leaves the node once the step is durable.
+/// An output of a step. The host releases it once the step's writes are durable.
 #[derive(Clone, Debug)]
 pub enum Output<N: Node> {
     /// Sends a message to another node.
@@ -181,7 +181,7 @@ pub enum TimerChange<T> {
 /// The fsync that a step requests, and which outputs wait for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SyncRequest<T> {
-    /// All writes are synced, and all outputs wait for them.
+    /// All writes are synced before any output is released.
     #[default]
     BeforeOutputs,
     /// The node issues its own fsyncs, like a program that writes files, and can therefore have durability bugs.
@@ -207,14 +207,14 @@ pub struct Effects<N: Node> {
     pub outputs: Vec<Output<N>>,
     /// Timer updates, in order.
     pub timers: Vec<TimerChange<N::Timer>>,
-    /// The writes that become durable, and the outputs that wait for them.
+    /// Specifies which writes to sync, and which outputs must wait for the sync.
     pub sync: SyncRequest<N::Timer>,
     /// The sum of the node's clock jumps so far, in microseconds. The host sets it before each step, for nodes that
     /// also need a monotonic clock.
     pub clock_jumps_us: i64,
 }
 
-/// Everything besides its own state that a node uses in one step.
+/// The context for one step of a node: its configuration, the current time and the effects produced.
 #[derive(Debug)]
 pub struct Context<'a, N: Node> {
     /// The settings of the node.
@@ -308,8 +308,8 @@ impl<N: Node> Effects<N> {
     }
 }
 
-/// Appends the converted items to `list`. An empty list reuses the memory of `items` where the converted items are not
-/// larger.
+/// Converts `items` with `wrap` and appends them to `list`. If `list` is empty, reuses the allocation of `items` when
+/// the converted items fit.
 fn add<From, To>(list: &mut Vec<To>, items: Vec<From>, wrap: impl Fn(From) -> To) {
     if list.capacity() == 0 {
         *list = items.into_iter().map(wrap).collect();

@@ -17,7 +17,7 @@ pub enum Mode {
     Paxos,
     /// A view service, a primary, a backup and spare servers.
     PrimaryBackup,
-    /// A controller and several replicated groups that share the keys.
+    /// A controller and several replica groups, with the keys partitioned among the groups.
     Sharded,
 }
 
@@ -73,10 +73,10 @@ impl Mode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReadPath {
-    /// Proposes reads like writes.
+    /// Sends reads through the replicated log, like writes.
     #[default]
     Log,
-    /// Reads the leader's state after a round of heartbeats has confirmed that it still leads.
+    /// Reads the leader's state after a heartbeat round has confirmed its leadership.
     ReadIndex,
     /// Reads the leader's state while it holds a lease from a majority. Requires clocks that never jump and that drift
     /// by at most [`CLOCK_ERROR_PPM`].

@@ -1,7 +1,7 @@
 //! Server roles. Faults, triggers and reports can refer to servers by role.
 //!
-//! All modes share one list. A server reports its own roles through [`ServerView::plays`], so a mode with new roles
-//! only adds their names here. Nodes never read roles.
+//! All modes share one list of roles. A server reports its own roles through [`ServerView::plays`], so a new mode only
+//! needs to add its role names here. Nodes never read roles.
 //!
 //! [`ServerView::plays`]: crate::server_view::ServerView::plays
 
@@ -19,19 +19,19 @@ pub enum Role {
     Candidate,
     /// Serves clients and forwards every operation to a backup.
     Primary,
-    /// Executes what its primary forwards, and takes over when the primary dies.
+    /// Executes the operations that the primary forwards, and takes over if the primary fails.
     Backup,
-    /// Is neither primary nor backup in the current view.
+    /// A spare server that is neither primary nor backup in the current view.
     Idle,
     /// Decides which server is primary and which is backup.
     ViewService,
     /// Leads a group that coordinates an undecided transaction.
     Coordinator,
-    /// Leads a group that has prepared a transaction and waits for the decision.
+    /// Leads a group that has prepared a transaction and is waiting for the coordinator's decision.
     Participant,
     /// Leads a group that is handing off a shard.
     Source,
-    /// Leads a group that waits for a shard to arrive.
+    /// Leads a group that is waiting to receive a shard.
     Destination,
     /// Leads the controller of a sharded cluster.
     Controller,

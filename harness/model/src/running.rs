@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::node::{Micros, Node, NodeId, Stored};
 
-/// A running server or client, with everything that its host keeps for it.
+/// A running server or client, including its configuration, disk and timers.
 #[derive(Clone, Debug)]
 pub struct RunningNode<N: Node> {
     /// The settings of the node.

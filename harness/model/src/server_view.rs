@@ -14,7 +14,7 @@ use crate::role::Role;
 pub trait ServerView {
     /// Returns the name of the server's role, such as `leader`.
     fn role(&self) -> &'static str;
-    /// Returns true if the server believes that it leads, that is, serves clients.
+    /// Returns true if the server believes that it is the leader and may serve clients.
     fn is_leader(&self) -> bool;
     /// Returns the last slot that the server has applied.
     fn applied(&self) -> Slot;
@@ -26,7 +26,7 @@ pub trait ServerView {
         Ballot::ZERO
     }
 
-    /// Returns the last slot up to which the server knows every slot to be chosen.
+    /// Returns the commit index: the server knows that all slots up to this one are chosen.
     fn commit(&self) -> Slot {
         self.applied()
     }

@@ -18,9 +18,9 @@ pub type Groups = VecMap<GroupId, Vec<NodeId>>;
 /// The assignment of replicas to hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// The hosts with a replica of the controller.
+    /// The hosts that run a controller replica.
     pub controllers: Vec<NodeId>,
-    /// The hosts with a replica of each shard group.
+    /// For each shard group, the hosts that run its replicas.
     pub groups: Groups,
 }
 
@@ -57,7 +57,7 @@ impl Layout {
 /// A reconfiguration of the sharded cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// Adds groups and gives them a fair share of the shards.
+    /// Adds groups and rebalances the shards to include them.
     Join(Groups),
     /// Removes groups and spreads their shards over the others.
     Leave(VecSet<GroupId>),

@@ -127,7 +127,7 @@ pub struct VecMapEntry<'m, K, V> {
 }
 
 impl<'m, K: Ord, V> VecMapEntry<'m, K, V> {
-    /// Returns the value of the key, and inserts `value()` first if the key is absent.
+    /// Returns the entry's value, inserting the result of `value()` if the key is absent.
     pub fn or_insert_with(self, value: impl FnOnce() -> V) -> &'m mut V {
         let place = self.map.place(&self.key).unwrap_or_else(|place| {
             self.map.0.insert(place, (self.key, value()));
@@ -136,12 +136,12 @@ impl<'m, K: Ord, V> VecMapEntry<'m, K, V> {
         &mut self.map.0[place].1
     }
 
-    /// Returns the value of the key, and inserts `value` first if the key is absent.
+    /// Returns the entry's value, inserting `value` if the key is absent.
     pub fn or_insert(self, value: V) -> &'m mut V {
         self.or_insert_with(|| value)
     }
 
-    /// Returns the value of the key, and inserts the default value first if the key is absent.
+    /// Returns the entry's value, inserting the default value if the key is absent.
     pub fn or_default(self) -> &'m mut V
     where
         V: Default,

@@ -145,8 +145,8 @@ fn program_context(context: &RunContext, is_in_real_time: bool) -> RunContext {
 
 /// A cluster of servers that speak TCP.
 ///
-/// Its clients run the workload `register`, `append`, `transactions`, `bank`, `set`, `counter` or `log`, or the project's own
-/// [test commands](ClusterFile::test_commands).
+/// The cluster's clients run the `register`, `append`, `transactions`, `bank`, `set`, `counter` or `log` workload, or
+/// the project's own [test commands](ClusterFile::test_commands).
 #[derive(Clone, Debug)]
 pub struct ServerSystem {
     cluster: Arc<ClusterFile>,
@@ -157,7 +157,7 @@ pub struct ServerSystem {
 }
 
 impl ServerSystem {
-    /// Creates the cluster that a file describes.
+    /// Creates a system under test from a cluster file.
     pub fn new(cluster: ClusterFile) -> Self {
         Self {
             cache: SnapshotCache::new(cluster.limits.snapshots_bytes()).into(),
@@ -286,7 +286,7 @@ impl ServerSystem {
         outcome
     }
 
-    /// Runs a plan. `clients` creates the clients of a server when it starts.
+    /// Runs a plan. Each time a server starts, `clients` is called to create its clients.
     fn run<C: Clients, W: Workload<Spec = C::Spec> + Clone>(
         &self,
         programs: &Arc<ProgramRun>,

@@ -9,7 +9,7 @@ use std::process::Command as Process;
 
 use crate::container::Account;
 
-/// The simulated wall clock at the start of a run, in seconds since 1970.
+/// The simulated wall-clock time at the start of a run, in seconds since the Unix epoch.
 pub const EPOCH_S: u64 = 1_700_000_000;
 
 /// A program to launch, with its arguments, environment and working directory.

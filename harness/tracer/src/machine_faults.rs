@@ -73,7 +73,7 @@ pub struct Span {
     pub words: String,
 }
 
-/// The reason why a thread waits.
+/// Why a thread is waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpanKind {
     /// An injected fault stalled the thread.

@@ -45,7 +45,7 @@ impl State {
         Ok(leased)
     }
 
-    /// Replaces the file at the path whenever a writer opens it.
+    /// Puts a fresh file at the shared path whenever a writer opens it.
     fn watch(&self, mut leased: Option<File>) {
         while let Some(file) = leased {
             while self.is_watched.load(Ordering::SeqCst) && lease::is_unbroken(&file) {
@@ -197,7 +197,7 @@ mod lease {
         }
     }
 
-    /// Keeps the signal pending until this thread waits for it.
+    /// Blocks the lease-break signal, so that it stays pending until this thread waits for it.
     pub(super) fn block_signal() {
         // SAFETY: The set is initialized, and the old-mask pointer may be null.
         unsafe { libc::pthread_sigmask(libc::SIG_BLOCK, &signals(), std::ptr::null_mut()) };

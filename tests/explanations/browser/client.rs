@@ -97,7 +97,7 @@ impl Browser {
         }
     }
 
-    /// Opens a file in a page of this size and waits until the page is ready.
+    /// Opens `file` in a `width` by `height` viewport, and waits until the page is ready.
     pub(crate) fn open(&self, file: &Path, width: u32, height: u32, dark: bool) -> Page<'_> {
         let page = self.navigate(&format!("file://{}", file.display()), width, height, dark);
         page.wait("document.documentElement?.dataset.ready === 'yes'");
@@ -127,7 +127,7 @@ impl Browser {
     }
 }
 
-/// Waits until the browser has written its address to its profile, and returns the address.
+/// Waits for the browser to write its DevTools address to `file`, and returns the address.
 fn address(file: &Path) -> String {
     for _ in 0..STEPS_MAX {
         let text = std::fs::read_to_string(file).unwrap_or_default();
@@ -197,7 +197,7 @@ impl Page<'_> {
         self.settle();
     }
 
-    /// Moves the pointer, and optionally clicks there.
+    /// Moves the pointer to (`x`, `y`), and clicks if `click` is true.
     pub(crate) fn point(&self, x: f64, y: f64, click: bool) {
         let mut kinds = vec!["mouseMoved"];
         if click {
@@ -211,7 +211,7 @@ impl Page<'_> {
         self.settle();
     }
 
-    /// Returns all problems so far: exceptions, errors in the log, and requests other than the one for the page.
+    /// Returns the problems seen so far: exceptions, logged errors, and requests for anything but the page itself.
     pub(crate) fn problems(&self) -> Vec<String> {
         self.evaluate("0");
         let events = self.browser.events.borrow();

@@ -51,7 +51,7 @@ pub(crate) fn stale_read(operations: usize) -> ReportData {
     }
 }
 
-/// Returns a valid recorded history, which has only operations.
+/// Returns report data for a valid recorded history, which contains nothing but operations.
 pub(crate) fn recorded() -> ReportData {
     let mut data = stale_read(60);
     data.faults.clear();
@@ -144,7 +144,7 @@ fn meta(end_us: u64, counts: OperationCounts) -> Meta {
     }
 }
 
-/// Returns the operations of sequential clients. During faults they are slow, fail, or have an unknown outcome.
+/// Generates operations for sequential clients. During faults, operations are slow, fail or are indeterminate.
 fn script(operations: usize, end_us: u64) -> Vec<ReportOperation> {
     let mut random = Random(0x5eed);
     let mut lengths = [0_u64; KEYS.len()];

@@ -17,7 +17,7 @@ const FAULTS: [Fault; 8] = [
     ("disk", "wipe", "wipe the disk of n2", 5_100, 10, &["n2"], 0),
 ];
 
-/// Returns faults of five families: two overlap, one has no effect and one is withheld.
+/// Returns sample faults from five families. Two faults overlap, one has no effect, and one is withheld.
 pub(super) fn faults(end_us: u64) -> Vec<FaultSpan> {
     let mut faults = Vec::new();
     for (position, (family, kind, description, start, length, targets, effective)) in
@@ -60,7 +60,8 @@ const EVENTS: [Event; 16] = [
     (5_350, "n1", "resume", None, "ran late by 350 ms"),
 ];
 
-/// Returns the events of three leaders, a crash, a restart and a pause. Two leaders overlap in time.
+/// Returns sample node events covering three leaders, a crash, a restart and a pause. Two of the leaders overlap in
+/// time.
 pub(super) fn node_events(end_us: u64) -> Vec<NodeMark> {
     let mut events = Vec::new();
     for (position, (time, node, kind, ballot, detail)) in EVENTS.into_iter().enumerate() {

@@ -1,7 +1,7 @@
 //! Fuzz target that parses the input as a recorded history, then checks, verifies and converts it.
 //!
-//! The first byte chooses the format. A verdict must come with a proof that the verifier accepts, and a converted history
-//! must get the verdict of the original.
+//! The first input byte selects the history format. Every verdict must come with a proof that the verifier accepts, and
+//! converting a history must not change its verdict.
 
 #![no_main]
 
@@ -12,7 +12,7 @@ use squall_checker::{Bounds, Verdict};
 
 fuzz_target!(|input: &[u8]| {
     let Some((first, bytes)) = input.split_first() else { return };
-    // One more than there are formats: the last choice detects the format.
+    // The one extra value selects automatic format detection.
     let format = Format::ALL.get(usize::from(*first) % (Format::ALL.len() + 1)).copied();
     let Ok(recording) = read("fuzzed", bytes, format, Limits::default()) else { return };
     let Some((model, verdict)) = judged(&recording, None) else { return };

@@ -44,7 +44,7 @@ pub(crate) struct Copy {
 }
 
 impl Copy {
-    /// Copies the checker, with mutants in the chosen files. Paths are relative to `checker/src`.
+    /// Copies the checker and adds mutants to the files that `chosen` accepts. Paths are relative to `checker/src`.
     pub(crate) fn new(chosen: impl Fn(&str) -> bool) -> Self {
         let from = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the root of the project");
         let root = from.join("target/mutation/copy");
@@ -116,8 +116,8 @@ fn sections(manifest: &str, keep: impl Fn(&str) -> bool) -> String {
     lines.flat_map(|line| [line, "\n"]).collect()
 }
 
-/// Returns the manifest of a workspace with only the checker. Debug assertions are off, because they would fail
-/// instead of the tests.
+/// Returns a workspace manifest that contains only the checker. Debug assertions are disabled, so that only tests can
+/// kill a mutant.
 fn workspace(manifest: &str) -> String {
     let kept = sections(manifest, |header| header.starts_with("[workspace") && !header.contains("lints"));
     let lines = kept.lines().map(|line| {

@@ -1,5 +1,5 @@
-//! Mutation tests: changes each comparison, boundary and negation in the code that decides verdicts, and checks that
-//! a test fails.
+//! Mutation testing for the checker. Mutates each comparison, boundary and negation in the code that decides verdicts,
+//! and checks that a test fails.
 //!
 //! A single build of the checker contains all mutants, each behind a run-time switch (Untch, Offutt and Harrold,
 //! "Mutation analysis using mutant schemata", 1993). `survivors.txt` lists the mutants that change no verdict, with
@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use copy::Copy;
 use run::{MutantOutcome, Suite};
 
-/// The sources below `checker/src` that decide verdicts.
+/// The source paths under `checker/src` whose code determines verdicts.
 const DECIDING: [&str; 8] = [
     "isolation.rs",
     "linearizable.rs",
@@ -30,11 +30,11 @@ const DECIDING: [&str; 8] = [
 /// File name substrings that exclude a source from mutation: explanation code and tests.
 const NOT_DECIDING: [&str; 2] = ["explain", "tests"];
 
-/// Returns the mutants that change no verdict, with the reason.
+/// Returns the mutants that are known not to affect any verdict, each with an explanation.
 fn known_survivors() -> BTreeMap<&'static str, &'static str> {
     let lines =
         include_str!("../survivors.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    // The last separator, because mutants contain paths.
+    // Split at the last separator, because mutant names contain Rust paths.
     lines.map(|line| line.rsplit_once(" :: ").expect("`mutant :: reason`")).collect()
 }
 

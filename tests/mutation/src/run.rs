@@ -69,7 +69,7 @@ struct TestRun {
 /// The result of a [`TestRun`] with no mutant enabled.
 struct Baseline {
     time: Duration,
-    /// The numbers of the mutants whose code the tests execute.
+    /// The IDs of the mutants whose code the tests execute.
     reached: BTreeSet<usize>,
 }
 
@@ -115,7 +115,7 @@ impl Suite {
         Self { runs, directory: copy.root.join("checker") }
     }
 
-    /// Runs the tests with each mutant, several at a time. First checks that they pass without one.
+    /// Checks that the tests pass on unmutated code, and then runs them against the mutants in parallel.
     pub(crate) fn try_all(&self, mutants: &[&Mutant]) -> Vec<MutantOutcome> {
         let baselines = parallel_map(&self.runs, |run| self.baseline(run));
         let fate = |mutant: &&Mutant| {

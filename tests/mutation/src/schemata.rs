@@ -1,7 +1,7 @@
 //! Adds every mutant to a source file behind a switch, so that one build contains them all.
 //!
-//! `a < b` becomes `if on(17) { a <= b } else { a < b }`. Macros such as assertions, tests, constants and formatting
-//! code have no mutants.
+//! For example, `a < b` becomes `if on(17) { a <= b } else { a < b }`. Tests, constants, formatting code and macro
+//! calls such as assertions are not mutated.
 
 use quote::{ToTokens, quote};
 use syn::visit_mut::{self, VisitMut};
@@ -16,7 +16,7 @@ pub(crate) struct Mutant {
     pub(crate) number: usize,
     /// The file, relative to `checker/src`.
     pub(crate) file: String,
-    /// The file, the function, the original expression, and the changed one.
+    /// The mutant's name, made up of the file, the function, and the original and mutated expressions.
     pub(crate) name: String,
 }
 
@@ -34,7 +34,7 @@ struct Switches<'m> {
 }
 
 impl Switches<'_> {
-    /// Puts each changed expression behind a switch.
+    /// Adds each mutated expression in `instead` to `visited`, behind a run-time switch.
     fn switch(&mut self, original: &Expr, visited: &mut Expr, instead: Vec<Expr>) {
         for mutant in instead {
             let number = self.mutants.len() + 1;

@@ -1,4 +1,5 @@
-//! A lost update between two critical sections is found, and the same code under one lock is valid.
+//! Tests that a lost update between two critical sections is detected, and that the same code passes when it uses a
+//! single critical section.
 
 use std::io::{BufRead, BufReader, Write};
 use std::sync::{Arc, Mutex};

@@ -25,13 +25,13 @@ enum Way {
     InDestructor,
     Unsynced,
     UnsyncedInTokio,
-    /// A new file replaces the old one, by a system call that bypasses the C library.
+    /// Renames a new file over the old one, using a raw system call that bypasses libc.
     Renamed {
         syncs_directory: bool,
     },
 }
 
-/// A server that appends a byte every 10 ms, and must find all of them after a crash.
+/// A server that appends a byte every 10 ms, and expects every byte to survive a crash.
 struct Counter {
     way: Way,
     acknowledged: RefCell<u64>,

@@ -30,7 +30,7 @@ pub(crate) enum RecoveryMistake {
     TrustsIntactLog,
     /// The server checks that the last record is complete, but does not verify checksums.
     SkipsChecksums,
-    /// A server without a log believes that the cluster is new.
+    /// A server whose log is missing assumes that the cluster is new.
     TrustsEmptyDisk,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Mirrors {
     pub(crate) mistake: Option<RecoveryMistake>,
 }
 
-/// The state in which a server finds its log.
+/// The condition of a server's log at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Found {
     Missing,
@@ -105,7 +105,8 @@ impl Connection {
     }
 }
 
-/// Runs a mirror. A new connection from `n1` ends the old one, so that no late record of an earlier session arrives.
+/// Runs a mirror server. A new connection from `n1` closes the previous one, so that delayed records from an earlier
+/// session cannot arrive.
 async fn mirror() -> io::Result<()> {
     let listener = TcpListener::bind("0.0.0.0:7001").await?;
     let mut session = JoinSet::new();

@@ -30,7 +30,7 @@ const SAMPLE_SEEDS: u64 = 40;
 /// A function that removes one effect from a fault, or returns `None` to drop the fault entirely.
 type Replace = fn(&Fault) -> Option<Fault>;
 
-/// Leaves every fault as it is.
+/// A fault filter that keeps every fault unchanged.
 fn every_fault(fault: &Fault) -> Option<Fault> {
     Some(fault.clone())
 }
@@ -64,7 +64,7 @@ where
     system.run_by(&append(2), &plan, options, &rules).verdict > Verdict::Vacuous
 }
 
-/// Returns the number of seeds whose runs are invalid under all faults, and prints the first of them.
+/// Returns the number of seeds that fail with all faults enabled, and prints the first failure.
 fn count<S>(
     name: &str,
     system: impl Fn() -> S + Clone + Send + Sync + 'static,

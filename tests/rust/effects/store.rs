@@ -39,7 +39,7 @@ pub(crate) enum Mistake {
     NoChecksum,
     /// The server forgets a request soon after sending the response.
     ForgetsAnswered,
-    /// A client believes that a request had no effect, because the connection was reset.
+    /// A client assumes that a request had no effect if its connection was reset.
     TrustsResets,
     /// The server responds without fsyncing the log.
     NeverSyncs,

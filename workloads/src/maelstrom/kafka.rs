@@ -12,8 +12,9 @@ use super::{MaelstromOp, MaelstromStep, MaelstromWorkload, Observations};
 use crate::decide::Draw;
 use crate::script::weighted;
 
-/// The maximum number of keys per scripted request, and per final read.
+/// The maximum number of keys per scripted request.
 const KEYS_MAX: usize = 4;
+/// The maximum number of keys per final read.
 const FINAL_KEYS_MAX: usize = 8;
 
 /// Generates a random script step.
@@ -31,7 +32,7 @@ fn request(function: &'static str, offsets: impl Iterator<Item = (u64, u64)>) ->
     MaelstromOp::new(function, None, offsets.map(|(key, offset)| (key.to_string(), json!(offset))).collect())
 }
 
-/// Returns the request for the committed offsets of these keys.
+/// Builds an `assign` operation, which fetches the committed offsets for `keys`.
 pub(super) fn assign(keys: impl Iterator<Item = u64>) -> MaelstromOp {
     MaelstromOp::new("assign", None, keys.map(|key| key.to_string()).collect())
 }

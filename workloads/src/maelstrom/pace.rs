@@ -31,7 +31,7 @@ pub struct Pace {
     pub rate: f64,
     /// The number at which node names start: 0 or 1.
     pub first_node: u64,
-    /// The latency between nodes, and to services.
+    /// The message latency between nodes, and between nodes and Maelstrom's services.
     pub latency: Latency,
     /// The topology that the `broadcast` workload suggests to the nodes.
     pub topology: Topology,

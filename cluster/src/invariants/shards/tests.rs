@@ -179,7 +179,7 @@ fn gaps_and_repetitions_in_a_shard_are_reported() {
     assert_eq!(script.observe(ONE, &reply_sent(1, 4)), Some("E3"));
 }
 
-/// A replica that applies a slot later is only compared with the first.
+/// A replica that applies a slot late is only compared with the first replica that applied it.
 #[test]
 fn later_replicas_are_compared_with_the_first() {
     let mut script = Script::serving();

@@ -6,7 +6,7 @@ fn snapshot(last: u64) -> Snapshot {
     Snapshot { last: Slot(last), state: Arc::from([7, 8, 9]) }
 }
 
-/// The page of [`snapshot`] that begins at `offset`.
+/// Builds the message that carries the [`snapshot`] page starting at `offset`.
 fn page(last: u64, offset: usize, bytes: &[u8], commit: u64) -> PaxosMessage<u64> {
     let offset = u64::try_from(offset).expect("small");
     PaxosMessage::InstallSnapshot {
@@ -76,7 +76,8 @@ fn compaction_is_due_when_enough_was_applied() {
     assert!(!script.paxos.is_compaction_due(&script.config, Slot(2)));
 }
 
-/// Slots covered by the snapshot are chosen: the acceptor accepts them again, but writes no record.
+/// An acceptor acknowledges a proposal for a slot in its snapshot without writing a record, since the slot is already
+/// chosen.
 #[test]
 fn proposal_below_the_snapshot_is_accepted_without_storing() {
     let mut script = Script::follower();
@@ -219,7 +220,7 @@ fn leader_that_installs_above_its_proposals_is_superseded() {
     assert_eq!((script.paxos.role(), script.paxos.log().commit()), ("follower", Slot(1)));
 }
 
-/// A replica that lost its disk starts from the snapshots it has received since, and never votes.
+/// A replica that lost its disk restarts from a snapshot that it received afterwards, but never votes.
 #[test]
 fn learner_keeps_snapshots_without_an_identity() {
     let mut script = Script::new();

@@ -325,7 +325,7 @@ fn moves() -> impl Strategy<Value = Move> {
     ]
 }
 
-/// Runs a schedule and returns the last invariant that it breaks.
+/// Runs `schedule` and returns the name of the last invariant violated, if any.
 fn breach_of(bugs: &[Bug], schedule: &[Move]) -> Option<&'static str> {
     let mut script = Script::new(bugs);
     let servers = [A, B, C];

@@ -9,7 +9,7 @@ use squall::SystemUnderTest;
 use squall::prelude::*;
 use squall::workloads::NoWorkload;
 
-/// The service on n1, and two workers.
+/// The system under test: the lease service on n1, and two workers.
 #[derive(Default)]
 struct Leases {
     /// The workers that believe that they hold the lease.

@@ -21,7 +21,7 @@ impl<T: Clone + Debug> Entry for Command<T> {
 /// An update to the durable state.
 #[derive(Clone, Debug)]
 pub enum Change<T> {
-    /// Replaces the log from this index on.
+    /// Replaces the log entries from the given index onward.
     Entries(usize, Vec<Command<T>>),
     Promise(Ballot),
     Accepted(Ballot),
@@ -36,7 +36,7 @@ pub struct ReplicatedLog<T: Clone + Debug> {
 }
 
 impl<T: Clone + Debug> ReplicatedLog<T> {
-    /// Starts a replica from the changes on its disk.
+    /// Starts a replica by replaying the changes stored on its disk.
     pub fn new(pid: u64, nodes: Vec<u64>, disk: impl Iterator<Item = Change<T>>) -> Self {
         let changes = Rc::default();
         let mut journal = Journal {

@@ -34,7 +34,7 @@ openraft::declare_raft_types!(pub Types: D = Command, R = Vec<i64>);
 
 pub type Raft = openraft::Raft<Types, Lists>;
 
-/// Starts the replica on `hosts[index]`. If `syncs_entries` is false, it reports entries as durable before they are.
+/// Starts the replica on `hosts[index]`. If `syncs_entries` is false, it reports entries as durable without an fsync.
 pub async fn start(
     index: usize,
     hosts: &[&str],

@@ -34,7 +34,7 @@ enum Request {
 /// The response to a command.
 #[derive(Serialize, Deserialize)]
 pub enum Answer {
-    /// The list after the command.
+    /// The list's contents after the command was executed.
     List(Vec<i64>),
     /// The replica is not the leader and did not execute the command. Contains the leader's ID, if known.
     NotLeader(Option<u64>),

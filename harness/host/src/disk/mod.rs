@@ -43,7 +43,7 @@ pub struct DiskFaults {
     pub syncs_fail: bool,
     /// Every fsync reports success without persisting anything.
     pub syncs_lie: bool,
-    /// Every write fails, as on a full disk.
+    /// True if every write fails because the disk is full.
     pub is_full: bool,
 }
 
@@ -365,7 +365,7 @@ impl Disk {
         true
     }
 
-    /// Removes everything from the disk. Returns false if software has never written to it.
+    /// Erases the disk. Returns false if it was never written to.
     pub(crate) fn wipe(&mut self) -> bool {
         let mut empty = Self::with_tree(Tree::new(&self.tree.working_directory), self.journal.rules());
         (empty.faults, empty.fault_hits, empty.log.locate) = (self.faults, self.fault_hits, self.log.locate);

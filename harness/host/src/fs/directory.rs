@@ -42,7 +42,7 @@ impl ReadDir {
         Ok(self.0.next())
     }
 
-    /// Returns the next entry, which is always ready.
+    /// Polls for the next directory entry. Never returns `Pending`.
     pub fn poll_next_entry(&mut self, _: &mut Context<'_>) -> Poll<io::Result<Option<DirEntry>>> {
         Poll::Ready(Ok(self.0.next()))
     }
@@ -54,7 +54,7 @@ impl DirEntry {
         self.path.clone()
     }
 
-    /// Returns the name without the directory.
+    /// Returns the entry's file name, without the directory path.
     pub fn file_name(&self) -> OsString {
         self.path.file_name().unwrap_or_default().to_owned()
     }

@@ -118,7 +118,7 @@ impl File {
     ///
     /// # Errors
     ///
-    /// If it does not exist.
+    /// If `path` does not exist.
     pub async fn open(path: impl AsRef<Path>) -> io::Result<Self> {
         OpenOptions::new().read(true).open(path).await
     }

@@ -85,7 +85,7 @@ pub async fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
     String::from_utf8(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// Replaces the content of a file, which is created if necessary. Nothing is synced.
+/// Replaces a file's contents, creating the file if necessary. Does not fsync.
 ///
 /// # Errors
 ///
@@ -110,7 +110,7 @@ pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u6
 ///
 /// # Errors
 ///
-/// If it exists, or its parent does not.
+/// If `path` already exists, or its parent directory does not.
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
     on_disk(|disk| disk.make_directory(text(path.as_ref())?))
 }
@@ -152,7 +152,7 @@ pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
     on_disk(|disk| disk.remove(text(path.as_ref())?, true))
 }
 
-/// Removes a directory with everything in it.
+/// Removes a directory and all its contents.
 ///
 /// # Errors
 ///
@@ -199,7 +199,7 @@ pub async fn canonicalize(path: impl AsRef<Path>) -> io::Result<std::path::PathB
 ///
 /// # Errors
 ///
-/// If it does not exist.
+/// If `path` does not exist.
 pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     let path = text(path.as_ref())?;
     on_disk(|disk| disk.find(path).map(|inode| Metadata(disk.metadata(inode))))

@@ -86,7 +86,7 @@ struct End {
     error: Option<io::ErrorKind>,
     /// Received data that has not been read yet.
     inbox: VecDeque<Vec<u8>>,
-    /// The number of bytes of the first chunk that have been read.
+    /// The number of bytes already read from the first received chunk.
     read: usize,
     /// True if the peer has shut down its write half.
     has_ended: bool,

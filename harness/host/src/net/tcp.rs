@@ -73,7 +73,7 @@ impl OwnedWriteHalf {
         Ok(Arc::try_unwrap(other.0).expect("a connection has two halves"))
     }
 
-    /// Drops this half, and leaves the stream open.
+    /// Drops the write half without shutting down the stream.
     pub fn forget(mut self) {
         self.ends_stream = false;
     }

@@ -22,7 +22,7 @@ impl TcpListener {
     ///
     /// # Errors
     ///
-    /// If the port is in use, or there is no simulation.
+    /// Fails if the port is in use, or if called outside a simulation.
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Self> {
         first_that_works(&address, Self::listen)
     }

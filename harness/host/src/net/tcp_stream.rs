@@ -158,8 +158,8 @@ impl TcpStream {
         Ok(true)
     }
 
-    /// Returns a real socket that is not connected. Libraries set options on it, and then get this connection back with
-    /// [`from_std`](Self::from_std).
+    /// Returns an unconnected OS socket as a placeholder. Libraries can set options on it, and then recover the
+    /// simulated connection with [`from_std`](Self::from_std).
     ///
     /// # Errors
     ///

@@ -27,7 +27,7 @@ impl UdpSocket {
     ///
     /// # Errors
     ///
-    /// If the port is in use, or there is no simulation.
+    /// Fails if the port is in use, or if called outside a simulation.
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Self> {
         first_that_works(&address, Self::open)
     }
@@ -80,7 +80,7 @@ impl UdpSocket {
         Ok(bytes.len())
     }
 
-    /// Sends a datagram to the address to which the socket is connected.
+    /// Sends a datagram to the connected peer.
     ///
     /// # Errors
     ///
@@ -89,7 +89,7 @@ impl UdpSocket {
         self.try_send(bytes)
     }
 
-    /// Sends a datagram to the address to which the socket is connected, without waiting.
+    /// Sends a datagram to the connected peer without waiting.
     ///
     /// # Errors
     ///

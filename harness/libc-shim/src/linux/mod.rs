@@ -81,16 +81,16 @@ unsafe fn fill(buffer: *mut u8, length: usize) {
     }
 }
 
-// SAFETY: the name is that of a C function with the same signature and contract.
+// SAFETY: this symbol overrides a C function with the same signature and contract.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
     if simulated::is_in_run() {
-        // SAFETY: the caller of `getrandom` passes a buffer of this length.
+        // SAFETY: the caller of `getrandom` passes a buffer of `length` bytes.
         unsafe { fill(buffer.cast(), length) };
         return length.cast_signed();
     }
     match GETRANDOM.get() {
-        // SAFETY: the arguments are the caller's, for the function that it has called.
+        // SAFETY: the caller's arguments are forwarded unchanged to the original function.
         Some(original) => unsafe { original(buffer, length, flags) },
         // SAFETY: as above; the system call has the same arguments.
         None => unsafe {
@@ -100,13 +100,13 @@ unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uin
     }
 }
 
-// SAFETY: the name is that of a C function with the same signature and contract.
+// SAFETY: this symbol overrides a C function with the same signature and contract.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
     if !simulated::is_in_run()
         && let Some(original) = GETENTROPY.get()
     {
-        // SAFETY: the arguments are the caller's, for the function that it has called.
+        // SAFETY: the caller's arguments are forwarded unchanged to the original function.
         return unsafe { original(buffer, length) };
     }
     if length > 256 {
@@ -116,7 +116,7 @@ unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
     if unsafe { getrandom(buffer, length, 0) } == length.cast_signed() { 0 } else { -1 }
 }
 
-// SAFETY: the name is that of a C function with the same signature and contract.
+// SAFETY: this symbol overrides a C function with the same signature and contract.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     if let Some(clock) = simulated_clock(clock) {
@@ -144,7 +144,7 @@ unsafe fn real_clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     }
 }
 
-// SAFETY: the name is that of a C function with the same signature and contract.
+// SAFETY: this symbol overrides a C function with the same signature and contract.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn gettimeofday(time: *mut timeval, zone: *mut timezone) -> c_int {
     let mut now = to_timespec(0);
@@ -163,7 +163,7 @@ unsafe extern "C" fn gettimeofday(time: *mut timeval, zone: *mut timezone) -> c_
     0
 }
 
-// SAFETY: the name is that of a C function with the same signature and contract. Its `time_t` has 64 bits here.
+// SAFETY: this symbol overrides a C function with the same signature and contract. `time_t` is 64 bits wide here.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn time(time: *mut i64) -> i64 {
     let mut now = to_timespec(0);
@@ -176,7 +176,7 @@ unsafe extern "C" fn time(time: *mut i64) -> i64 {
     now.tv_sec
 }
 
-// SAFETY: the name is that of a C function with the same signature and contract.
+// SAFETY: this symbol overrides a C function with the same signature and contract.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn nanosleep(length: *const timespec, rest: *mut timespec) -> c_int {
     if simulated::is_in_run() {
@@ -185,7 +185,7 @@ unsafe extern "C" fn nanosleep(length: *const timespec, rest: *mut timespec) -> 
         return 0;
     }
     match NANOSLEEP.get() {
-        // SAFETY: the arguments are the caller's, for the function that it has called.
+        // SAFETY: the caller's arguments are forwarded unchanged to the original function.
         Some(original) => unsafe { original(length, rest) },
         // SAFETY: as above; the system call has the same arguments.
         None => unsafe {
@@ -194,7 +194,7 @@ unsafe extern "C" fn nanosleep(length: *const timespec, rest: *mut timespec) -> 
     }
 }
 
-// SAFETY: the name is that of a C function with the same signature and contract.
+// SAFETY: this symbol overrides a C function with the same signature and contract.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_nanosleep(
     clock: clockid_t,
@@ -211,7 +211,7 @@ unsafe extern "C" fn clock_nanosleep(
         return 0;
     }
     match CLOCK_NANOSLEEP.get() {
-        // SAFETY: the arguments are the caller's, for the function that it has called.
+        // SAFETY: the caller's arguments are forwarded unchanged to the original function.
         Some(original) => unsafe { original(clock, flags, time, rest) },
         None => {
             let arguments = [clock.into(), flags.into(), time as c_long, rest as c_long, 0, 0];

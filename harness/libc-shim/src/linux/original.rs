@@ -20,7 +20,7 @@ type Getentropy = unsafe extern "C" fn(*mut c_void, size_t) -> c_int;
 type Getrandom = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
 type Nanosleep = unsafe extern "C" fn(*const timespec, *mut timespec) -> c_int;
 
-// SAFETY: each type is the signature of the function with this name.
+// SAFETY: each type matches the signature of the named libc function.
 pub(super) static CLOCK_GETTIME: Original<ClockGettime> = unsafe { Original::new(c"clock_gettime") };
 // SAFETY: as above.
 pub(super) static CLOCK_NANOSLEEP: Original<ClockNanosleep> = unsafe { Original::new(c"clock_nanosleep") };
@@ -56,7 +56,8 @@ impl<F: Copy> Original<F> {
     }
 }
 
-/// Looks up all functions before `main`, since `dlsym` may lock and allocate, which a signal handler must not do.
+/// Resolves the original libc functions before `main`, because `dlsym` may lock and allocate, which is unsafe in a
+/// signal handler.
 // SAFETY: the C library calls each function in this section once, after it has initialised itself.
 #[used]
 #[unsafe(link_section = ".init_array")]

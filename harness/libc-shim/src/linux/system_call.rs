@@ -27,7 +27,7 @@ pub(super) fn fail(errno: c_int) -> c_int {
 ///
 /// # Safety
 ///
-/// The arguments must be valid for this system call.
+/// `arguments` must be valid for system call `number`.
 pub(super) unsafe fn system_call(number: c_long, arguments: [c_long; 6]) -> c_long {
     // SAFETY: the caller passes valid arguments.
     let result = unsafe { raw(number, arguments) };
@@ -38,7 +38,7 @@ pub(super) unsafe fn system_call(number: c_long, arguments: [c_long; 6]) -> c_lo
 ///
 /// # Safety
 ///
-/// The arguments must be valid for this system call.
+/// `arguments` must be valid for system call `number`.
 pub(super) unsafe fn raw(number: c_long, arguments: [c_long; 6]) -> c_long {
     // SAFETY: the caller passes valid arguments.
     unsafe { enter_kernel(number, &arguments) }
@@ -80,7 +80,7 @@ unsafe extern "C" fn enter_kernel(number: c_long, arguments: &[c_long; 6]) -> c_
 
 /// Replaces libc's variadic `syscall`, which stable Rust cannot define directly. Both supported architectures pass
 /// variadic arguments like ordinary ones. The jump preserves them and hides the signature mismatch from the optimizer.
-// SAFETY: the name is that of a C function with the same contract, which `answer` fulfils.
+// SAFETY: this symbol overrides a C function whose contract `answer` upholds.
 #[unsafe(no_mangle)]
 #[unsafe(naked)]
 pub(super) unsafe extern "C" fn syscall(number: c_long) -> c_long {
@@ -111,7 +111,7 @@ unsafe extern "C" fn answer(
     if simulated::is_in_run() {
         match number {
             libc::SYS_getrandom => {
-                // SAFETY: the caller passes the arguments of this system call, which are those of the function.
+                // SAFETY: the caller passes valid syscall arguments, and the libc function takes the same ones.
                 return unsafe { getrandom(a as *mut _, b as usize, c as c_uint) as c_long };
             }
             libc::SYS_clock_gettime => {
@@ -148,7 +148,7 @@ unsafe fn wait(mut arguments: [c_long; 6]) -> c_long {
         // SAFETY: the arguments are the caller's. Other operations have no timeout, or are not used by Rust.
         _ => return unsafe { system_call(libc::SYS_futex, arguments) },
     };
-    // SAFETY: for these operations the fourth argument points to a time.
+    // SAFETY: for these operations, the fourth argument points to a `timespec`.
     let time_ns = to_ns(unsafe { (arguments[3] as *const timespec).read() });
     let length_ns = if is_end { time_ns.saturating_sub(simulated::peek(clock)).max(0) } else { time_ns };
     let mut end = to_timespec(0);

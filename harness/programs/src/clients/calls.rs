@@ -43,14 +43,14 @@ pub(crate) enum Reply {
     Fail(String),
     /// The server responded but did not apply the call. This reveals nothing about the server's state.
     Declined(String),
-    /// The call may have had an effect.
+    /// The outcome is indeterminate: the call may or may not have taken effect.
     Info(String),
     /// The client cannot make the call, or its response is malformed. The string completes the phrase "a client that".
     Unusable(String),
 }
 
 impl Call {
-    /// Returns the name of the function.
+    /// Returns the name of the client function that this call invokes.
     pub(crate) fn function(&self) -> &'static str {
         match self {
             Self::Read(_) => "read",

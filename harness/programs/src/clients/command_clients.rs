@@ -123,7 +123,7 @@ impl ScheduledCommand {
         matches!(self.kind, CommandKind::Eventually | CommandKind::Finally)
     }
 
-    /// Starts the command unless it must wait.
+    /// Starts the test command, unless the scheduling rules require it to wait.
     fn begin(&mut self, machine: &mut Machine) -> Result<(), OpError> {
         let mut scheduler = self.scheduler.lock();
         if !scheduler.may_begin(self.kind) {

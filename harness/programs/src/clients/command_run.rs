@@ -30,7 +30,7 @@ const PROBE_EXTRA_MS: u64 = 20_000;
 const WITHOUT_HISTORY: &str =
     "no history was checked, only exits, assertions and health checks; `squall init` writes a client";
 
-/// The test commands of one branch of a run.
+/// The test commands to execute in one branch of a run.
 #[derive(Clone, Debug)]
 struct Branch {
     commands: TestCommands,

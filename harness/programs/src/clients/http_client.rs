@@ -301,7 +301,7 @@ impl HttpRequest {
         }
     }
 
-    /// Returns the value in a successful response.
+    /// Extracts the return value of `call` from a successful HTTP response.
     fn returned(&self, call: &Call, response: &Response) -> Reply {
         // Keep the value as a string unless it parses as a JSON array, object or null.
         let parsed = |text: &str| match serde_json::from_str(text) {

@@ -69,7 +69,7 @@ pub(crate) trait Clients: fmt::Debug + Sized + 'static {
     /// Returns the next time at which a client program wakes up without input.
     fn continues_at(&self, machine: &Machine) -> Option<Duration>;
 
-    /// Removes and returns the programs that outlive the crash of the server.
+    /// Removes and returns the client programs that keep running when the server crashes.
     fn take_survivors(&mut self) -> Option<Self> {
         None
     }
@@ -86,7 +86,7 @@ pub(crate) struct WorkloadClients<W: ServedWorkload> {
 }
 
 impl<W: ServedWorkload> WorkloadClients<W> {
-    /// Creates the clients of a server. The history counts an operation as indeterminate after `timeout`.
+    /// Creates a server's clients. An operation that exceeds `timeout` is recorded as indeterminate.
     pub(crate) fn new(workload: W, protocol: ClientProtocol, timeout: Duration) -> Self {
         let callers = Callers {
             protocol,
@@ -118,7 +118,7 @@ impl<W: ServedWorkload> WorkloadClients<W> {
             Reply::Info(text) => return Err(OpError::Indeterminate(text)),
             Reply::Unusable(complaint) => complaint,
         };
-        // The system under test is not to blame for the output of its client.
+        // Bad output from a client program is not a bug in the system under test.
         machine.fail_for(
             Blame::Gap(GapCause::Client),
             ViolationKind::ClientOutput,
@@ -191,7 +191,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
     }
 }
 
-/// The connections and programs that make calls to one server.
+/// The client connections and client programs that send requests to one server.
 #[derive(Debug)]
 struct Callers {
     protocol: ClientProtocol,
@@ -199,7 +199,7 @@ struct Callers {
     requests: BTreeMap<RequestId, Request>,
     /// Idle client programs, available for the next call.
     idle: Vec<ClientProgram>,
-    /// The time at which the server has started.
+    /// The time at which the server started.
     since: Option<Duration>,
     kept: ConnectionPool,
 }

@@ -37,7 +37,7 @@ impl<S> RustClients<S> {
     }
 }
 
-/// Ends the run without a verdict, because the system under test is not to blame for its clients.
+/// Ends the run without a verdict, because a client failure is not a bug in the system under test.
 fn give_up(machine: &mut Machine, complaint: &str) -> OpError {
     machine.fail_for(
         Blame::Gap(GapCause::Client),

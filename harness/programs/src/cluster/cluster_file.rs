@@ -31,11 +31,13 @@ const COMMAND_TIMEOUT_S: u32 = 600;
 /// A parsed cluster file, which describes the servers under test.
 #[derive(Clone, Debug)]
 pub struct ClusterFile {
-    /// The number of machines that serve clients. `nodes` is the number subject to faults. Both are numbered first.
+    /// The number of machines that serve clients. These machines are numbered first.
     pub(crate) servers: u32,
+    /// The number of machines subject to faults. They are numbered before the exempt machines.
     pub(crate) nodes: u32,
     pub(crate) members: Vec<Member>,
-    /// The machines that run under every workload. The key `test_machine` adds one for test commands.
+    /// The machines that run regardless of the workload. Excludes the extra machine that `test_machine` adds for test
+    /// commands.
     placements: Vec<Placement>,
     /// True if the machines are defined by roles or by a Compose file.
     pub(crate) has_roles: bool,
@@ -118,7 +120,7 @@ impl ClusterFile {
         Ok(Self { path: path.to_owned(), ..cluster.map_err(error)? })
     }
 
-    /// Returns an error about this file.
+    /// Creates an error for this cluster file with the given `reason`.
     #[doc(hidden)]
     pub fn error(&self, reason: String) -> ClusterFileError {
         ClusterFileError { path: self.path.display().to_string(), reason }
@@ -227,7 +229,7 @@ impl ClusterFile {
         if let Some(ClientProtocol::Command { command, .. }) = &self.client { Some(command) } else { None }
     }
 
-    /// Returns the ports and addresses that the nodes have in simulated time.
+    /// Returns the ports and addresses assigned to the nodes when they run in simulated time.
     pub(crate) fn simulated_ports(&self) -> Ports {
         if self.port.is_none() && !self.has_roles {
             return Ports::fixed(self.nodes);
@@ -240,7 +242,7 @@ impl ClusterFile {
         count(self.members.len())
     }
 
-    /// Returns the number of nodes that run under every workload.
+    /// Returns the number of machines that run regardless of the workload.
     pub(crate) fn placements(&self) -> u32 {
         count(self.placements.len())
     }

@@ -48,7 +48,7 @@ impl Traffic {
         self.weights[to] += MESSAGE_WEIGHT;
     }
 
-    /// Forgets the traffic of a node that has crashed.
+    /// Resets the traffic statistics for a server that has crashed.
     pub(crate) fn forget(&mut self, server: usize) {
         self.weights.get_mut(server).into_iter().for_each(|weight| *weight = 0);
     }

@@ -8,7 +8,7 @@ use crate::cluster::leader::LeaderDetection;
 use crate::cluster::maintenance::Maintenance;
 use crate::cluster::operator::Operator;
 
-/// A command that runs on a node until it succeeds.
+/// A command that is retried on a node until it succeeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Task {
     /// The server's readiness check.
@@ -34,7 +34,7 @@ impl Task {
 pub(crate) struct RetryPolicy {
     /// The timeout for each attempt.
     pub(crate) limit: Duration,
-    /// The time between two attempts.
+    /// The delay between attempts.
     pub(crate) pause: Duration,
 }
 
@@ -47,7 +47,7 @@ pub(crate) const CHECK: RetryPolicy =
 pub(crate) struct ReadyCheck {
     pub(crate) command: CommandLine,
     pub(crate) retry_policy: RetryPolicy,
-    /// The time from the start of the node to the first attempt.
+    /// The delay between node startup and the first readiness check.
     pub(crate) delay: Duration,
     /// The time that this check adds to the cluster's default readiness timeout.
     pub(crate) startup_grace: Duration,

@@ -8,8 +8,9 @@ use serde::{Deserialize, Deserializer};
 use squall_engine::sim::CLOCK_START;
 use squall_tracer::{DISK_BYTES, EPOCH_S};
 
-/// The default memory limit for a program and its child processes. `OUTPUT_BYTES` is the default output limit.
+/// The default memory limit for a program and its child processes.
 const MEMORY_BYTES: u64 = 4 << 30;
+/// The default limit on a program's output.
 const OUTPUT_BYTES: u64 = 64 << 20;
 /// The default memory limit for all snapshots held by one Squall process, in MiB.
 const SNAPSHOTS_MIB: u32 = 2_048;

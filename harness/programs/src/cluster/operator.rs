@@ -68,7 +68,7 @@ pub(crate) enum Step {
     Remove,
     /// Asks the server to shut down, and kills it if it does not.
     Stop,
-    /// The server stays stopped until this fault has ended.
+    /// Keeps the server stopped until the given fault ends.
     Hold(FaultId),
     /// Retries the `add` command until it succeeds, while the server is stopped.
     Add,

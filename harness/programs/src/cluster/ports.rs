@@ -9,8 +9,9 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 
 use squall_tracer::Routes;
 
-/// The base port number for peer traffic in simulated time. `CLIENT_PORTS` is the base for client traffic.
+/// The base port number for peer traffic in simulated time.
 const PEER_PORTS: u16 = 21_000;
+/// The base port number for client traffic in simulated time.
 const CLIENT_PORTS: u16 = 22_000;
 
 /// Whether a server port is for peers or for clients.
@@ -76,7 +77,7 @@ impl Ports {
         Self { ports, hosts, client_subnet }
     }
 
-    /// Returns ports that are free on this machine.
+    /// Picks unused ports on the host for `nodes` nodes.
     pub(crate) fn free(nodes: u32) -> io::Result<Self> {
         let places = (1..=nodes).flat_map(|node| PortKind::ALL.map(|kind| (node, kind)));
         // Keep all listeners open at once so that no port is assigned twice.

@@ -14,8 +14,9 @@ pub(crate) struct Role {
     pub(crate) name: String,
     /// The number of machines in this role.
     pub(crate) count: u32,
-    /// The start command. Both it and `environment` may contain placeholders.
+    /// The start command, which may contain placeholders.
     pub(crate) command: CommandLine,
+    /// The environment variables, which may contain placeholders.
     pub(crate) environment: BTreeMap<String, String>,
     /// The role's container, or `None` if it runs host executables.
     pub(crate) container: Option<Container>,

@@ -11,11 +11,11 @@ const PASSED_ON: [&str; 4] = ["LD_LIBRARY_PATH", "CARGO_MANIFEST_DIR", "RUST_LOG
 /// Configuration shared by all processes in one run of a Rust test.
 #[derive(Clone, Debug)]
 pub(crate) struct RustNodes {
-    /// The command that runs only this test.
+    /// The command line that re-executes the test binary to run only the current test.
     pub(crate) words: Vec<String>,
     /// The number of process-based trials that ran earlier in the same test.
     pub(crate) trial: u32,
-    /// The names that the system gives its nodes.
+    /// The node names defined by the system under test.
     pub(crate) names: Vec<String>,
     pub(crate) key: u64,
     pub(crate) bugs: Vec<String>,

@@ -14,7 +14,7 @@ use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
 use crate::{MaelstromSystem, program_context};
 
-/// A cluster of programs under a [`MaelstromTest`]. [`MaelstromSystem::for_tests`] creates it.
+/// A cluster of programs that runs a [`MaelstromTest`]. Created by [`MaelstromSystem::for_tests`].
 #[derive(Clone, Debug)]
 pub struct MaelstromTestSystem(MaelstromSystem);
 

@@ -7,8 +7,9 @@ use serde_json::{Value as Json, json};
 use squall_workloads::maelstrom::{MISMATCH, MaelstromOp};
 use squall_workloads::{MaelstromTest, MaelstromWorkload, OpError};
 
-/// The maximum number of distinct message types named in traces. `KIND_BYTES_MAX` limits the name length.
+/// The maximum number of distinct message types named in traces.
 const KINDS_MAX: usize = 1_000;
+/// The maximum length of a message type name in traces.
 const KIND_BYTES_MAX: usize = 60;
 
 /// Error codes that mean the operation definitely did not take effect. All other codes are indeterminate.
@@ -46,7 +47,8 @@ pub(crate) fn request(workload: MaelstromWorkload, op: &MaelstromOp, name: &str)
     }
 }
 
-/// Converts a field of a reply to the result of its operation; `None` if it is malformed. The first argument is the request.
+/// Takes a request and the result field of its reply. Returns the operation's result, or `None` if the field is
+/// malformed.
 type Convert = fn(&Json, &Json) -> Option<Json>;
 
 /// Returns the name, expected format and converter of a reply's result field, or `None` for a plain acknowledgement.
@@ -80,7 +82,7 @@ fn list(value: &Json) -> Option<Json> {
     if value.is_null() { Some(json!([])) } else { value.is_array().then(|| value.clone()) }
 }
 
-/// Converts the values of a map, and leaves out the keys that were not requested. Null is an empty map.
+/// Applies `convert` to each value in `map`, omitting keys that were not requested. Treats null as an empty map.
 fn converted_map(
     map: &Json,
     is_requested: impl Fn(&str) -> bool,
@@ -116,7 +118,7 @@ fn transaction(request: &Json, done: &Json) -> Option<Json> {
     (asked.len() == parts.len() && asked.iter().zip(parts).all(fits)).then(|| done.clone())
 }
 
-/// Returns the result of an operation from its request and the body of the reply.
+/// Extracts an operation's result from the reply body, given the original request.
 ///
 /// # Errors
 ///
@@ -205,7 +207,7 @@ pub(crate) fn kind(test: &MaelstromTest, body: &Json) -> &'static str {
 mod tests {
     use super::*;
 
-    /// Returns the result of a reply to an operation, or the reason why it is malformed.
+    /// Parses a reply and returns the operation's result, or the reason why the reply is malformed.
     fn reply(
         test: &str,
         function: &'static str,

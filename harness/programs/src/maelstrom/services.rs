@@ -56,7 +56,7 @@ impl Replica {
 }
 
 impl Services {
-    /// Returns true if a service has this name.
+    /// Returns true if `name` is one of Maelstrom's built-in services.
     pub(crate) fn has(name: &str) -> bool {
         ["lin-kv", "seq-kv", "lww-kv", "lin-tso"].contains(&name)
     }
@@ -186,7 +186,7 @@ mod tests {
             has_old_values |= seen[0] < 20;
         }
         assert!(has_old_values);
-        // A write forces the node to the latest state.
+        // After a write, the node must see the latest state.
         handle(&mut services, "seq-kv", "n2", &json!({"type": "write", "key": "y", "value": 1}));
         assert_eq!(read(&mut services, "seq-kv", "n2"), 20);
     }

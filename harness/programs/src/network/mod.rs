@@ -74,11 +74,11 @@ pub(crate) trait Network: fmt::Debug {
     /// Opens a connection to this node's server or client machine.
     fn connect(&mut self, target: Target) -> io::Result<Connection>;
 
-    /// Removes and returns the network of the client programs, if it can outlive the crash of this node.
+    /// Detaches and returns the client programs' network, if it can survive a crash of this node.
     fn take_clients_side(&mut self) -> Option<ClientsSide> {
         None
     }
 
-    /// Takes over the network that the client programs had before the last crash.
+    /// Reattaches the network that the client programs used before the last crash.
     fn adopt(&mut self, _side: ClientsSide) {}
 }

@@ -30,7 +30,7 @@ pub(crate) enum Packet {
     /// Any other TCP segment.
     Segment,
     Datagram(Datagram),
-    /// A packet for routers, or one that every receiver would drop.
+    /// A packet that is meant for routers, or that any receiver would drop.
     Ignored,
     /// A kind of packet that is not simulated.
     Unknown(String),

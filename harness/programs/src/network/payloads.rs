@@ -2,8 +2,9 @@
 
 use squall_engine::facts::Excerpt;
 
-/// The maximum number of payload bytes to inspect. At most `SHOWN_CHARS_MAX` characters are displayed.
+/// The maximum number of payload bytes to inspect.
 const READ_BYTES_MAX: usize = 4_096;
+/// The maximum number of payload characters to display.
 const SHOWN_CHARS_MAX: usize = 400;
 
 /// Returns a readable excerpt of a payload: the start line and body for HTTP, or the arguments for Redis. Non-printable

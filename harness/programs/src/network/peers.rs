@@ -28,8 +28,9 @@ const WINDOW_BYTES: RangeInclusive<u64> = 128 << 10..=1 << 20;
 /// The receiver sends a window update after consuming this many bytes.
 const ROOM_BYTES: u64 = 32 << 10;
 
-/// The TCP payload size on Ethernet. A network interface coalesces up to `JOINED_SEGMENTS_MAX` segments.
+/// The payload size of a TCP segment on Ethernet.
 const SEGMENT_BYTES: usize = 1_448;
+/// The maximum number of TCP segments that a network interface coalesces.
 const JOINED_SEGMENTS_MAX: usize = 45;
 
 /// A connection to another machine.
@@ -107,7 +108,7 @@ impl PeerConnection {
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     connections: BTreeMap<ConnectionId, PeerConnection>,
-    /// The number of connections that programs of this node have opened.
+    /// The number of connections opened by this node's programs.
     opened: u64,
     reported: Duration,
     /// Outgoing messages, each with its destination node, which may be this node.

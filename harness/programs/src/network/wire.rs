@@ -78,7 +78,7 @@ enum End {
 }
 
 impl Wire {
-    /// Creates the network of a machine with this address.
+    /// Creates the virtual link for a machine with the IP address `address`.
     pub(crate) fn new(address: Ipv4Addr) -> Result<Self, LaunchError> {
         let mut queues = Queues::default();
         let mut interface = Interface::new(Config::new(HardwareAddress::Ip), &mut queues, Instant::ZERO);
@@ -126,7 +126,7 @@ impl Wire {
         connections.into_iter().chain(stack.outbound_events.drain(..)).collect()
     }
 
-    /// Returns true if a packet has reached the machine since the last call.
+    /// Returns true if a packet was delivered to the machine since this method was last called, and clears the flag.
     pub(crate) fn take_has_delivered(&self) -> bool {
         std::mem::take(&mut self.0.borrow_mut().has_delivered)
     }
@@ -154,7 +154,7 @@ impl Wire {
         if is_accepted { Ok(stream) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
     }
 
-    /// Returns true if a connection has these addresses.
+    /// Returns true if a connection exists between `from` and `to`.
     pub(crate) fn has_connection(&self, from: SocketAddrV4, to: SocketAddrV4) -> bool {
         self.0.borrow().ends.contains_key(&(to, from))
     }
@@ -211,7 +211,7 @@ impl Stack {
         has_sent
     }
 
-    /// Moves packets in both directions until neither side has any.
+    /// Exchanges packets with the machine until neither side has any left to send.
     fn exchange(&mut self) {
         self.send();
         loop {

@@ -37,7 +37,7 @@ impl Activity {
         self.counts.maintenance_done += 1;
     }
 
-    /// Adds the counts to the result of the run.
+    /// Adds the activity counters to the run result.
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
         let crashes = outcome.node_events.iter().filter(|event| event.what.is_crash());
         let effective = outcome.faults.iter().filter(|fault| fault.effective > 0);

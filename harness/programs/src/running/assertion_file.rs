@@ -11,7 +11,7 @@ use squall_tracer::WriterFiles;
 
 /// The name of the assertion output file.
 pub(crate) const FILE_NAME: &str = "sdk.jsonl";
-/// The longest line that is read as an assertion, in bytes.
+/// The maximum length of an assertion line, in bytes.
 const LINE_BYTES_MAX: u64 = 64 << 20;
 /// The open-file count at which even files that have not grown are checked for completion.
 const IDLE_FILES_MAX: usize = 16;
@@ -40,7 +40,7 @@ impl AssertionFile {
         let path = directory.join(FILE_NAME);
         let files = fs::create_dir_all(directory).and_then(|()| WriterFiles::create(&path));
         let files = files.map_err(|error| format!("has no file for its assertions: {error}"))?;
-        // Older projects write to this name.
+        // Older projects use this file name.
         #[cfg(unix)]
         let _ = std::os::unix::fs::symlink(FILE_NAME, directory.join("sdk.json"));
         Ok(Self { files, known: 0, open: Vec::new() })

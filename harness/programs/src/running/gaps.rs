@@ -9,8 +9,9 @@ use squall_engine::trial::RunResult;
 /// The simulation gaps (unsimulated behaviour) that nodes encountered during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
-    /// Descriptions of the gaps that prevent a verdict. `notes` holds the gaps that only limit its scope.
+    /// Descriptions of unsimulated behaviour that prevents a verdict.
     fatal: Mutex<BTreeSet<String>>,
+    /// Descriptions of unsimulated behaviour that only limits the verdict's scope.
     notes: Mutex<BTreeSet<String>>,
 }
 

@@ -28,7 +28,7 @@ use crate::snapshots::logged_program::LoggedProgram;
 const STALL_CHOICES: [StallChoice; 4] =
     [StallChoice::Calls(30), StallChoice::Calls(100), StallChoice::Places(8), StallChoice::Places(24)];
 
-/// The longest stall of a slow client.
+/// The maximum stall duration for a slow client, in nanoseconds.
 const CLIENT_STALL_NS: u64 = 8_000_000;
 
 /// The simulated disks, CPUs and fault state of all nodes in a run.
@@ -39,8 +39,9 @@ pub(crate) struct Hardware {
     file_system: Option<FileSystem>,
     tuning: Mutex<Tuning>,
     pub(crate) rules: SystemRules,
-    /// True if the run records all stalls and fsyncs. `awaits_lines` is true if a trigger is waiting for a log line.
+    /// True if the run records all stalls and fsyncs.
     is_traced: bool,
+    /// True if a trigger is waiting for a log line.
     awaits_lines: bool,
     /// True if a trigger is waiting for a crash point.
     awaits_crash_points: bool,

@@ -138,7 +138,7 @@ impl NodeProgram {
         if let Some(Running::Simulated(program)) = &mut self.running { Some(program) } else { None }
     }
 
-    /// Adds bytes to the program's standard input.
+    /// Writes `bytes` to the program's stdin.
     pub(crate) fn write_input(&mut self, bytes: &[u8]) {
         match &mut self.running {
             Some(Running::Simulated(program)) => program.ask(bytes, |program| program.write_input(bytes)),

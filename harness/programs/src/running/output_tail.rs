@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
-/// The maximum number of trailing output bytes to show. `HEAD_BYTES_MAX` limits the start of a panic message.
+/// The maximum number of trailing output bytes to show.
 const TAIL_BYTES_MAX: usize = 600;
+/// The maximum number of bytes to show from the start of a panic message.
 const HEAD_BYTES_MAX: usize = 400;
 /// A program that is still writing output this long after a panic is considered to have survived it.
 const PANIC_MAX: Duration = Duration::from_secs(1);
@@ -25,7 +26,7 @@ const PANIC_PATTERNS: [&str; 12] = [
     "got signal",
 ];
 
-/// The last output of a program.
+/// A program's most recent output.
 #[derive(Debug, Default)]
 pub(crate) struct OutputTail {
     tail: String,

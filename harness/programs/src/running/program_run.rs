@@ -165,7 +165,7 @@ impl ProgramRun {
         });
     }
 
-    /// Returns the name of the node with this number.
+    /// Returns the name of node number `node`.
     pub(crate) fn name(&self, node: u64) -> String {
         self.progress().names.of(node)
     }

@@ -22,7 +22,7 @@ pub struct RunProgress {
     pub(crate) time: Duration,
     /// The number of system calls intercepted so far.
     pub(crate) calls: u64,
-    /// The last line of a server's output, with its node.
+    /// The most recent line of server output, and the node that printed it.
     last_line: Option<(u64, String)>,
 }
 

@@ -34,7 +34,7 @@ fn spawn_group(_: &mut Process) -> io::Result<Child> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "programs need Linux or macOS; on Windows, use WSL 2"))
 }
 
-/// Returns the number of the signal that ended a process.
+/// Returns the number of the signal that killed a process, or 0 if there was none.
 #[cfg(unix)]
 fn signal(status: ExitStatus) -> i32 {
     std::os::unix::process::ExitStatusExt::signal(&status).unwrap_or_default()
@@ -50,12 +50,12 @@ fn signal(_: ExitStatus) -> i32 {
 pub(crate) struct Signals(Arc<Mutex<Option<ChildStdin>>>);
 
 impl Signals {
-    /// Returns true while the program runs.
+    /// Returns true while the program is running.
     pub(crate) fn is_open(&self) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
-    /// Sends the signal with this name, if the program still runs.
+    /// Sends the signal `name` to the program, if it is still running.
     pub(crate) fn send(&self, name: &str) {
         if let Some(guard) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
             // A write error means that the guard was killed, in which case the program terminates too.
@@ -144,7 +144,7 @@ impl RealProgram {
         let _ = self.input.send(bytes.to_owned());
     }
 
-    /// Drains the program's standard output and standard error, and returns their bytes. Reaps the program if it has ended.
+    /// Drains and returns the program's stdout and stderr. Reaps the program if it has exited.
     pub(crate) fn take_output(&mut self) -> [Vec<u8>; 2] {
         if self.end.is_none()
             && let Ok(Some(status)) = self.child.try_wait()
@@ -161,7 +161,7 @@ impl RealProgram {
         self.end.as_ref()
     }
 
-    /// Kills everything that the program has started.
+    /// Kills the program and all processes that it spawned.
     fn kill(&mut self) {
         self.signals.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         let _ = self.guard.wait();

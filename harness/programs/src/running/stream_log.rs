@@ -64,7 +64,7 @@ impl StreamLog {
         log.map_or("node", |log| &log.name)
     }
 
-    /// Logs system calls of a program with this name.
+    /// Logs the system calls made by the program `name`.
     pub(crate) fn add_calls(name: &str, calls: &[String]) {
         for call in calls {
             tracing::trace!(target: "call", "{name} {call}");

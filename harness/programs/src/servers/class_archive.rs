@@ -22,8 +22,9 @@ use crate::servers::setup::{STEP, Setup, lone_machine};
 const PATH: &str = "/squall/classes.jsa";
 /// JVM options that stop it from constantly polling free memory, which never changes in the simulation.
 const OPTIONS: [&str; 2] = ["-XX:-UseDynamicNumberOfCompilerThreads", "-XX:-UseContainerSupport"];
-/// When the server is asked to shut down. It must exit by `ENDED_AT`.
+/// The time at which the server is asked to shut down.
 const ASKED_AT: Duration = Duration::from_secs(2);
+/// The time by which the server must have exited.
 const ENDED_AT: Duration = Duration::from_secs(20);
 const SIGTERM: i32 = 15;
 

@@ -88,7 +88,7 @@ pub(crate) trait AnyClients: Debug {
 
 type ErasedResult = Result<Erased, OpError>;
 
-/// Creates the clients of a server when it starts.
+/// A factory that creates a server's clients each time the server starts.
 pub(crate) type NewClients = Box<dyn Fn(&Arc<ProgramRun>) -> Box<dyn AnyClients> + Send + Sync>;
 
 impl<C: Clients> AnyClients for C {

@@ -67,7 +67,7 @@ pub(crate) struct Machine {
     started: u64,
     /// The node's clock during the current time slice.
     pub(crate) now: NodeTime,
-    /// True if a program may have sent something since the connections were read.
+    /// True if a program may have sent data since its connections were last read.
     pub(crate) may_have_sent: bool,
     /// A program failure other than an exit, such as a violated assertion.
     failure: Option<(Blame, ViolationKind, String)>,
@@ -120,7 +120,7 @@ impl Machine {
         awaited.is_some()
     }
 
-    /// Returns the description of the cluster without borrowing the machine.
+    /// Returns a shared handle to the cluster file, so that the caller need not keep the machine borrowed.
     pub(crate) fn shared_cluster(&self) -> Arc<ClusterFile> {
         Arc::clone(&self.run.cluster)
     }
@@ -485,12 +485,12 @@ impl Machine {
         self.run.hardware.operator_queue(self.number, OperatorQueue::finish_step);
     }
 
-    /// Returns true if the plan lets client programs outlive the crash of this node.
+    /// Returns true if the plan lets client programs keep running when this node crashes.
     pub(crate) fn has_lasting_clients(&self) -> bool {
         self.run.hardware.rules.lasting_clients && self.network.is_some()
     }
 
-    /// Returns true if clients must still wait for the cluster.
+    /// Returns true if the cluster is still starting up, so clients must wait.
     pub(crate) fn is_cluster_forming(&self) -> bool {
         self.run.readiness.is_forming()
     }

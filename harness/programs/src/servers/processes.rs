@@ -47,7 +47,7 @@ enum Process {
 /// Supervises a node's processes from boot until the node crashes.
 #[derive(Debug)]
 pub(crate) struct Processes {
-    /// The server, then its sidecars.
+    /// The server process, followed by its sidecar processes.
     services: Vec<Process>,
     /// The helper command for the node's current readiness check or `after_start` task.
     task: HelperCommand,

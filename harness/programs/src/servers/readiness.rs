@@ -109,7 +109,7 @@ impl NodeHealth {
         self.up_since.is_some_and(|since| since + SETTLING <= squall_engine::sim::elapsed())
     }
 
-    /// Returns the reason why the node is not healthy after the faults.
+    /// Returns why the node is unhealthy after the faults have ended, or `None` if it is healthy.
     fn health_error(&self) -> Option<String> {
         let name = &self.name;
         match (&self.recheck, &self.last_exit) {
@@ -139,7 +139,7 @@ impl NodeHealth {
         }
     }
 
-    /// Returns the reason why the server does not count as ready.
+    /// Returns why the server is not considered ready, or `None` if it is ready.
     fn unmet(&self, has_faults: bool) -> Option<String> {
         match &self.unmet {
             Some(unmet) => Some(unmet.words(Task::Ready)),
@@ -184,7 +184,7 @@ impl Readiness {
         self.lock().nodes.get_mut(&node).map(act)
     }
 
-    /// Returns true if clients must still wait for the cluster.
+    /// Returns true if the cluster is still starting up, so clients must wait.
     pub(crate) fn is_forming(&self) -> bool {
         let state = self.lock();
         self.timeout.is_some() && (state.after_start.is_some() || !state.are_all_ready())

@@ -21,7 +21,7 @@ pub const WITHOUT_CHECKS: &str = "`probe` and `settled` are not called, because 
 /// A Rust system under test whose nodes run as separate processes.
 #[derive(Clone, Debug)]
 pub struct ProcessSystem {
-    /// The command that runs only this test.
+    /// The command line that re-executes the test binary to run only the current test.
     pub words: Vec<String>,
     /// The number of process-based trials that ran earlier in the same test.
     pub trial: u32,

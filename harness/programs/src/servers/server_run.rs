@@ -24,7 +24,7 @@ pub(crate) struct ServerRun {
     pub(crate) programs: Arc<ProgramRun>,
     /// The ports that the servers listen on.
     pub(crate) ports: Ports,
-    /// The addresses that programs have bound in the network of each node, in simulated time.
+    /// The addresses that programs have bound in each node's network. Used only in simulated time.
     pub(crate) routes: OnceLock<Vec<LoggedRoutes>>,
     pub(crate) readiness: Arc<Readiness>,
     /// The directory for all servers' data in real-time mode. In simulated time, each machine has its own.

@@ -85,7 +85,7 @@ impl Setup {
         self.contents.get_or_init(on_own_thread).as_deref().map_err(Clone::clone)
     }
 
-    /// Runs the setup now.
+    /// Builds the servers' initial disk contents now, instead of on first use.
     pub(crate) fn prepare(&self, cluster: &ClusterFile) -> Result<(), String> {
         self.contents(cluster).map(drop)
     }

@@ -37,10 +37,11 @@ pub(crate) struct Session {
     /// The cache key for this run's checkpoints, if it takes any after boot, and whether to keep them only if the run
     /// fails.
     kept_as: Option<(CacheKey, bool)>,
-    /// The ptrace stop count at which the next checkpoint is due. `due_from` is the earliest time for it.
+    /// The ptrace stop count at which the next checkpoint is due.
     due_at: u64,
+    /// The earliest time for the next checkpoint.
     due_from: Duration,
-    /// The length of the chaos phase.
+    /// The duration of the run's fault injection phase.
     duration: Duration,
     has_resumed: bool,
     /// The number of consecutive failed snapshot attempts.
@@ -99,7 +100,7 @@ impl Session {
         Some(session)
     }
 
-    /// Begins an attempt on the current thread.
+    /// Starts or restarts the run on the current thread, resetting the thread's replay log.
     pub(crate) fn begin(&mut self) {
         (self.reached, self.has_resumed) = (0, false);
         REPLAY_LOG.set(self.next_replay_log());

@@ -33,7 +33,7 @@ impl Address {
         Ok(Self::Internet((ip.to_canonical(), u16::from_be_bytes([rest[0], rest[1]])).into()))
     }
 
-    /// Returns the `sockaddr` that a socket of this family reports.
+    /// Encodes the address as the `sockaddr` that a socket in address family `family` would report.
     pub(super) fn to_bytes(&self, family: c_int) -> Vec<u8> {
         let start = (family as u16).to_ne_bytes();
         match self {

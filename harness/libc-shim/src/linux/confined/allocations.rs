@@ -40,7 +40,7 @@ impl Schedule {
 }
 
 static SCHEDULE: Mutex<Option<Schedule>> = Mutex::new(None);
-/// The addresses of the real `malloc` and `realloc`.
+/// The address of the original `malloc`.
 static MALLOC: AtomicUsize = AtomicUsize::new(0);
 static REALLOC: AtomicUsize = AtomicUsize::new(0);
 
@@ -64,7 +64,7 @@ pub fn interrupt_allocations(draw: fn() -> u64) {
 ///
 /// # Safety
 ///
-/// `replacement` must be a C function with the same contract.
+/// `replacement` must be the address of a C function with the same contract as the function `name`.
 unsafe fn redirect(name: &CStr, stored: &AtomicUsize, replacement: usize) {
     // SAFETY: the name is NUL-terminated, and the second call takes no pointers.
     let (original, page) = unsafe {

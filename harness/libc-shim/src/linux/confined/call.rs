@@ -106,7 +106,7 @@ impl Argument {
     ///
     /// # Safety
     ///
-    /// As for [`pointer`](Self::pointer), for each of `count` elements.
+    /// Each of the `count` elements must meet the requirements of [`pointer`](Self::pointer).
     pub(super) unsafe fn array<T: Pod>(&self, count: usize) -> impl Iterator<Item = Pointer<'_, T>> + Clone {
         let first = self.0 as *mut T;
         // All elements of a null array are null.
@@ -158,7 +158,7 @@ impl<T: Pod> Pointer<'_, T> {
         (!self.address.is_null()).then(|| unsafe { self.address.read_unaligned() })
     }
 
-    /// Writes the structure, unless the address is null.
+    /// Writes `value` through the pointer, unless the pointer is null.
     pub(super) fn write(self, value: T) {
         if !self.address.is_null() {
             // SAFETY: the pointer's creator guaranteed that it is valid for writing a `T`.
@@ -179,7 +179,7 @@ pub(super) struct Syscall {
 impl Syscall {
     /// # Safety
     ///
-    /// The arguments must be valid for this system call while the result lives.
+    /// `arguments` must remain valid for system call `number` for the lifetime of the returned value.
     pub(super) unsafe fn new(number: c_long, arguments: [c_long; 6]) -> Self {
         Self { number, arguments: arguments.map(Argument), is_of_library: false }
     }

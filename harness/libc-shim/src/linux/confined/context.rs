@@ -68,7 +68,8 @@ impl Registers {
 
     /// # Safety
     ///
-    /// As for [`switch_to`](Self::switch_to). No running thread but the current one may use the storage.
+    /// The requirements of [`switch_to`](Self::switch_to) apply. No other running thread may use the thread-local
+    /// storage at `thread_pointer`.
     unsafe fn switch_with_storage(&self, next: *const Self, thread_pointer: usize) {
         // SAFETY: `getauxval` has no preconditions. The bit indicates that user space may use `wrfsbase`.
         let is_direct = unsafe { libc::getauxval(libc::AT_HWCAP2) } & 2 != 0;
@@ -125,7 +126,7 @@ impl ThreadContext {
     fn swap_mask(new: &AtomicU64, old: Option<&AtomicU64>) {
         let old = old.map_or(std::ptr::null_mut(), AtomicU64::as_ptr);
         let arguments = [libc::SIG_SETMASK.into(), new.as_ptr() as c_long, old as c_long, 8, 0, 0];
-        // SAFETY: both sets have eight bytes, or the second is null.
+        // SAFETY: both signal sets are eight bytes long, and the old set may be null.
         unsafe { raw(libc::SYS_rt_sigprocmask, arguments) };
     }
 

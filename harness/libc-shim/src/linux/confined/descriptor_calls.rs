@@ -107,7 +107,7 @@ fn status(description: &Description) -> Result<libc::stat, Errno> {
 ///
 /// # Safety
 ///
-/// The array must have `count` elements.
+/// `array` must point to `count` `iovec` structures.
 unsafe fn buffers(array: Argument, count: usize) -> Vec<(Argument, usize)> {
     // SAFETY: the caller guarantees that the array is valid.
     let vectors = unsafe { array.array::<libc::iovec>(count) }.filter_map(Pointer::read);
@@ -118,7 +118,7 @@ unsafe fn buffers(array: Argument, count: usize) -> Vec<(Argument, usize)> {
 ///
 /// # Safety
 ///
-/// The array must have `count` elements, whose buffers are readable.
+/// `array` must point to `count` `iovec` structures whose buffers are readable.
 unsafe fn gather(array: Argument, count: usize, write: impl FnOnce(&[u8]) -> SyscallResult) -> SyscallResult {
     // SAFETY: the caller guarantees that the array is valid.
     let buffers = unsafe { buffers(array, count) };
@@ -134,7 +134,7 @@ unsafe fn gather(array: Argument, count: usize, write: impl FnOnce(&[u8]) -> Sys
 ///
 /// # Safety
 ///
-/// The array must have `count` elements, whose buffers are writable and not otherwise in use.
+/// `array` must point to `count` `iovec` structures whose buffers are writable and not otherwise in use.
 unsafe fn scatter(
     array: Argument,
     count: usize,
@@ -250,7 +250,7 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &S
             unsafe { write_sized(&value, d, e) };
         }
         libc::SYS_sendto => {
-            // SAFETY: unless it is null, this argument is an address, and the next one its length.
+            // SAFETY: `e` is null or points to a socket address of `f` bytes.
             let to =
                 (e.size() != 0).then(|| Address::parse(unsafe { e.bytes(f.int() as usize) })).transpose()?;
             // SAFETY: this call takes a buffer and its length.
@@ -302,7 +302,7 @@ unsafe fn send_message(
     // SAFETY: the caller guarantees a valid message.
     let message = unsafe { place.pointer::<libc::msghdr>() }.read().ok_or(Errno(libc::EFAULT))?;
     let name = Argument::new(message.msg_name as usize);
-    // SAFETY: the name of a valid message is null, or has this length.
+    // SAFETY: in a valid message, `msg_name` is null or points to `msg_namelen` bytes.
     let to = (name.size() != 0)
         .then(|| Address::parse(unsafe { name.bytes(message.msg_namelen as usize) }))
         .transpose()?;
@@ -329,7 +329,7 @@ unsafe fn receive_message(
     let receive = |buffer: &mut [u8]| {
         let received = socket.receive(description, buffer, flags)?;
         let name = Argument::new(message.msg_name as usize);
-        // SAFETY: the name of a valid message is null, or has this length.
+        // SAFETY: in a valid message, `msg_name` is null or points to `msg_namelen` bytes.
         message.msg_namelen = unsafe { write_within(&received.sender, name, message.msg_namelen) };
         message.msg_controllen = 0;
         message.msg_flags = if received.is_truncated { libc::MSG_TRUNC } else { 0 };
@@ -345,7 +345,7 @@ unsafe fn receive_message(
 ///
 /// # Safety
 ///
-/// The array must have `count` elements, and be writable.
+/// `array` must point to `count` writable elements.
 unsafe fn each_message(
     array: Argument,
     count: c_int,

@@ -38,7 +38,7 @@ struct Layout {
 
 fn layout() -> &'static Layout {
     unsafe extern "C" fn add(object: *mut libc::dl_phdr_info, _: usize, layout: *mut c_void) -> c_int {
-        // SAFETY: the C library passes an object with its headers, and the layout below.
+        // SAFETY: libc passes a valid object with its program headers, and the `Layout` pointer supplied below.
         let (base, headers, layout) = unsafe {
             let headers = std::slice::from_raw_parts((*object).dlpi_phdr, (*object).dlpi_phnum.into());
             ((*object).dlpi_addr, headers, &mut *layout.cast::<Layout>())
@@ -59,7 +59,7 @@ fn layout() -> &'static Layout {
     static LAYOUT: OnceLock<Layout> = OnceLock::new();
     LAYOUT.get_or_init(|| {
         let mut layout = Layout::default();
-        // SAFETY: `add` gets the layout that it expects.
+        // SAFETY: the data pointer refers to a `Layout`, as `add` expects.
         unsafe { libc::dl_iterate_phdr(Some(add), (&raw mut layout).cast()) };
         layout
     })
@@ -147,7 +147,7 @@ pub(super) fn install() -> bool {
     let (mode, flags) =
         (libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as c_long);
     let signal = 1_u64 << (libc::SIGSYS - 1);
-    // SAFETY: the calls only read the set and the program, and concern only this thread.
+    // SAFETY: the calls only read the signal set and the filter program, and affect only this thread.
     unsafe {
         raw(libc::SYS_rt_sigprocmask, [libc::SIG_UNBLOCK.into(), &raw const signal as c_long, 0, 8, 0, 0]);
         raw(libc::SYS_prctl, [libc::PR_SET_NO_NEW_PRIVS.into(), 1, 0, 0, 0, 0]);

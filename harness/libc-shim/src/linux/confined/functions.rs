@@ -60,7 +60,7 @@ impl Original {
 /// Defines C functions that forward the original function and their arguments to a handler. An assembly jump hides the
 /// signature mismatch from the optimizer.
 ///
-/// A handler is unsafe to call: the arguments must be valid for its C function.
+/// Handlers are unsafe to call, because the arguments must be valid for the C function being interposed.
 macro_rules! replace {
     ($($($name:ident)|+ => $handler:expr,)*) => {
         $($(mod $name {
@@ -75,7 +75,7 @@ macro_rules! replace {
                 unsafe { handler(&ORIGINAL, [a, b, c, d, e, f]) }
             }
 
-            // SAFETY: the name is that of a C function with the same contract, which `handle` fulfils.
+            // SAFETY: this symbol overrides a C function whose contract `handle` upholds.
             #[unsafe(no_mangle)]
             #[unsafe(naked)]
             pub(super) unsafe extern "C" fn $name() {
@@ -102,7 +102,7 @@ macro_rules! call {
     ($number:ident, $given:pat => $passed:expr) => {{
         unsafe fn handler(original: &Original, arguments: Arguments) -> c_long {
             let $given = arguments;
-            // SAFETY: the function has the contract of the system call with these arguments.
+            // SAFETY: the libc function has the same contract as the system call with these arguments.
             unsafe { system_call(original, arguments, libc::$number, $passed) }
         }
         handler
@@ -180,7 +180,7 @@ fn is_in_node() -> bool {
 ///
 /// # Safety
 ///
-/// `given` must be valid for the function, and `arguments` for the system call.
+/// `given` must be valid arguments for `original`, and `arguments` must be valid for the system call.
 unsafe fn system_call(
     original: &Original,
     given: Arguments,
@@ -225,11 +225,12 @@ unsafe fn create_thread_in(world: &World, original: &Original, arguments: Argume
         return unsafe { original.call(arguments) };
     };
     let create = |start: Start, argument: *mut c_void| {
-        // SAFETY: `threads::create` passes a function with its argument. The others are those of the caller.
+        // SAFETY: `threads::create` supplies a start routine and its argument. The other arguments come from the
+        // caller.
         match unsafe { original.call([id, attributes, start as usize as c_long, argument as c_long, 0, 0]) }
             as c_int
         {
-            // SAFETY: the function has written the id there.
+            // SAFETY: `pthread_create` has written the thread ID to `id`.
             0 => unsafe { Argument::new(id).pointer().read() }.ok_or(libc::EINVAL),
             error => Err(error),
         }
@@ -243,7 +244,7 @@ unsafe fn create_thread_in(world: &World, original: &Original, arguments: Argume
 
 /// Handles `pthread_join`.
 unsafe fn join_thread(original: &Original, arguments: Arguments) -> c_long {
-    // SAFETY: these are the arguments of the function.
+    // SAFETY: the caller's arguments are forwarded unchanged to the original function.
     let join = || unsafe { original.call(arguments) };
     with_world(|world| match world.filter(|_| is_in_node()) {
         Some(world) => inside(|| {
@@ -260,7 +261,7 @@ unsafe fn resolve(original: &Original, arguments @ [name, service, hints, list, 
     let (name, hints) = (Argument::new(name), Argument::new(hints));
     // SAFETY: the first argument is a C string or null.
     let Some(name) = is_in_node().then(|| unsafe { name.text() }.ok()).flatten() else {
-        // SAFETY: these are the arguments of the function.
+        // SAFETY: the caller's arguments are forwarded unchanged to the original function.
         return unsafe { original.call(arguments) };
     };
     let Ok(Ok(ip)) = kernel::with(|kernel| kernel.lookup(name)) else { return libc::EAI_NONAME.into() };
@@ -277,11 +278,11 @@ unsafe fn resolve(original: &Original, arguments @ [name, service, hints, list, 
 /// Handles `sched_getaffinity`. Nodes always see two CPUs, so their thread pools have the same size on every machine.
 unsafe fn count_cpus(original: &Original, arguments @ [_, length, set, ..]: Arguments) -> c_long {
     if !is_in_node() {
-        // SAFETY: these are the arguments of the function.
+        // SAFETY: the caller's arguments are forwarded unchanged to the original function.
         return unsafe { original.call(arguments) };
     }
     let mut set = Argument::new(set);
-    // SAFETY: the function gets a set and its length.
+    // SAFETY: the caller passes a CPU set of `length` bytes.
     for (index, byte) in unsafe { set.buffer(length as usize) }.iter_mut().enumerate() {
         *byte = if index == 0 { 0b11 } else { 0 };
     }
@@ -292,7 +293,7 @@ unsafe fn count_cpus(original: &Original, arguments @ [_, length, set, ..]: Argu
 /// delivered. The third argument is an output pointer for the old value, of type `T`.
 unsafe fn ignore_signals<T: Pod>(original: &Original, arguments: Arguments) -> c_long {
     if !is_in_node() {
-        // SAFETY: these are the arguments of the function.
+        // SAFETY: the caller's arguments are forwarded unchanged to the original function.
         return unsafe { original.call(arguments) };
     }
     // SAFETY: the pointer is null or valid for writing a `T`.
@@ -311,7 +312,7 @@ unsafe fn exit_with_status(original: &Original, mut arguments: Arguments) -> c_l
 /// Handles `abort` and failed C assertions.
 unsafe fn abort_process(original: &Original, arguments: Arguments) -> c_long {
     terminate(Termination::Abort);
-    // SAFETY: these are the arguments of the function.
+    // SAFETY: the caller's arguments are forwarded unchanged to the original function.
     unsafe { original.call(arguments) }
 }
 
@@ -326,20 +327,20 @@ unsafe fn pause_thread(original: &Original, arguments: Arguments) -> c_long {
 unsafe fn change_directory(original: &Original, arguments: Arguments) -> c_long {
     with_world(|world| match world.filter(|_| is_in_node()) {
         Some(world) => fail(inside(|| world.unsupported("changes its working directory")).0).into(),
-        // SAFETY: these are the arguments of the function.
+        // SAFETY: the caller's arguments are forwarded unchanged to the original function.
         None => unsafe { original.call(arguments) },
     })
 }
 
 /// Handles process-spawning functions that report errors through `errno`.
 unsafe fn start_program_or_fail(original: &Original, arguments: Arguments) -> c_long {
-    // SAFETY: these are the arguments of the function.
+    // SAFETY: the caller's arguments are forwarded unchanged to the original function.
     start_program(|| unsafe { original.call(arguments) }).unwrap_or_else(|| fail(libc::EPERM).into())
 }
 
 /// Handles process-spawning functions that report errors through their return value. A denied call returns `REFUSAL`.
 unsafe fn start_program_or_return<const REFUSAL: c_int>(original: &Original, arguments: Arguments) -> c_long {
-    // SAFETY: these are the arguments of the function.
+    // SAFETY: the caller's arguments are forwarded unchanged to the original function.
     start_program(|| unsafe { original.call(arguments) }).unwrap_or(REFUSAL.into())
 }
 

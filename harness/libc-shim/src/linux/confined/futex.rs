@@ -30,9 +30,9 @@ const CONTENDED: u32 = 2;
 const HOLDER_OFFSET: usize = 8;
 /// The timeout for each real futex wait on a lock that is held outside the run.
 const REAL_WAIT: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 100_000 };
-/// The maximum number of real futex waits. A lock in a static variable, which any thread may hold, gets at least
-/// `STATIC_WAITS_MIN`.
+/// The maximum number of real futex waits.
 const REAL_WAITS_MAX: u32 = 5_000;
+/// The minimum number of real futex waits for a lock in a static variable, which any thread may hold.
 const STATIC_WAITS_MIN: u32 = 200;
 
 /// Maps each futex address on which an abandoned thread waits to its run ID and expected value.
@@ -54,7 +54,7 @@ pub(super) fn note_static_thread() {
     HAS_MET_STATIC_THREAD.store(true, Relaxed);
 }
 
-/// Returns true if a node of any run has handed work to a thread that is gone, or that belongs to another run.
+/// Returns true if a node in any run has handed work to a thread that no longer exists or belongs to another run.
 ///
 /// Only the first such node is detected, because a thread is not woken twice. Later nodes hang silently.
 pub fn has_met_static_thread() -> bool {

@@ -22,7 +22,7 @@ use super::call::{Argument, Errno, Syscall, SyscallResult};
 use super::files;
 use super::threads::Node;
 
-/// The number of bytes that are compared at a time.
+/// The chunk size for comparing a mapped file with its shadow copy, in bytes.
 const PAGE_BYTES: usize = 4_096;
 
 /// A memfd copy of a simulated file, which backs the file's memory mappings.
@@ -41,8 +41,9 @@ pub(super) struct Mappings(RefCell<BTreeMap<Inode, ShadowFile>>);
 /// A shared mapping of a file's shadow copy.
 struct Mapping {
     addresses: Range<u64>,
-    /// The file offset of the mapping's first byte. `number` is the shadow copy's [inode number](ShadowFile::number).
+    /// The file offset of the mapping's first byte.
     offset: u64,
+    /// The shadow copy's [inode number](ShadowFile::number).
     number: u64,
 }
 

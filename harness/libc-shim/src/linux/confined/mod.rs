@@ -99,7 +99,7 @@ pub(super) fn sleep(length_ns: u64) -> bool {
 ///
 /// # Safety
 ///
-/// The arguments must be valid for this system call.
+/// `arguments` must be valid for system call `number`.
 pub(super) unsafe fn answer(number: c_long, arguments: [c_long; 6]) -> Option<c_long> {
     // SAFETY: the caller passes valid arguments.
     let answer = dispatch::answer(&unsafe { Syscall::new(number, arguments) })?;

@@ -19,7 +19,7 @@ const FOREIGN_PATHS: [&str; 12] = [
     "harness/libc-shim/src/",
     "harness/host/src/",
     "harness/engine/src/",
-    // The same crates as packages, wherever they were unpacked.
+    // The same crates when built from published packages, wherever those were unpacked.
     concat!("squall-libc-shim-", env!("CARGO_PKG_VERSION"), "/src/"),
     concat!("squall-host-", env!("CARGO_PKG_VERSION"), "/src/"),
     concat!("squall-engine-", env!("CARGO_PKG_VERSION"), "/src/"),
@@ -58,7 +58,7 @@ impl From<Backtrace> for CallSite {
     }
 }
 
-/// Returns the innermost line of the user's code in a printed backtrace.
+/// Returns the innermost source location in `backtrace` that belongs to the user's code.
 fn line_in(backtrace: &str) -> Option<String> {
     let places = backtrace.lines().filter_map(|line| line.trim().strip_prefix("at "));
     let mut own = places.filter(|place| !FOREIGN_PATHS.iter().any(|part| place.contains(part)));

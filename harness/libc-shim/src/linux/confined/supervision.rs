@@ -37,7 +37,7 @@ struct WorldGuard;
 
 impl Drop for WorldGuard {
     fn drop(&mut self) {
-        // SAFETY: the thread belongs to no world afterwards.
+        // SAFETY: a null pointer detaches the thread from its `World`, so no pointer can dangle.
         unsafe { World::set_current(std::ptr::null()) }
     }
 }
@@ -66,7 +66,8 @@ fn run_confined<T>(run: u64, rules: Confinement, act: impl FnOnce() -> T) -> T {
     act()
 }
 
-/// Calls `act` on a new thread with a stack of this size. The thread and the nodes that it starts are confined.
+/// Calls `act` on a new thread with a stack of `stack_bytes` bytes. System calls made by that thread and by the nodes
+/// that it starts are intercepted.
 ///
 /// # Errors
 ///
@@ -91,7 +92,8 @@ pub fn confine<T: Send>(
     while ended.recv_timeout(if checks > checks_max { CHECK_INTERVAL / 20 } else { CHECK_INTERVAL })
         == Err(RecvTimeoutError::Timeout)
     {
-        // SAFETY: a frozen thread never leaves the function that has this value, and only this thread uses it from now on.
+        // SAFETY: a frozen thread never returns from the function that owns this value, and only this thread uses it
+        // from now on.
         if let Some(frozen) = unsafe { slot.frozen.swap(std::ptr::null_mut(), Acquire).as_ref() } {
             let place = CallSite::from(frozen.backtrace()).to_string();
             return Err(Stall { node: frozen.node, place, termination: frozen.termination });

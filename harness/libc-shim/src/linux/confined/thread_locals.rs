@@ -76,7 +76,7 @@ fn notice_in(world: &World, crates: [&str; 2]) {
 /// must be the current thread's.
 fn read(thread_pointer: usize) -> Vec<Variable> {
     let mut block: (usize, &[u8]) = (0, &[]);
-    // SAFETY: the function gets the pair that it expects.
+    // SAFETY: the data pointer refers to the tuple that `find_block` expects.
     unsafe { libc::dl_iterate_phdr(Some(find_block), (&raw mut block).cast()) };
     let (address, image) = block;
     let Some(cache) = File::open("/proc/self/exe").ok().filter(|_| address != 0).map(ReadCache::new) else {
@@ -103,7 +103,7 @@ fn read(thread_pointer: usize) -> Vec<Variable> {
 /// A `dl_iterate_phdr` callback that stores the current TLS block address and the TLS initialization image of the first
 /// loaded object, which is the executable.
 unsafe extern "C" fn find_block(object: *mut libc::dl_phdr_info, _: usize, block: *mut c_void) -> c_int {
-    // SAFETY: the C library describes an object that stays loaded, and `read` passes a pair.
+    // SAFETY: libc passes an object that stays loaded, and `read` passes a pointer to a tuple.
     unsafe {
         let object = &*object;
         let segments = std::slice::from_raw_parts(object.dlpi_phdr, object.dlpi_phnum.into());

@@ -52,8 +52,9 @@ pub(super) struct Node {
     /// Maps Unix socket names to loopback ports.
     pub(super) unix_ports: RefCell<BTreeMap<String, u16>>,
     threads: RefCell<Vec<Rc<Thread>>>,
-    /// True if a thread has called `exit` or `abort`. The `exit` field holds the details until they are taken.
+    /// True if a thread has called `exit` or `abort`.
     has_exited: Cell<bool>,
+    /// The details of the node's exit, kept until they are collected.
     exit: Cell<Option<NodeExit>>,
 }
 
@@ -331,7 +332,7 @@ unsafe extern "C" fn end(round: *mut c_void) {
         if let Some(joiner) = thread.joiner.take() {
             joiner.wake();
         }
-        // The real thread needs its second stack until it is back here.
+        // The OS thread needs its second stack until it resumes here.
         Some((Arc::clone(&thread.thread_context), &raw const world.driver))
     });
     let Some((thread_context, driver)) = last_switch else { return };

@@ -27,7 +27,7 @@ pub(super) struct Slot {
     pub(super) switches: AtomicU64,
     /// The number of heartbeats that the run has sent to the watchdog.
     pub(super) heartbeats: AtomicU64,
-    /// True if a thread outside the run has used one of its descriptors.
+    /// True if a thread outside the run has used one of the run's file descriptors.
     pub(super) has_external_wakeup: AtomicBool,
     /// True if the run must be frozen even while it is inside a shared library.
     pub(super) must_freeze: AtomicBool,
@@ -99,8 +99,8 @@ thread_local! {
 
 /// Calls `act` with the current thread's run state, or with `None` outside a run.
 pub(super) fn with_world<R>(act: impl FnOnce(Option<&World>) -> R) -> R {
-    // SAFETY: the world lives as long as a thread belongs to it and runs, and no thread leaves its world within this call. All its
-    // threads run on one kernel thread.
+    // SAFETY: the `World` outlives every running thread attached to it, and no thread detaches during this call. All
+    // its threads run on one kernel thread.
     act(unsafe { WORLD.get().as_ref() })
 }
 
@@ -122,7 +122,8 @@ impl World {
     ///
     /// # Safety
     ///
-    /// The world must live as long as the thread belongs to it and runs. No call of [`with_world`] may be in progress.
+    /// `world` must stay valid while the thread is attached to it and running. No [`with_world`] call may be in
+    /// progress.
     pub(super) unsafe fn set_current(world: *const Self) {
         WORLD.set(world);
     }

@@ -143,7 +143,7 @@ pub(super) struct Volume {
     pub(super) target: String,
     #[serde(default)]
     pub(super) read_only: bool,
-    /// Options such as `nocopy`.
+    /// Volume options, such as `nocopy`.
     #[serde(default, rename = "volume")]
     pub(super) options: Others,
 }

@@ -31,18 +31,20 @@ pub(crate) use shared::NodeRun;
 use shared::{OpenRequest, Shared};
 use squall_engine::sans_io::Blame;
 
-/// The timeout for replying to `init` and `topology`. `PACED_INIT_MAX` applies when using Maelstrom's timing.
+/// The timeout for replying to `init` and `topology`.
 const INIT_MAX: Duration = Duration::from_secs(5);
+/// The timeout for replying to `init` and `topology` when using Maelstrom's timing.
 const PACED_INIT_MAX: Duration = Duration::from_secs(10);
 /// The maximum interval between polls of a program.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// The maximum line length in failure messages, in characters. `LOGGED_LINE_MAX` applies to the log.
+/// The maximum line length in failure messages, in characters.
 const SHOWN_LINE_MAX: usize = 200;
+/// The maximum line length in the log, in characters.
 const LOGGED_LINE_MAX: usize = 2_000;
 /// The client ID used for setup messages (`init` and `topology`).
 const PREPARING_CLIENT: &str = "c0";
 
-/// A line that one program sends to another.
+/// A message from one program to another, as a line of text.
 #[derive(Clone)]
 pub(crate) struct Line {
     text: Arc<str>,
@@ -58,7 +60,7 @@ impl fmt::Debug for Line {
 /// A node's lifecycle stage, which determines whether it accepts requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The program has been sent `init` at this time.
+    /// The node is waiting for a reply to `init`, which was sent at the given time.
     Initializing(Duration),
     /// The node is waiting for all nodes to reply to `init`.
     Initialized,

@@ -9,7 +9,7 @@ use squall_engine::trial::{RunResult, RunSpec};
 /// Maps between simulator node numbers and the node names that programs see.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Names {
-    /// The number in the first name: 0 or 1.
+    /// The number at which node names start: 0 for `n0`, or 1 for `n1`.
     pub(crate) first: u64,
     pub(crate) nodes: u64,
 }
@@ -24,7 +24,7 @@ impl Names {
         format!("n{}", if self.first == 0 { node % self.nodes } else { node })
     }
 
-    /// Returns all names, in the order of their numbers.
+    /// Returns all node names in numerical order.
     pub(super) fn all(self) -> Vec<String> {
         (self.first..self.first + self.nodes).map(|number| format!("n{number}")).collect()
     }

@@ -86,7 +86,7 @@ impl ProgramNode {
         self.route(source, target, body, &line, io);
     }
 
-    /// Returns true if a node, a service or a client has this name.
+    /// Returns true if `name` identifies a node, a service or a client.
     fn exists(&self, name: &str) -> bool {
         self.run.names.number(name).is_some()
             || Services::has(name)

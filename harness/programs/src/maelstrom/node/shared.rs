@@ -38,8 +38,9 @@ pub(crate) struct NodeRun {
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(super) services: Services,
-    /// The nodes that have replied to `init`. `ready` holds the nodes that accept requests.
+    /// The nodes that have replied to `init`.
     pub(super) initialized: BTreeSet<u64>,
+    /// The nodes that are ready to accept requests.
     pub(super) ready: BTreeSet<u64>,
     /// Outstanding requests, keyed by client name and message ID. Every client seen so far has an entry.
     pub(super) requests: BTreeMap<String, BTreeMap<u64, OpenRequest>>,

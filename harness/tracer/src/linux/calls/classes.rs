@@ -49,14 +49,14 @@ pub(super) enum Handler {
     Absent,
 }
 
-/// Returns the name and the class of the system call with this number.
+/// Returns the name and class of system call `number`.
 pub(super) fn classify(number: u64) -> Option<(&'static str, Class)> {
     let index = TABLE.binary_search_by_key(&number, |(number, ..)| u64::from(*number)).ok()?;
     let (_, name, class) = TABLE[index];
     Some((name, class))
 }
 
-/// Returns the name of the system call with this number.
+/// Returns the name of system call `number`.
 pub(crate) fn name_of(number: u64) -> &'static str {
     classify(number).map_or("an unknown one", |(name, _)| name)
 }

@@ -39,7 +39,7 @@ pub(crate) struct Call {
     request: Request,
 }
 
-/// The registers from which a stack is unwound.
+/// The register values needed to unwind a stack.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Frame {
     pub(crate) instruction: u64,

@@ -444,7 +444,7 @@ pub(crate) struct SetTimes {
     pub(crate) path: PathArgument,
     /// A pointer to the new timestamps, or null for the current time.
     pub(crate) times: Address,
-    /// True if a time may be `UTIME_NOW` or `UTIME_OMIT`.
+    /// True if a timestamp may be one of the special values `UTIME_NOW` and `UTIME_OMIT`.
     pub(crate) may_have_marks: bool,
 }
 

@@ -1,6 +1,6 @@
 //! The table of all x86-64 system calls and their classes. It drives the seccomp filter, the decoder and the manual.
 //!
-//! A number that is not in the table fails with `ENOSYS`, as on an older kernel.
+//! A system call that is not in the table fails with `ENOSYS`, as it would on an older kernel.
 
 use super::classes::Class::{self, Forbidden, Ignored, Missing, Passes, Simulated, Unsupported};
 use super::classes::Handler::*;

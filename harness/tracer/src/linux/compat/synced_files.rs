@@ -48,7 +48,7 @@ struct Copy {
 }
 
 impl SyncedFiles {
-    /// Watches the files in a directory. Everything that is there now counts as synced.
+    /// Starts tracking the files in `directory`. Its current contents are treated as already synced.
     ///
     /// # Errors
     ///

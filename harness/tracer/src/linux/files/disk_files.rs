@@ -75,7 +75,7 @@ impl DiskFiles {
         self.places.shown(path.strip_prefix(&self.path).expect("the path is on the simulated disk"))
     }
 
-    /// Returns the name of a file, for messages.
+    /// Returns a file's name for display in messages.
     pub(super) fn name_of(&self, file: u64) -> String {
         let path = self.all().ok().and_then(|mut all| all.remove(&file));
         match path.map(|path| places::name_of(&self.shown(&path))) {
@@ -156,7 +156,7 @@ impl Store for DiskFiles {
     }
 }
 
-/// Reads a page of a file. The last one may be short.
+/// Reads one page of `file`. The file's last page may be short.
 pub(super) fn read_page(file: &File, page: u64) -> io::Result<Vec<u8>> {
     let mut content = vec![0; PAGE_BYTES as usize];
     // tmpfs returns a short read only at the end of the file.

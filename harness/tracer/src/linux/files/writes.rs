@@ -44,8 +44,9 @@ struct IncludedSync {
 /// A pending write to a regular file.
 struct FileWrite {
     bytes: Range<u64>,
-    /// True if the write implies an `fdatasync` of its range. `syncs_all` is true if it implies a full `fsync`.
+    /// True if the write implies an `fdatasync` of its range.
     syncs_data: bool,
+    /// True if the write implies a full `fsync`.
     syncs_all: bool,
 }
 

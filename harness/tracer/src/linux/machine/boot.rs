@@ -19,7 +19,7 @@ use super::launch::{self, Failure};
 use super::layout::{DISK_DESCRIPTOR, USER, VOLATILE_FS_DESCRIPTOR};
 use super::steps::{CAP_DAC_OVERRIDE_MASK, CAP_SETPCAP_MASK, Step, map_user, take_all, text};
 
-/// The uptime at which the first program starts after a power loss.
+/// The simulated uptime when the first program starts after a power loss, in nanoseconds.
 const BOOTING_NS: i64 = 10_000_000_000;
 
 /// The offset between the first PIDs of consecutive boots, so that a stale pid file never matches a new process. PIDs

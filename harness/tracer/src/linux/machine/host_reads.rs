@@ -12,7 +12,7 @@ const FILES_MAX: usize = 10_000;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HostReads {
-    /// The device and the inode of each file.
+    /// The device and inode numbers of the files recorded so far.
     known: BTreeSet<(u64, u64)>,
     paths: Vec<PathBuf>,
 }
@@ -28,7 +28,7 @@ impl HostReads {
         }
     }
 
-    /// Returns the paths as the program sees them.
+    /// Returns the paths of the files that the program read or executed, as the program sees them.
     pub(crate) fn paths(&self) -> &[PathBuf] {
         &self.paths
     }

@@ -277,7 +277,7 @@ unsafe extern "C" {
     static mut environ: *const *const c_char;
 }
 
-/// Everything that a new process needs until it executes the program.
+/// The data that a child process needs between `clone` and `execve`.
 struct Child<'a> {
     filter: &'a [sock_filter],
     entry: Option<&'a [Step]>,
@@ -293,7 +293,7 @@ struct Child<'a> {
 }
 
 impl Child<'_> {
-    /// Executes the program, or reports the step that failed. Neither allocates memory nor takes a lock.
+    /// Executes the program, or reports which setup step failed. Does not allocate or take locks.
     fn execute(mut self) -> ! {
         // SAFETY: these are system calls with arguments that were prepared for them. The pointers are valid, because this
         // process has a copy of the memory in which they were created.

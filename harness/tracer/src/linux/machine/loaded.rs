@@ -15,7 +15,7 @@ use crate::linux::tracing::ptrace;
 use super::host_reads::HostReads;
 use super::random_instructions::RandomInstructions;
 
-/// The largest vDSO that is searched for functions, in bytes.
+/// The maximum vDSO size to search for functions, in bytes.
 const VDSO_BYTES_MAX: u64 = 64 << 10;
 /// The maximum number of auxiliary vector entries to scan.
 const AUXILIARY_MAX: u64 = 64;

@@ -35,8 +35,9 @@ const OPERAND_MIN: u8 = 0xf0;
 /// The second byte of an opcode that is invalid on every CPU and that no compiler emits.
 const INVALID: u8 = 0x0a;
 
-/// The carry flag, which signals success, and the flags that RDRAND and RDSEED clear.
+/// The carry flag, which RDRAND and RDSEED set on success.
 const CARRY: u64 = 1;
+/// The CPU flags that RDRAND and RDSEED clear.
 const CLEARED_FLAGS: u64 = 0x8d4;
 
 /// A string that identifies libraries that checksum their own code and so must not be patched. An environment variable

@@ -38,7 +38,7 @@ pub(crate) enum Step {
     Touch(CString),
     /// Stops later mounts from propagating to the host.
     Detach,
-    /// Makes a directory the root.
+    /// Makes the given directory the file system root.
     Enter(CString),
     HostName(CString),
     Loopback,

@@ -178,7 +178,8 @@ impl Program {
         self.timers.forget(process);
         self.waits.forget(process);
         self.scheduler.release_parent(process);
-        // The kernel has signalled the parent, and children that have asked for it. It has also released robust futexes.
+        // The kernel has signalled the parent and any children that requested a parent-death signal. It has also
+        // released robust futexes.
         signals::mark_all(&mut self.scheduler);
         futex::wake_joining(&mut self.scheduler);
         self.end_killed(process);

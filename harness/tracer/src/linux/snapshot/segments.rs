@@ -78,7 +78,7 @@ impl Segment {
 
 /// Attaches a segment of `length` bytes and passes its memory to `act`.
 fn attached(id: c_int, length: usize, act: impl FnOnce(&mut [u8])) -> io::Result<()> {
-    // SAFETY: the kernel chooses the address, the segment has this length, and all its processes are stopped.
+    // SAFETY: the kernel chooses the address, the length is the segment's size, and all attached processes are stopped.
     unsafe {
         let start = libc::shmat(id, std::ptr::null(), 0);
         checked("shmat", start as i64)?;

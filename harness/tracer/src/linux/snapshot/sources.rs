@@ -15,7 +15,7 @@ use crate::linux::Sandbox;
 use crate::linux::files::paths::path_of;
 use crate::linux::tracing::copies::own;
 
-/// The device and the inode that a file had when it was saved.
+/// A file's device and inode numbers at the time of the snapshot.
 pub(super) type FileId = (u64, u64);
 
 pub(super) fn id_of(file: &Metadata) -> FileId {

@@ -27,9 +27,11 @@ use crate::linux::tracing::memory::Address;
 
 use object_files::ObjectFile;
 
-/// The maximum numbers of frames to unwind, to hash into a call site, and to symbolize.
+/// The maximum number of stack frames to unwind.
 const FRAMES_MAX: usize = 32;
+/// The maximum number of stack frames hashed to identify a call site.
 const PLACE_FRAMES: usize = 4;
+/// The maximum number of stack frames to symbolize.
 const NAMED_FRAMES: usize = 5;
 /// The maximum length of a function name, in characters.
 const NAME_CHARS_MAX: usize = 80;

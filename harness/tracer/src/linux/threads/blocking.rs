@@ -134,7 +134,7 @@ impl<'a> Attempts<'a> {
         if !has_cause && blocked.deadline_ns > self.clock.tracer_ns() {
             return false;
         }
-        // Most waits need no attempt.
+        // Most waits can be resolved without attempting the syscall.
         thread.state = match (has_cause, blocked.restart) {
             (true, None) if is_splice(&thread.call) => State::AtCall,
             (true, Some(_)) if is_splice(&thread.call) => State::Ready(0),
@@ -214,7 +214,7 @@ impl<'a> Attempts<'a> {
 /// The end of a FIFO that a thread is opening.
 struct FifoEnd {
     handle: File,
-    /// The device and the inode.
+    /// The FIFO's device and inode numbers.
     fifo: (u64, u64),
     /// The access mode, such as `O_RDONLY`.
     mode: c_int,

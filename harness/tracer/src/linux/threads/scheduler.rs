@@ -74,7 +74,7 @@ impl Scheduler {
         !self.queue.is_empty()
     }
 
-    /// Returns true if a process has a thread in the queue.
+    /// Returns true if the run queue contains a thread of `process`.
     pub(crate) fn has_thread_of(&self, process: pid_t) -> bool {
         self.queue.iter().any(|thread| thread.process == process)
     }

@@ -19,8 +19,9 @@ use super::checkpoints::Checkpoints;
 use super::thread::{Event, Handled, Thread};
 use super::waits::WaitReporter;
 
-/// The maximum stall duration when no fault is active. One in `USUAL_ONE_IN` eligible syscalls gets such a stall.
+/// The maximum stall duration when no fault is active.
 const USUAL_NS_MAX: u64 = 1_000_000;
+/// When no fault is active, one in this many eligible syscalls is stalled.
 const USUAL_ONE_IN: u64 = 128;
 /// Stall durations are spread evenly over this many powers of two below the maximum.
 const OCTAVES: u64 = 3;

@@ -164,7 +164,7 @@ impl TimePage {
         self.descriptor.as_raw_fd()
     }
 
-    /// Returns the program's own time since the start of the run.
+    /// Returns the time on the program's clock, in nanoseconds since the start of the run.
     pub(crate) fn now_ns(&self) -> u64 {
         self.words[0].load(Ordering::Relaxed)
     }
@@ -174,7 +174,7 @@ impl TimePage {
         self.words[0].fetch_add(CLOCK_READ_NS, Ordering::Relaxed).wrapping_add(CLOCK_READ_NS)
     }
 
-    /// Sets the program's time.
+    /// Sets the program's clock, in nanoseconds since the start of the run.
     pub(crate) fn set_ns(&self, now_ns: u64) {
         // The assembly code adds these modulo 2^64.
         let monotonic_start_ns = self.monotonic_start_ns.cast_unsigned();

@@ -263,7 +263,7 @@ impl Timers {
     }
 }
 
-/// The setting of a timer, as in an `itimerspec`.
+/// A timer's interval and expiry, as in `itimerspec`.
 #[derive(Clone, Copy, Debug)]
 struct Setting {
     interval_ns: u64,

@@ -88,7 +88,7 @@ impl Memory {
     fn fill(self, address: Address, bytes: &mut [u8]) -> usize {
         let local = iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
         let remote = iovec { iov_base: address.0 as *mut c_void, iov_len: bytes.len() };
-        // SAFETY: `local` is the slice; the kernel checks the other address.
+        // SAFETY: `local` describes a valid slice, and the kernel validates the remote address.
         let count = unsafe { libc::process_vm_readv(self.0, &raw const local, 1, &raw const remote, 1, 0) };
         usize::try_from(count).unwrap_or(0)
     }
@@ -134,7 +134,7 @@ impl Memory {
         }
         let local = iovec { iov_base: bytes.as_ptr().cast_mut().cast(), iov_len: bytes.len() };
         let remote = iovec { iov_base: address.0 as *mut c_void, iov_len: bytes.len() };
-        // SAFETY: `local` is only read; the kernel checks the other address.
+        // SAFETY: `local` is only read, and the kernel validates the remote address.
         let count = unsafe { libc::process_vm_writev(self.0, &raw const local, 1, &raw const remote, 1, 0) };
         if usize::try_from(count) == Ok(bytes.len()) { Ok(()) } else { Err(BadAddress) }
     }

@@ -219,7 +219,7 @@ pub(crate) fn is_at_filter(thread: pid_t) -> bool {
 
 fn is_at_event(thread: pid_t, event: c_int) -> io::Result<bool> {
     let mut information: [c_int; 32] = [0; 32];
-    // SAFETY: the array has the 128 bytes of a `siginfo_t`.
+    // SAFETY: the array is 128 bytes long, the size of a `siginfo_t`.
     unsafe { request(libc::PTRACE_GETSIGINFO, thread, 0, information.as_mut_ptr() as usize) }?;
     Ok(information[2] == libc::SIGTRAP | event << 8)
 }

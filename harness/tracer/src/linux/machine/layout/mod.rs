@@ -26,8 +26,9 @@ const VOLATILE_FS: &str = "/sys";
 const ROOT: &str = "/sys/root";
 const DISK: &str = "/sys/disk";
 
-/// The directory that the simulated disk tracks, and a sibling in which files are recreated after a power loss.
+/// The directory that the simulated disk tracks.
 pub(crate) const TRACKED: &str = "files";
+/// A sibling of the tracked directory, in which files are recreated after a power loss.
 pub(crate) const SCRATCH_DIRECTORY: &str = "new";
 
 /// The descriptors through which the init process holds the persistent and volatile file systems open.

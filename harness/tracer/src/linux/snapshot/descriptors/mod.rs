@@ -151,7 +151,7 @@ enum Kind {
         source: Source,
         position: u64,
     },
-    /// An end of the pipe with this inode.
+    /// One end of a pipe, identified by the pipe's inode number.
     Pipe(u64),
     Socket,
     Counter(Counter),

@@ -29,8 +29,9 @@ const ADVICE: [(&str, c_int); 5] = [
     ("hg", libc::MADV_HUGEPAGE),
     ("nh", libc::MADV_NOHUGEPAGE),
 ];
-/// The `/proc/PID/pagemap` bits for a present or swapped page, and for a file-backed or guard page.
+/// The `/proc/PID/pagemap` bits for a present or swapped page.
 const EXISTS: u64 = 1 << 63 | 1 << 62;
+/// The `/proc/PID/pagemap` bits for a file-backed or guard page.
 const IS_NOT_OWN: u64 = 1 << 61 | 1 << 58;
 /// The number of pages queried at once.
 const PAGES_PER_BATCH: usize = 2_048;
@@ -119,7 +120,7 @@ impl AddressSpace {
         Ok(Self { areas, mm_map, auxiliary_vector: fs::read(format!("/proc/{process}/auxv"))? })
     }
 
-    /// Replaces the memory of a process that has just loaded the same executable.
+    /// Restores the saved memory into a process that has just loaded the original executable.
     pub(super) fn restore(
         &self,
         remote: &mut Remote,

@@ -20,7 +20,7 @@ pub(super) struct Settings {
     directory: PathBuf,
     umask: u64,
     limits: Vec<[u64; 2]>,
-    /// Each signal with its `sigaction`.
+    /// The signal dispositions, as pairs of signal number and `sigaction`.
     actions: Vec<(u64, [u64; 4])>,
     pending: Vec<SigInfo>,
     child_subreaper: u64,

@@ -53,8 +53,9 @@ impl StopState {
 }
 
 pub(super) struct ThreadImage {
-    /// The thread ID as seen by the tracer. `number` is the ID inside the sandbox.
+    /// The thread ID as seen by the tracer.
     pub(super) id: pid_t,
+    /// The thread ID inside the sandbox.
     pub(super) number: pid_t,
     halt: StopState,
     vector_registers: Vec<u8>,

@@ -24,15 +24,17 @@ const FIN_WAIT1: u8 = 4;
 const FIN_WAIT2: u8 = 5;
 const CLOSE: u8 = 7;
 const CLOSE_WAIT: u8 = 8;
-/// The values of `TCP_REPAIR` and of `TCP_REPAIR_QUEUE`.
+/// The `TCP_REPAIR` value that enables repair mode.
 const TCP_REPAIR_ON: c_int = 1;
 const TCP_REPAIR_OFF_NO_WP: c_int = -1;
 const TCP_NO_QUEUE: c_int = 0;
 const TCP_RECV_QUEUE: c_int = 1;
 const TCP_SEND_QUEUE: c_int = 2;
-/// The TCP option kinds for MSS and window scaling, and the `TCP_INFO` flag for window scaling.
+/// The TCP option kind for the maximum segment size.
 const TCPOPT_MSS: u32 = 2;
+/// The TCP option kind for window scaling.
 const TCPOPT_WINDOW: u32 = 3;
+/// The `TCP_INFO` flag for window scaling.
 const TCPI_OPT_WSCALE: u8 = 4;
 /// The reset flag in a TCP header.
 const RST: u32 = 4;

@@ -19,8 +19,9 @@ use crate::linux::snapshot::kernel::{checked, on_temporary_thread};
 use crate::linux::snapshot::refuse;
 use crate::linux::tracing::copies::open_socket;
 
-/// sock_diag(7) constants: the request type, the fields to request, and the response attributes.
+/// The netlink message type for a sock_diag(7) request.
 const SOCK_DIAG_BY_FAMILY: u32 = 20;
+/// The sock_diag(7) flags that request a socket's peer and queue lengths.
 const UDIAG_SHOW_PEER_AND_RQLEN: u32 = 0x14;
 const UNIX_DIAG_PEER: u32 = 2;
 const UNIX_DIAG_RQLEN: u32 = 4;
@@ -133,7 +134,7 @@ impl Binding<'_> {
     }
 }
 
-/// Returns the path in an address; `None` for an abstract name.
+/// Returns the path in a Unix socket address, or `None` for an abstract address.
 fn path_in(address: &[u8]) -> Option<&Path> {
     addresses::unix(address)
         .filter(|name| !name.starts_with(&[0]))
