@@ -161,7 +161,7 @@ fn the_table_of_faults_agrees_with_the_catalogue() {
         };
         format!("`{}` | {}", kind.name, systems.map(cell).join(" | "))
     });
-    let rows = table(&text, "Faults by kind of system").into_iter().map(|row| row.join(" | "));
+    let rows = table(&text, "Supported faults by system type").into_iter().map(|row| row.join(" | "));
     let (rows, expected): (Vec<String>, Vec<String>) = (rows.collect(), expected.collect());
     assert!(rows == expected, "the rows must be:\n| {} |", expected.join(" |\n| "));
     let described = table(&text, "Names");
@@ -187,7 +187,7 @@ fn the_tables_of_names_agree_with_the_lists() {
     assert_eq!(names(&page("docs/models.md"), "Built-in models"), listed("models"));
     let levels = page("docs/levels.md");
     assert_eq!(
-        &names(&levels, "Levels that are decided") | &names(&levels, "Bracketed levels"),
+        &names(&levels, "Directly checked levels") | &names(&levels, "Bracketed levels"),
         listed("levels")
     );
 }
@@ -221,17 +221,17 @@ fn the_tables_of_results_name_every_field() {
     };
     let plans = page("docs/plans.md");
     let tables = [
-        (names(&text, "The line of `--json`"), line, ""),
-        (names(&text, "The file `run.json`"), stored("run.json"), "story"),
-        (names(&plans, "The plan of a whole run"), stored("plan.json"), "schedule lost_messages"),
+        (names(&text, "JSON output of a run"), line, ""),
+        (names(&text, "`run.json` fields"), stored("run.json"), "story"),
+        (names(&plans, "The `plan.json` format"), stored("plan.json"), "schedule lost_messages"),
         (
-            names(&text, "The line of `check --json`"),
+            names(&text, "JSON output of `squall check`"),
             output("check results/latest/history.jsonl --json"),
             "outcome_texts open_questions assumptions assumed_initial unused_fields",
         ),
         (names(&text, "Exported events"), output("export results/latest --to jsonl"), ""),
         (
-            names(&text, "The file `summary.json`"),
+            names(&text, "`summary.json` fields"),
             output(&format!("soak --seeds 0..1 {flags}")),
             "common_remarks",
         ),
