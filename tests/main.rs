@@ -12,6 +12,6 @@ mod programs;
 mod project;
 #[cfg(unix)]
 mod released;
-mod results;
 mod rust;
 mod servers;
+mod storage;

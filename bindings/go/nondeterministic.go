@@ -103,9 +103,9 @@ func (nm *NondeterministicModel) hashAll(states any) uint64 {
 }
 
 func (nm *NondeterministicModel) describeAll(states any) string {
-	var texts []string
+	var descriptions []string
 	for _, state := range states.([]any) {
-		texts = append(texts, describeValue(nm.DescribeState, state))
+		descriptions = append(descriptions, describeValue(nm.DescribeState, state))
 	}
-	return strings.Join(texts, " or ")
+	return strings.Join(descriptions, " or ")
 }

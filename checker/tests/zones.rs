@@ -414,7 +414,7 @@ fn histories_that_zones_do_not_cover_are_left_to_the_search() {
         ("tokens that are not prefix-free", "0 1 a ab;\n2 3 a a\n4 5 a b;\n6 7 r ab;ab;", None),
         ("an empty text that was written", "0 1 a x;\n2 3 w \"\"\n4 5 a y;", Some(true)),
         ("a list with cas", "0 1 a 1\n2 3 c 1 2\n4 5 r 2", None),
-        ("texts and numbers", "0 1 a 1\n2 3 a x;\n4 5 r 2", None),
+        ("strings and numbers", "0 1 a 1\n2 3 a x;\n4 5 r 2", None),
         ("a token appended twice and read", "0 1 a x;\n2 3 a x;\n4 5 r x;x;", None),
         ("nil written again", "0 1 w 1\n0 9 w nil\n4 5 r", Some(false)),
     ];

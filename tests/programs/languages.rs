@@ -135,7 +135,7 @@ fn programs_can_run_in_real_time() {
     assert_eq!((correct.verdict, correct.is_repeatable), (Verdict::Valid, false), "{:?}", correct.violations);
     let wrong = run(MaelstromWorkload::UniqueIds, Some("ids-without-node"));
     assert_eq!(wrong.verdict, Verdict::Invalid);
-    assert!(!wrong.trace.is_empty(), "a run that does not repeat is recorded at once");
+    assert!(!wrong.trace.is_empty(), "a nondeterministic run is recorded at once");
 }
 
 /// The non-Rust example programs, each with the command that starts it.

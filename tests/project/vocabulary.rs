@@ -11,9 +11,14 @@ use crate::common::page::embedded;
 /// The extensions of the files that contain prose.
 const EXTENSIONS: [&str; 11] = ["rs", "md", "txt", "html", "js", "py", "go", "sh", "toml", "yaml", "plan"];
 
-/// Files that may use retired terms, because they keep earlier releases working or test this rule.
-const EXCEPTIONS: [&str; 4] =
-    ["/compat/", "docs/compatibility.md", "tests/released/", "tests/project/vocabulary.rs"];
+/// Files that may use retired terms, because they contain released names and stored keys, or test this rule.
+const EXCEPTIONS: [&str; 5] = [
+    "store/host_file.rs",
+    "/compat/",
+    "docs/compatibility.md",
+    "tests/released/",
+    "tests/project/vocabulary.rs",
+];
 
 /// Returns the retired terms, each with its replacement.
 fn retired_terms() -> Vec<(String, String)> {

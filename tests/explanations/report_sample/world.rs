@@ -32,7 +32,7 @@ pub(super) fn faults(end_us: u64) -> Vec<FaultSpan> {
             end_us: Some((start + length) * end_us / 6_000),
             targets: targets.iter().map(|target| (*target).into()).collect(),
             effective,
-            withheld: (kind == "wipe").then(|| "n2 would be the second damaged disk".into()),
+            withheld: (kind == "wipe").then(|| "n2 would be the second corrupt disk".into()),
         });
     }
     faults

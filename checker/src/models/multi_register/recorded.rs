@@ -41,7 +41,7 @@ impl RecordedSpec for MultiRegister {
         let op: MultiRegisterOp = asked.iter().map(|(step, _)| step.clone()).collect();
         let completion = raw.completed(|| {
             let output = match raw.output()? {
-                // Without reads, the completion need not repeat the steps.
+                // Without reads, the completion may omit the steps.
                 Value::Nil if !op.iter().any(RegisterStep::is_read) => return Ok([].into()),
                 output => steps(&raw.function, output).map_err(InvalidOperation::completion)?,
             };

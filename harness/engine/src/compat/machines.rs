@@ -99,7 +99,7 @@ impl ServerMachines for Arc<dyn Machines> {
         (**self).crash(server, starts, loss).into_iter().map(|words| event_kind("lost", words)).collect()
     }
 
-    fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
+    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
         (**self).damage(server, fault, effect)
     }
 

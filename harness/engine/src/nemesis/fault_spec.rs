@@ -120,7 +120,7 @@ impl Display for FaultSpec {
 
 impl<'de> Deserialize<'de> for FaultSpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_enum("Disturbance", &[], FaultSpecVisitor)
+        deserializer.deserialize_enum("FaultSpec", &[], FaultSpecVisitor)
     }
 }
 

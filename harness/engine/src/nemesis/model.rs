@@ -216,13 +216,13 @@ impl std::str::FromStr for ToleratedCorruption {
 
     /// Parses a comma-separated list of fault names.
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut damage = Self::default();
+        let mut corruption = Self::default();
         for name in text.split(',').map(str::trim) {
             let unknown =
                 || format!("{name:?} is not a fault that corrupts a disk: use lying-sync, bit-flip or wipe");
-            *damage.guarantee(name).ok_or_else(unknown)? = true;
+            *corruption.guarantee(name).ok_or_else(unknown)? = true;
         }
-        Ok(damage)
+        Ok(corruption)
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) const PATTERNS: &[FaultPattern] = &[
     pattern("frequent elections", 3, &["reordering", "leader-alone"], frequent_elections),
     pattern("one-way leader", 3, &["deaf", "mute"], one_way_leader),
     pattern("torn twice", 1, &["torn-write"], torn_twice),
-    pattern("damaged disk", 3, &["bit-flip", "leader-alone"], corrupted_disk),
+    pattern("corrupt disk", 3, &["bit-flip", "leader-alone"], corrupted_disk),
     pattern("paused leader", 2, &["pause"], paused_leader),
     pattern("restarting clients", 1, &["client-crash"], restarting_clients),
 ];

@@ -281,7 +281,7 @@ impl FaultCheck<'_> {
         Err(self.problem("the fault lists the same server or client twice"))
     }
 
-    /// Checks that a fault that repeats every `period_ms` milliseconds does not repeat too often.
+    /// Checks that a fault that repeats every `period_ms` milliseconds stays within the repetition limit.
     pub(super) fn repetitions(&self, period_ms: u64) -> Result<(), PlanError> {
         assert!(period_ms > 0, "periods are checked before repetitions");
         if self.planned.for_ms / period_ms <= REPETITIONS_MAX {

@@ -127,7 +127,7 @@ pub(crate) fn find_explanation_against(
     let name =
         if name.is_empty() { name_of_violation(&violation.check, &violation.kind) } else { name.into() };
     let text = words::sentence_about(&outcome.nodes, &text);
-    // An invariant violation is self-explanatory, so do not repeat the headline.
+    // An invariant violation is self-explanatory, so avoid restating the headline.
     let text = Some(text).filter(|text| !text.is_empty() && *text != headline);
     let text = text.into_iter().chain(certainty).reduce(|text, certainty| format!("{text} {certainty}"));
     let party = Some(party).filter(|party| !party.is_empty());

@@ -50,10 +50,10 @@ impl FaultTargets {
     /// Lists a cluster's protocol steps, including server startup, where recovery begins. Software that reports no
     /// events has no steps, except that servers always have disk events.
     pub(super) fn new(topology: &Topology) -> Self {
-        let moments = [TriggerPhase::After, TriggerPhase::BeforeSync, TriggerPhase::BeforeSend];
+        let phases = [TriggerPhase::After, TriggerPhase::BeforeSync, TriggerPhase::BeforeSend];
         let start = (!topology.events().is_empty()).then_some(("booted", true));
         let events = topology.events().iter().copied().chain(start);
-        let steps_of = |(event, is_rare)| moments.map(|moment| (event, is_rare, moment));
+        let steps_of = |(event, is_rare)| phases.map(|moment| (event, is_rare, moment));
         let of_disks = SERVER_EVENTS.into_iter().filter(|_| topology.system.traits().has_machines);
         let of_disks = of_disks.map(|(event, is_rare)| (event, is_rare, TriggerPhase::After));
         Self { steps: events.flat_map(steps_of).chain(of_disks).collect(), left: Vec::new() }

@@ -162,11 +162,11 @@ impl ClusterFile {
             let words = format!("operation_timeout_s must be at most {}", WAIT_MS_MAX / 1_000);
             return Err(ConfigError("operation_timeout_s".into(), words));
         }
-        let seated = members.iter().filter(|member| has_roles || member.role.has_faults);
+        let placed = members.iter().filter(|member| has_roles || member.role.has_faults);
         let cluster = Self {
             servers: count(members.iter().filter(|member| member.role.is_client_facing).count()),
             nodes: count(members.iter().filter(|member| member.role.has_faults).count()),
-            placements: seated.map(|member| member.placement.clone()).collect(),
+            placements: placed.map(|member| member.placement.clone()).collect(),
             members,
             has_roles,
             compose,

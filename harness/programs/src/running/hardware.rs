@@ -355,8 +355,8 @@ impl ServerMachines for Hardware {
             .collect()
     }
 
-    fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
-        let damage = match effect {
+    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
+        let corruption = match effect {
             DiskEffect::BitFlip => FileCorruption::BitFlip,
             DiskEffect::Truncate { records } => FileCorruption::LostWrites(records),
             _ => FileCorruption::Wipe,
@@ -364,10 +364,10 @@ impl ServerMachines for Hardware {
         let node = server as u64 + 1;
         let seed = self.decide().at("machine.damage", &[node, fault.into()]).u64();
         let machine = self.machine(server)?;
-        if damage == FileCorruption::Wipe {
+        if corruption == FileCorruption::Wipe {
             self.change(server, |own| (own.machine, own.has_rebooted) = (None, true));
         }
-        machine.attempt((seed, damage), |machine| machine.corrupt_disk(seed, damage)).unwrap_or_else(
+        machine.attempt((seed, corruption), |machine| machine.corrupt_disk(seed, corruption)).unwrap_or_else(
             |error| {
                 self.run.gaps.add_fatal(format!(
                     "the disk corruption on {} was not simulated: {error}",

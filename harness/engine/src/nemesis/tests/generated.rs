@@ -109,7 +109,7 @@ fn users_nodes_lose_their_leader_in_the_end_for_longer_than_an_election() {
 
 #[test]
 fn users_nodes_lose_synced_records_only_if_they_tolerate_it() {
-    let damage = |survives| {
+    let corruption = |survives| {
         let topology = Topology { survives, ..of_a_user() };
         assert!(!Selection::All.leaves_model(&topology));
         let names =
@@ -118,9 +118,9 @@ fn users_nodes_lose_synced_records_only_if_they_tolerate_it() {
         let rare = ["wipe", "bit-flip", "truncate", "lying-sync", "filter"];
         rare.into_iter().filter(|name| names.contains(name)).collect::<Vec<_>>()
     };
-    assert_eq!(damage(ToleratedCorruption::default()), [""; 0]);
+    assert_eq!(corruption(ToleratedCorruption::default()), [""; 0]);
     for name in ["wipe", "bit-flip", "lying-sync"] {
-        assert_eq!(damage(name.parse().expect("known")), [name]);
+        assert_eq!(corruption(name.parse().expect("known")), [name]);
     }
     let error = "wipe, crash".parse::<ToleratedCorruption>().expect_err("every system must survive a crash");
     assert_eq!(error, "\"crash\" is not a fault that corrupts a disk: use lying-sync, bit-flip or wipe");
@@ -132,9 +132,9 @@ fn servers_get_faults_of_disks_and_crashes_at_their_events() {
         let topology = Topology { system: SystemKind::Server, ..topology(Mode::Paxos, servers, 10, 10_000) };
         let faults: Vec<PlannedFault> = (0..200).flat_map(|seed| plan("all", seed, &topology)).collect();
         for event in ["reply-during-sync", "sync-begun", "renamed", "sync-after-stall"] {
-            let aimed =
+            let targeted =
                 faults.iter().filter(|planned| planned.on.as_ref().is_some_and(|on| on.event == event));
-            assert!(aimed.count() > 30, "{event}");
+            assert!(targeted.count() > 30, "{event}");
         }
         let has = |name| faults.iter().any(|planned| planned.fault.name() == name);
         assert!(["slow-sync", "failed-sync", "disk-full", "torn-write"].into_iter().all(has));
@@ -386,7 +386,7 @@ fn groups_come_and_go_and_shards_move() {
 #[test]
 fn some_seeds_have_triggers_and_every_plan_has_a_timed_fault() {
     let topology = ten_seconds();
-    let (mut seeds, mut events, mut moments) = (0, BTreeMap::new(), BTreeMap::new());
+    let (mut seeds, mut events, mut phases) = (0, BTreeMap::new(), BTreeMap::new());
     for seed in 0..SEEDS {
         let faults = plan("all", seed, &topology);
         let acts = |planned: &PlannedFault| {
@@ -397,10 +397,10 @@ fn some_seeds_have_triggers_and_every_plan_has_a_timed_fault() {
         seeds += u64::from(!triggers.is_empty());
         for trigger in triggers {
             *events.entry(trigger.event.as_str().to_owned()).or_insert(0) += 1;
-            *moments.entry(trigger.moment).or_insert(0) += 1;
+            *phases.entry(trigger.moment).or_insert(0) += 1;
         }
     }
     assert!((SEEDS / 5..SEEDS / 2).contains(&seeds), "{seeds} seeds of {SEEDS} have triggers");
-    assert!(events.len() == 14 && moments.len() == 3, "{events:?} {moments:?}");
-    assert!(events.values().chain(moments.values()).all(|count| *count >= 10), "{events:?} {moments:?}");
+    assert!(events.len() == 14 && phases.len() == 3, "{events:?} {phases:?}");
+    assert!(events.values().chain(phases.values()).all(|count| *count >= 10), "{events:?} {phases:?}");
 }

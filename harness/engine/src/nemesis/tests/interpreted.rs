@@ -42,7 +42,7 @@ fn crash(server: u32) -> ProcessFault {
 }
 
 #[test]
-fn every_fault_begins_acts_and_is_counterfactual() {
+fn every_fault_begins_acts_and_is_reverted() {
     for fault in one_of_each() {
         let mut mock = Mock::new(5, 3);
         let mut nemesis = nemesis(vec![fault.clone()]);
@@ -64,7 +64,7 @@ fn every_fault_begins_acts_and_is_counterfactual() {
 }
 
 #[test]
-fn every_fault_is_counterfactual_by_healing_at_any_moment() {
+fn healing_at_any_time_reverts_every_fault() {
     for fault in one_of_each() {
         for cut_short_ms in [0, 1, 30, 449, 450, 451, 700, 899] {
             let mut mock = Mock::new(5, 3);

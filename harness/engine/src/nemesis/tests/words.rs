@@ -22,14 +22,14 @@ fn target() -> impl Strategy<Value = Target> {
 }
 
 fn trigger() -> impl Strategy<Value = Option<Trigger>> {
-    let moments = prop_oneof![
+    let phases = prop_oneof![
         Just(TriggerPhase::After),
         Just(TriggerPhase::BeforeSync),
         Just(TriggerPhase::BeforeSend)
     ];
     let of = proptest::option::of(target().prop_filter("it says nothing", |of| *of != Target::Actor));
     let some =
-        (0..EVENT_KINDS.len(), moments, of, 1..=trigger::NTH_MAX).prop_map(|(event, moment, of, nth)| {
+        (0..EVENT_KINDS.len(), phases, of, 1..=trigger::NTH_MAX).prop_map(|(event, moment, of, nth)| {
             Trigger { event: EVENT_KINDS[event].to_owned(), moment, of, nth }
         });
     proptest::option::of(some)

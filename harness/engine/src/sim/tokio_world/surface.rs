@@ -194,7 +194,7 @@ impl Surface for TokioWorld {
 
     fn disk(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
         self.servers[server].is_corrupt |= effect.takes_synced_data();
-        let damage = match effect {
+        let corruption = match effect {
             DiskEffect::BitFlip => DiskCorruption::BitFlip,
             DiskEffect::Wipe => DiskCorruption::Wipe,
             DiskEffect::Truncate { .. } => return, // A file has no records.
@@ -207,7 +207,7 @@ impl Surface for TokioWorld {
             }
         };
         let mut draw = self.decide.at("disk", &[server as u64, u64::from(fault)]);
-        if self.hosts.corrupt_disk(server, damage, |choices| draw.below(choices)) {
+        if self.hosts.corrupt_disk(server, corruption, |choices| draw.below(choices)) {
             self.count(fault);
         }
     }

@@ -43,7 +43,7 @@ pub trait ServerMachines: Debug + Send + Sync {
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind>;
 
     /// Corrupts the disk of a node that is down. Returns a description, or `None` if there was nothing to corrupt.
-    fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
+    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
 
     /// Returns true if the machines support this operator fault.
     fn supports_server_fault(&self, fault: &ServerFault) -> bool;
@@ -183,7 +183,7 @@ impl<N: Server> World<N> {
         if !matches!(effect, DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe) {
             all.servers[server].disk.push((fault, effect));
             all.apply(server);
-        } else if let Some(words) = all.machines.damage(server, fault, effect) {
+        } else if let Some(words) = all.machines.corrupt_disk(server, fault, effect) {
             self.fault_effects.push(fault);
             self.add_node_event(server, ServerEventKind::DiskDamage { description: words });
         }

@@ -69,9 +69,9 @@ impl ServerPlans {
             } else if let Some((trigger, fault)) = draw_fault_at_call(settings, draw) {
                 let any = TriggerSpec { of: occasion.is_some().then_some(target), ..trigger };
                 let occasion = occasion.filter(|_| settings.open.duration && aims.chance(BY_KIND_PPM));
-                let aimed =
+                let targeted =
                     occasion.and_then(|occasion| self.survey(settings).aim(&occasion, &any, &mut aims));
-                add_fault(plan, (at_ms, short_ms), Some(aimed.unwrap_or(any)), fault);
+                add_fault(plan, (at_ms, short_ms), Some(targeted.unwrap_or(any)), fault);
             }
         }
     }

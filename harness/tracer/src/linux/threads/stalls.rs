@@ -75,11 +75,11 @@ impl Staller {
         }
         self.awaits_clock_read = self.one_in(clock.tracer_ns()).is_some_and(|one_in| {
             // The geometric distribution is memoryless, so it does not matter how often the program goes idle.
-            let mut readings = 1;
+            let mut clock_reads = 1;
             while self.random.below(one_in) != 0 {
-                readings += 1;
+                clock_reads += 1;
             }
-            clock.page().stop_at_clock_read(readings)
+            clock.page().stop_at_clock_read(clock_reads)
         });
     }
 

@@ -186,9 +186,9 @@ impl TimePage {
 
     /// Lowers the yield limit so that the Nth clock read from now traps, counting from 1. Returns false if the default
     /// limit comes first. Setting the time restores the default.
-    pub(crate) fn stop_at_clock_read(&self, readings: u64) -> bool {
-        assert!(readings > 0, "clock reads are counted from 1");
-        let limit_ns = self.now_ns().saturating_add(readings * CLOCK_READ_NS);
+    pub(crate) fn stop_at_clock_read(&self, clock_reads: u64) -> bool {
+        assert!(clock_reads > 0, "clock reads are counted from 1");
+        let limit_ns = self.now_ns().saturating_add(clock_reads * CLOCK_READ_NS);
         self.words[3].fetch_min(limit_ns, Ordering::Relaxed) > limit_ns
     }
 
