@@ -236,7 +236,7 @@ pub trait ClusterExplorer {
     /// See [`Explorer::shrink`].
     fn shrink(&mut self, found: Counterexample) -> Counterexample;
     /// See [`Explorer::explanation`].
-    fn explanation(&self, schedule: &Counterexample) -> Explanation;
+    fn story(&self, schedule: &Counterexample) -> Explanation;
     /// See [`Explorer::facts`].
     fn facts(&self) -> Box<dyn Iterator<Item = &ClusterFact> + '_>;
     /// See [`Explorer::steps_computed`].
@@ -260,7 +260,7 @@ impl<S: BuiltInServer> ClusterExplorer for Explorer<Hosted<BuiltIn<S>>> {
         self.shrink(found)
     }
 
-    fn explanation(&self, schedule: &Counterexample) -> Explanation {
+    fn story(&self, schedule: &Counterexample) -> Explanation {
         self.explanation(schedule)
     }
 

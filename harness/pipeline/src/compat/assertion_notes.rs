@@ -57,10 +57,28 @@ impl SeedRecord {
 }
 
 impl SoakResult {
-    /// Converts a summary from the released API, which has no way to require assertions.
+    /// Converts a summary from the released API.
     pub(crate) fn from_released(summary: &SoakSummary) -> Self {
         let unmet_assertions = summary.common_remarks.iter().filter_map(|note| parse_unmet(note)).collect();
-        Self { summary: summary.clone(), unmet_assertions, fails_for_assertions: false }
+        Self {
+            summary: summary.clone(),
+            unmet_assertions,
+            fails_for_assertions: summary.fails_for_assertions(),
+        }
+    }
+}
+
+impl SoakSummary {
+    /// Marks the soak as invalid if any assertion was not met by any seed.
+    pub fn require_assertions(&mut self) {
+        let mut result = SoakResult::from_released(self);
+        result.require_assertions();
+        *self = result.summary;
+    }
+
+    /// Returns true if [`require_assertions`](Self::require_assertions) has failed the soak.
+    pub fn fails_for_assertions(&self) -> bool {
+        self.common_remarks.iter().any(|note| note.starts_with(SoakResult::ASSERTIONS_REQUIRED))
     }
 }
 

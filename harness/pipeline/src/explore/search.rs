@@ -111,7 +111,7 @@ pub fn explore(
             .search(settings.limits, &mut |progress| should_continue(ExploreProgress::Search(progress)));
         match &search.end {
             End::Closed => {}
-            End::Breach(breach) => result.found = Some(explorer.explanation(breach)),
+            End::Breach(breach) => result.found = Some(explorer.story(breach)),
             End::Bound => result.most_different_fields = Some(explorer.most_different_fields()),
         }
         result.search = Some(search);

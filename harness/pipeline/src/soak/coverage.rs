@@ -161,7 +161,7 @@ impl Serialize for CoverageTable {
     }
 }
 
-/// Returns the reason why a mode cannot produce an event, or `None` if it can.
+/// Returns the reason why a mode cannot produce an event, or `None` if it can. The reasons are released JSON keys.
 ///
 /// Any possible event can occur under every fault family and with no fault active. This includes `snapshot-restored`,
 /// because a server that is paused during a restart resumes after the last fault has ended.
@@ -174,10 +174,10 @@ fn impossible(mode: Mode, event: &str) -> Option<&'static str> {
         || ["configuration-made", "configured", "transfer-sent"].contains(&event);
     let is_of_all = ["booted", "executed", "reply-sent"].contains(&event);
     match mode {
-        Mode::Single if !is_of_all => Some("a single server has no elections or replication"),
-        Mode::Paxos | Mode::Sharded if is_of_views => Some("a primary-backup event"),
-        Mode::Paxos if is_of_shards => Some("a sharding or transaction event"),
-        Mode::PrimaryBackup if !is_of_views && !is_of_all => Some("a Paxos event"),
+        Mode::Single if !is_of_all => Some("one server neither elects nor copies"),
+        Mode::Paxos | Mode::Sharded if is_of_views => Some("an event of primary and backup"),
+        Mode::Paxos if is_of_shards => Some("an event of shards and transactions"),
+        Mode::PrimaryBackup if !is_of_views && !is_of_all => Some("an event of ballots and logs"),
         _ => None,
     }
 }
@@ -235,6 +235,6 @@ mod tests {
             (json["mode"].as_str(), json["holes"][0].as_str()),
             (Some("single"), Some("booted under partition"))
         );
-        assert!(json["impossible"]["a single server has no elections or replication"].is_array(), "{json}");
+        assert!(json["impossible"]["one server neither elects nor copies"].is_array(), "{json}");
     }
 }

@@ -273,6 +273,9 @@ pub struct SoakResult {
 }
 
 impl SoakResult {
+    /// The prefix of the note that says why [`require_assertions`](Self::require_assertions) failed the soak.
+    pub(crate) const ASSERTIONS_REQUIRED: &str = "--require-assertions fails this soak: ";
+
     /// Marks the soak as invalid if any assertion was not met by any seed.
     pub fn require_assertions(&mut self) {
         if self.unmet_assertions.is_empty() {
@@ -282,9 +285,7 @@ impl SoakResult {
         self.summary.verdict = Verdict::Invalid;
         self.summary.failure_probability_max = None;
         let count = pluralize(self.unmet_assertions.len() as u64, "assertion");
-        self.summary
-            .common_remarks
-            .push(format!("--require-assertions fails this soak: no seed met {count}"));
+        self.summary.common_remarks.push(format!("{}no seed met {count}", Self::ASSERTIONS_REQUIRED));
     }
 }
 
