@@ -415,7 +415,7 @@ fn errors_say_what_would_be_right() {
     refused(&["run", "--scenario", "deaf-lead"], &["did you mean deaf-leader?"]);
     refused(
         &["run", "--bug", "local-reads", "--mode", "single"],
-        &["has no effect in mode single: use --mode paxos"],
+        &["has no effect in single mode: use --mode paxos"],
     );
     refused(&["run", "--nodes", "0"], &["nodes is 0; it must be between 1 and 16"]);
     refused(&["run", "--nodes", "4"], &["odd number of replicas, not 4"]);

@@ -92,7 +92,7 @@ fn the_party_of_an_explanation_is_at_fault() {
             .then(|| if nodes.any(|node| passes_without(plan, &node)) { NAMES_ANOTHER } else { ALIKE });
         let listed = EXCEPTIONS.iter().find(|(known, in_mode, _)| (*known, *in_mode) == (bug, mode));
         if reason != listed.map(|(.., reason)| *reason) {
-            wrong.push(format!("{bug} in mode {mode}: {reason:?}"));
+            wrong.push(format!("{bug} in {mode} mode: {reason:?}"));
         }
     }
     println!("the explanation names the party at fault in {holds} of {} failures", plans.len());

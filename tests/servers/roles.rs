@@ -38,7 +38,7 @@ fn sixty_four_machines_have_their_names_everywhere() {
     let (code, text) = cluster.run("at 10ms: crash worker for 200ms", "");
     assert!(code == 2 && text.contains("one of db-1, db-2, worker-1"), "{text}");
     let (code, text) = cluster.run("at 10ms: crash admin for 200ms", "");
-    assert!(code == 2 && text.contains("no fault reaches admin"), "{text}");
+    assert!(code == 2 && text.contains("faults are disabled for admin"), "{text}");
 }
 
 #[test]

@@ -75,9 +75,10 @@ fn a_failure_that_only_a_snapshot_causes_does_not_count() {
 
 #[test]
 fn servers_that_cannot_be_saved_boot_each_time_and_the_soak_says_why() {
-    for (mode, keys, reason) in
-        [("watches", "", "a descriptor of inotify"), ("plain", "limits.snapshots_mib = 1", "`snapshots_mib`")]
-    {
+    for (mode, keys, reason) in [
+        ("watches", "", "a descriptor of type inotify"),
+        ("plain", "limits.snapshots_mib = 1", "`snapshots_mib`"),
+    ] {
         let Some(server) = stateful(mode, keys) else { return };
         assert_eq!(count_resumed(&soak(&server, "--jobs 2")), 0);
         assert_in_order(

@@ -43,7 +43,7 @@ pub(super) struct ExploreCommand {
     /// The kind of cluster: single, paxos, primary-backup or sharded
     #[arg(long, value_name = "NAME", default_value = "paxos")]
     mode: String,
-    /// The number of servers [default: 3; 1 in mode single, 7 in mode sharded]
+    /// The number of servers [default: 3; 1 in single mode, 7 in sharded mode]
     #[arg(long, value_name = "N")]
     nodes: Option<u32>,
     /// The operations of each client: read, write, append, cas or delete, with commas between operations and semicolons

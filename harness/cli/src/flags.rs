@@ -21,9 +21,6 @@ const BUILT_IN: &str = "The built-in cluster";
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "What to run, on any system")]
 pub(crate) struct ExperimentFlags {
-    /// The kind of cluster, such as paxos or sharded; `squall list modes` shows all modes [default: paxos]
-    #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
-    mode: Option<String>,
     /// The operations that clients issue; `squall list workloads` shows all workloads [default: append; for servers, as
     /// set in the cluster file]
     #[arg(long, value_name = "NAME")]
@@ -31,6 +28,9 @@ pub(crate) struct ExperimentFlags {
     /// The faults to inject: all, none, or a list such as partition,kill,latency; `squall list faults` shows all names [default: all]
     #[arg(long, value_name = "FAULTS")]
     pub(super) nemesis: Option<String>,
+    /// The kind of cluster, such as paxos or sharded; `squall list modes` shows all modes [default: paxos]
+    #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
+    mode: Option<String>,
     /// A predefined fault sequence, instead of --nemesis; `squall list scenarios` shows all scenarios
     #[arg(long, value_name = "NAME", conflicts_with = "nemesis", help_heading = BUILT_IN)]
     scenario: Option<String>,
@@ -38,7 +38,7 @@ pub(crate) struct ExperimentFlags {
     /// `squall run` also accepts a stored run's plan.json, which replaces all other flags in this section
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "scenario"], value_parser = plan_text)]
     plan: Option<PlanText>,
-    /// The number of servers [default: 5; 1 in mode single, 7 in mode sharded; for servers, as set in the cluster file]
+    /// The number of servers [default: 5; 1 in single mode, 7 in sharded mode; for servers, as set in the cluster file]
     #[arg(long, value_name = "N")]
     pub(super) nodes: Option<u32>,
     /// The number of concurrent clients [default: 10]
@@ -57,7 +57,7 @@ pub(crate) struct ExperimentFlags {
     #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     reads: Option<String>,
     /// How soon the cluster must serve requests again after all faults end; taking longer is a liveness violation
-    /// [default: 2s; 5s in mode sharded; 10s for programs and servers]
+    /// [default: 2s; 5s in sharded mode; 10s for programs and servers]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     recovery: Option<u64>,
     /// Enable a planted bug in the built-in cluster; can be repeated; `squall list bugs` shows all bugs

@@ -30,6 +30,8 @@ use super::signals;
     squall run examples/servers/etcd.toml")]
 pub(super) struct RunCommand {
     #[command(flatten)]
+    program: ProgramFlag,
+    #[command(flatten)]
     experiment: ExperimentFlags,
     /// The seed that determines the run, in decimal or hexadecimal, such as 7 or 0x3f2a
     #[arg(
@@ -52,8 +54,6 @@ pub(super) struct RunCommand {
     output: OutputFlags,
     #[command(flatten)]
     open: OpenFlag,
-    #[command(flatten)]
-    program: ProgramFlag,
 }
 
 impl RunCommand {

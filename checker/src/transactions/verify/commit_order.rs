@@ -15,7 +15,7 @@ use crate::isolation::IsolationLevel;
 use crate::verdict::{Bounds, StopSignal};
 use versions::Versions;
 
-/// A committed read and the commit order position of the version that it observed.
+/// A committed read, and where the version that it saw appears in the commit order.
 #[derive(Clone, Copy, Debug)]
 struct PlacedRead {
     key: u32,

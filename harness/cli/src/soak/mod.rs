@@ -65,6 +65,8 @@ const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
 )]
 pub(crate) struct SoakCommand {
     #[command(flatten)]
+    program: ProgramFlag,
+    #[command(flatten)]
     experiment: ExperimentFlags,
     #[command(flatten)]
     seeds: SeedsFlags,
@@ -108,8 +110,6 @@ pub(crate) struct SoakCommand {
     output: OutputFlags,
     #[command(flatten)]
     open: OpenFlag,
-    #[command(flatten)]
-    program: ProgramFlag,
 }
 
 /// The value of `--shard`.

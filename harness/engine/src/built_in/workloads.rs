@@ -89,7 +89,7 @@ pub(crate) const WORKLOADS: &[(Constructor, &str, &str)] = &[
     (
         |_| Arc::new(workloads::config(SHARD_GROUPS, SHARDS)),
         "config",
-        "the controller's own operations, in mode sharded: numbers grow, and no configuration changes",
+        "the controller's own operations, in sharded mode: numbers grow, and no configuration changes",
     ),
 ];
 

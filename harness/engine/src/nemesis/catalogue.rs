@@ -163,7 +163,7 @@ pub enum SelectionError {
         name: String,
     },
     /// None of the selected faults applies to this cluster.
-    #[error("none of {selection} can happen in mode {mode} with {servers} servers")]
+    #[error("none of {selection} can happen in {mode} mode with {servers} servers")]
     NothingFits {
         /// The selection as the user wrote it.
         selection: String,

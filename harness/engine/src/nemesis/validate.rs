@@ -316,7 +316,7 @@ impl FaultCheck<'_> {
         let shown: String = name.chars().take(40).collect();
         let mode = self.topology.mode.name();
         self.problem(format!(
-            "unknown {what} {shown:?} in mode {mode}{}",
+            "unknown {what} {shown:?} in {mode} mode{}",
             suggestion(name, known, where_to_look)
         ))
     }

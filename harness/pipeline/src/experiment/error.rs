@@ -44,7 +44,7 @@ pub enum ExperimentError {
         bug: String,
     },
     /// A planted bug does not exist in the selected mode.
-    #[error("bug {bug} has no effect in mode {mode}: use --mode {possible}")]
+    #[error("bug {bug} has no effect in {mode} mode: use --mode {possible}")]
     BugElsewhere {
         /// The name of the planted bug.
         bug: &'static str,
@@ -54,7 +54,7 @@ pub enum ExperimentError {
         possible: String,
     },
     /// The workload needs operations that the selected mode does not support.
-    #[error("workload {workload} cannot run in mode {mode}: use --mode {possible}")]
+    #[error("workload {workload} cannot run in {mode} mode: use --mode {possible}")]
     WorkloadElsewhere {
         /// The name of the workload.
         workload: String,

@@ -40,8 +40,8 @@ impl LeftOut {
         let system = match (config.mode.traits().is_graded, topology.servers) {
             (true, 1) => "1 Maelstrom node".into(),
             (true, nodes) => format!("{nodes} Maelstrom nodes"),
-            (_, 1) => format!("1 server in mode {}", config.mode),
-            (_, servers) => format!("{servers} servers in mode {}", config.mode),
+            (_, 1) => format!("1 server in {} mode", config.mode),
+            (_, servers) => format!("{servers} servers in {} mode", config.mode),
         };
         let time = if is_in_real_time { " in real time" } else { "" };
         let note =

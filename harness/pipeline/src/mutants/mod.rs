@@ -305,7 +305,7 @@ impl MutantTask {
     /// Describes the task in an error message.
     fn name(&self) -> String {
         match self {
-            Self::Hunt(hunt, _) => format!("bug {} in mode {}", hunt.bug, hunt.mode),
+            Self::Hunt(hunt, _) => format!("bug {} in {} mode", hunt.bug, hunt.mode),
             Self::Control(flags, _, seeds) => format!("squall soak{flags} --seeds {seeds:?}"),
         }
     }
