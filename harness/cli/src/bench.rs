@@ -25,8 +25,8 @@ pub(super) struct BenchCommand {
     /// The range of seeds to run, from A up to but not including B
     #[arg(long, value_name = "A..B", value_parser = flags::seeds, default_value = "0..20")]
     seeds: Range<u64>,
-    /// Benchmark the servers in this cluster file instead: seeds and effective faults per CPU minute, with and without
-    /// snapshots
+    /// Benchmark the servers in this cluster file instead. Reports how many seeds run and how many faults take effect per minute of CPU
+    /// time, with and without snapshots
     #[arg(long, value_name = "FILE")]
     servers: Option<PathBuf>,
     #[command(flatten)]

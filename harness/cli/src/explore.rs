@@ -46,11 +46,11 @@ pub(super) struct ExploreCommand {
     /// The number of servers [default: 3; 1 in single mode, 7 in sharded mode]
     #[arg(long, value_name = "N")]
     nodes: Option<u32>,
-    /// The operations of each client: read, write, append, cas or delete, with commas between operations and semicolons
-    /// between clients [default: 'append; read'; with --from, the next operations of the run]
+    /// The operations of each client: read, write, append, cas or delete. Separate operations with commas and clients with semicolons
+    /// [default: 'append; read'; with --from, the next operations of the run]
     #[arg(long, value_name = "OPERATIONS")]
     ops: Option<String>,
-    /// Enable a planted bug in the built-in cluster; can be repeated; `squall list bugs` shows all bugs
+    /// Enable a planted bug in the built-in cluster. Repeat this option to enable several. `squall list bugs` shows all bugs
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
     /// How the built-in Paxos serves reads: log or read-index
@@ -69,7 +69,7 @@ pub(super) struct ExploreCommand {
     /// Start the search from a point (--at) in a stored run, to see what else could have happened from there
     #[arg(long, value_name = "RUN", conflicts_with_all = ["mode", "nodes", "bugs", "reads", "compaction", "unreplicated"])]
     from: Option<PathBuf>,
-    /// With --from, where in the run to start: a time such as 1.2s, or an event such as 'leader-elected of n2'
+    /// Where to start in the run given by --from: a time such as 1.2s, or an event such as 'leader-elected of n2'
     /// [default: the earliest point near a fault that leads to a failure]
     #[arg(long, value_name = "TIME|EVENT", requires = "from", value_parser = start_point)]
     at: Option<StartPoint>,
@@ -93,8 +93,8 @@ pub(super) struct ExploreCommand {
     /// Try only random interleavings, and skip the exhaustive search
     #[arg(long, help_heading = "Search")]
     random_only: bool,
-    /// Also search exhaustively for liveness violations, in which a client never gets a response; by default only
-    /// random interleavings are checked for them. This is much slower
+    /// Also search exhaustively for liveness violations, in which a client never gets a response. This is much slower than the default,
+    /// which checks only random interleavings for them
     #[arg(long, help_heading = "Search")]
     hangs: bool,
     /// Do not merge equivalent cluster states during the search. This is slower and must produce the same verdict

@@ -31,10 +31,10 @@ pub(crate) struct ExperimentFlags {
     /// The kind of cluster, such as paxos or sharded; `squall list modes` shows all modes [default: paxos]
     #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     mode: Option<String>,
-    /// A predefined fault sequence, instead of --nemesis; `squall list scenarios` shows all scenarios
+    /// A predefined fault sequence to use instead of --nemesis; `squall list scenarios` shows all scenarios
     #[arg(long, value_name = "NAME", conflicts_with = "nemesis", help_heading = BUILT_IN)]
     scenario: Option<String>,
-    /// A fixed fault schedule, instead of --nemesis: a file with lines such as `at 1s: crash n1 for 300ms`.
+    /// A file containing a fixed fault schedule to use instead of --nemesis, with lines such as `at 1s: crash n1 for 300ms`.
     /// `squall run` also accepts a stored run's plan.json, which replaces all other flags in this section
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "scenario"], value_parser = plan_text)]
     plan: Option<PlanText>,
@@ -47,25 +47,25 @@ pub(crate) struct ExperimentFlags {
     /// The number of keys in use at the same time [default: 5]
     #[arg(long, value_name = "N", help_heading = BUILT_IN)]
     keys: Option<u32>,
-    /// The total number of operations across all clients, instead of --duration
+    /// The total number of operations across all clients. Use this instead of --duration
     #[arg(long, value_name = "N")]
     ops: Option<u64>,
     /// How long clients and faults are active, in simulated time [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     pub(super) duration: Option<u64>,
-    /// How the built-in Paxos serves reads: through the log, by read-index, or by lease [default: log]
+    /// How the built-in Paxos serves reads: log, read-index or lease [default: log]
     #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     reads: Option<String>,
     /// How soon the cluster must serve requests again after all faults end; taking longer is a liveness violation
     /// [default: 2s; 5s in sharded mode; 10s for programs and servers]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     recovery: Option<u64>,
-    /// Enable a planted bug in the built-in cluster; can be repeated; `squall list bugs` shows all bugs
+    /// Enable a planted bug in the built-in cluster. Repeat this option to enable several. `squall list bugs` shows all bugs
     #[arg(long = "bug", value_name = "NAME", help_heading = BUILT_IN)]
     bugs: Vec<String>,
     #[command(flatten)]
     simulator: SimulatorFlag,
-    /// Stop each run as soon as the built-in cluster violates an internal invariant; faster, but the history ends
+    /// Stop each run as soon as the built-in cluster violates an internal invariant. This is faster, but the history ends
     /// before clients see the effect
     #[arg(long, help_heading = BUILT_IN)]
     until_breach: bool,
@@ -114,8 +114,8 @@ pub(crate) fn warn_ignored(flag: &str) {
 /// The flag that selects the simulator.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SimulatorFlag {
-    /// The simulator: turmoil, or Squall's own event-loop, which produces identical runs faster [default: turmoil for
-    /// `squall run`; otherwise event-loop]
+    /// The simulator to use: turmoil or event-loop. Both produce identical runs, but Squall's own event loop is faster [default: turmoil
+    /// for `squall run`; otherwise event-loop]
     #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     simulator: Option<String>,
 }
@@ -134,7 +134,7 @@ pub(crate) struct SeedsFlags {
     /// The range of seeds to run, from A up to but not including B [default: 0..100; unlimited with --budget]
     #[arg(long, value_name = "A..B", env = "SQUALL_SEEDS", hide_env_values = true, value_parser = seeds)]
     pub(crate) seeds: Option<Range<u64>>,
-    /// A single seed, instead of --seeds
+    /// A single seed to run instead of --seeds
     #[arg(long, value_name = "SEED", value_parser = seed, conflicts_with = "seeds")]
     seed: Option<u64>,
     #[command(flatten)]

@@ -31,7 +31,7 @@ pub(super) struct ListCommand {
     /// history formats, consistency levels, or predefined fault sequences (scenarios) [default: all]
     #[arg(value_enum, value_name = "KIND")]
     topic: Option<Topic>,
-    /// A planted bug to describe: shows the mistake, a command that finds it, and how it leads to a failure
+    /// A planted bug to describe. The output explains the mistake and how it leads to a failure, and gives a command that finds it
     #[arg(value_name = "NAME")]
     bug: Option<String>,
     /// Write an HTML page that explains every planted bug of the built-in cluster

@@ -26,7 +26,7 @@ use squall_engine::trial::{RunResult, RunSpec};
 #[command(
     override_usage = "squall maelstrom test -w NAME --bin FILE [OPTIONS] [ARGUMENTS]\n       \
     squall maelstrom --workload NAME [OPTIONS] -- PROGRAM [ARGUMENTS]",
-    after_help = "Without --seeds, --budget and --test-count, it runs one seed, like `squall run`.\n\n\
+    after_help = "Unless you pass --seeds, --budget or --test-count, it runs one seed, like `squall run`.\n\n\
     Examples:\n  \
     squall maelstrom test -w broadcast --bin ./node --node-count 25 --time-limit 20 --rate 100\n  \
     squall maelstrom --workload broadcast --nodes 5 --nemesis partition -- python3 broadcast.py\n  \
@@ -34,10 +34,10 @@ use squall_engine::trial::{RunResult, RunSpec};
     mut_args(for_maelstrom)
 )]
 pub(super) struct MaelstromCommand {
-    /// `test`, followed by any arguments for the program, or `serve` to show the latest report
+    /// Use `test` to test the program, or `serve` to show the latest report. Any arguments after `test` are passed to the program
     #[arg(value_name = "COMMAND")]
     words: Vec<String>,
-    /// List Maelstrom's exercises, each with a command to copy; the default if no workload is given
+    /// List Maelstrom's exercises, each with a command to copy. This is the default if no workload is given
     #[arg(long)]
     tutorial: bool,
     #[command(flatten)]
@@ -82,7 +82,7 @@ impl MaelstromCommand {
 /// apply.
 fn for_maelstrom(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
-        "workload" => flag.short('w').help("The exercise, such as broadcast or lin-kv; --tutorial shows all"),
+        "workload" => flag.short('w').help("The exercise, such as broadcast or lin-kv; --tutorial lists the exercises"),
         "nemesis" => flag.help("The faults to inject: all, none, or a list such as partition,pause [default: all; none with Maelstrom's flags]"),
         "seeds" => flag.help("The range of seeds to run, from A up to but not including B [default: one seed; unlimited with --budget; 0..100 with --fail-fast, --known or --require-assertions]"),
         "nodes" => flag.value_parser(flags::nodes).help("The number of nodes [default: 5; 1 for echo without Maelstrom's flags]"),

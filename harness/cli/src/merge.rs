@@ -22,11 +22,11 @@ pub(super) struct MergeCommand {
     /// Result directories of `squall soak` or `squall merge`, or URLs that `squall soak --upload` wrote to
     #[arg(value_name = "DIR", required = true)]
     directories: Vec<PathBuf>,
-    /// The directory for the merged results; replaces any earlier soak or merge results in it [default: a new directory
+    /// The directory for the merged results. Any results in it from an earlier soak or merge are replaced [default: a new directory
     /// under --results]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
-    /// A file of known failures that should not affect the exit code; one cause per line, as printed in the summary,
+    /// A file of known failures that should not affect the exit code. List one cause per line, as printed in the summary,
     /// such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,

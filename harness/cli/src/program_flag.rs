@@ -28,7 +28,7 @@ pub(super) struct ProgramFlag {
     /// Run the programs in real time, if this machine cannot simulate time; failures may not be reproducible
     #[arg(long)]
     real_time: bool,
-    /// With a cluster file, check the history against a custom model program, such as 'python3 model.py'
+    /// Check the history against a custom model program, such as 'python3 model.py'. Requires a cluster file
     #[arg(long, value_name = "COMMAND", requires = "servers")]
     model_command: Option<ModelCommand>,
 }

@@ -34,8 +34,8 @@ pub(super) struct ReplayCommand {
     /// Save the run's plan (its faults and operations) in this directory, so that a regression test can replay it
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
-    /// Replay against another build, given as a program command or a cluster file, to see whether it fails in the same
-    /// way. Can be repeated
+    /// Replay against another build to see whether it fails in the same way. Specify either the command that starts the program or a
+    /// cluster file. Can be repeated
     #[arg(id = "build", long = "program", value_name = "BUILD", conflicts_with_all = ["program", "servers", "save"])]
     builds: Vec<String>,
     #[command(flatten)]

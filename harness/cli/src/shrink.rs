@@ -26,8 +26,8 @@ pub(super) struct ShrinkCommand {
     /// The run's result directory, or its plan.json (which records its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// The shrinking budget: wall-clock time such as 5m, CPU time such as 5m-cpu, or a run count such as 500runs; the
-    /// smallest failing run found within it is stored
+    /// The shrinking budget: wall-clock time such as 5m, CPU time such as 5m-cpu, or a run count such as 500runs. The smallest failing run
+    /// found within the budget is stored
     #[arg(long, value_name = "LIMIT", default_value = "5m")]
     budget: ShrinkLimit,
     #[command(flatten)]

@@ -14,7 +14,7 @@ use super::signals;
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(super) struct ShrinkFlag {
     /// The budget for shrinking (minimizing) failures: wall-clock time such as 20s, CPU time such as 40s-cpu, or a run
-    /// count such as 100runs; 0s disables shrinking [default: 20s; for programs, 40s-cpu]
+    /// count such as 100runs. Use 0s to disable shrinking [default: 20s; for programs, 40s-cpu]
     #[arg(long, value_name = "LIMIT")]
     pub(super) shrink: Option<ShrinkLimit>,
 }

@@ -15,7 +15,7 @@ use super::exit::Exit;
 /// Run `cargo test` with deterministic tokio::select! and working block_in_place
 #[derive(Args, Debug)]
 #[command(
-    after_help = "On Linux, plain `cargo test` already simulates tokio::net and tokio::fs in a trial. Use this command \
+    after_help = "On Linux, plain `cargo test` already simulates tokio::net and tokio::fs in a trial (a simulation test). Use this command \
     if your code also uses block_in_place or an unbiased select!. On other platforms, it also replaces tokio::net and \
     tokio::fs with simulated versions in every test, so run only your trials there.\n\n\
     Run it in your project directory. It builds in target/simulation with a patched copy of your tokio, and does not \

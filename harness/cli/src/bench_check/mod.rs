@@ -33,8 +33,8 @@ pub(crate) struct BenchCheckCommand {
     /// How many times to check each history; the fastest time is reported
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// A directory of recorded histories; the Jepsen etcd logs in its porcupine/jepsen subdirectory are measured in
-    /// addition to the generated histories
+    /// A directory of recorded histories. The benchmark checks the Jepsen etcd logs in its porcupine/jepsen subdirectory as well as the
+    /// generated histories
     #[arg(long, value_name = "DIR", env = "SQUALL_HISTORIES", hide_env_values = true)]
     histories: Option<PathBuf>,
     /// The stage that a measured process runs; set by the parent process

@@ -48,28 +48,28 @@ pub(crate) struct CheckCommand {
     /// The histories to check: files (optionally .gz or .zst), directories such as Jepsen test results, or - for stdin
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
-    /// The format of the histories, or auto; `squall list formats` shows all formats
+    /// The format of the histories. Use auto to detect it. `squall list formats` shows all formats
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = format)]
     format: OrAuto<Format>,
-    /// Map the parts of an operation to the fields of a CSV, JSON or EDN file, such as process=client,f=op,start=t0;
-    /// parts: process, type, status, f, key, value, expected, new, output, actual, error, success, found, unknown,
-    /// version, id, time, start, end, duration. Use write=1 if the file calls an operation by another name;
-    /// absent=TEXT, failed=TEXT or indeterminate=TEXT to classify an error; and ignore=FIELD to skip a field
+    /// Map the parts of an operation to the fields of a CSV, JSON or EDN file, such as process=client,f=op,start=t0. The parts are process,
+    /// type, status, f, key, value, expected, new, output, actual, error, success, found, unknown, version, id, time, start, end and
+    /// duration. If the file has its own name for an operation, map that too, as in write=1. To classify an error, use absent=TEXT,
+    /// failed=TEXT or indeterminate=TEXT. To skip a field, use ignore=FIELD
     #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
     map: Option<Columns>,
-    /// The data type to check against, such as register or queue, or auto; `squall list models` shows all models
+    /// The data type to check against, such as register or queue. Use auto to detect it. `squall list models` shows all models
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = model)]
     model: OrAuto<Model>,
     /// Check against a custom model program, such as 'python3 model.py'; docs/models.md describes the protocol
     #[arg(long, value_name = "COMMAND")]
     #[arg(conflicts_with_all = ["model", "initial", "failed_cas", "level", "certificate", "convert"])]
     model_command: Option<ModelCommand>,
-    /// The initial value of the registers, such as 0 or {"x":1,"y":2}, or @FILE to read the JSON from a file [default:
+    /// The initial value of the registers, such as 0 or {"x":1,"y":2}. Use @FILE to read the JSON from a file [default:
     /// nil, unless the first reads return another value]
     #[arg(long, value_name = "VALUE", value_parser = initial::parse)]
     initial: Option<InitialValues>,
-    /// When to treat a failed compare-and-set as proof that the key held a different value: only if its error says so
-    /// (evidence), always, or never (ignore)
+    /// When to treat a failed compare-and-set as proof that the key held a different value: `evidence` does so only if the error reports a
+    /// mismatch, `always` does so for every failure, and `ignore` never does
     #[arg(long, default_value = "evidence", value_parser = failed_cas())]
     failed_cas: FailedCas,
     /// The consistency or isolation level to check, such as causal or serializable; `squall list levels` shows all levels
@@ -78,7 +78,7 @@ pub(crate) struct CheckCommand {
     /// The time limit per history; if it is exceeded, the verdict is unknown
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
-    /// The total memory limit, a quarter of which is for the linearization search; if it is exceeded, the verdict is
+    /// The total memory limit, a quarter of which is for the linearization search. If the limit is exceeded, the verdict is
     /// unknown
     #[arg(long, value_name = "SIZE", default_value = "4G", value_parser = bytes)]
     memory: usize,
@@ -88,22 +88,23 @@ pub(crate) struct CheckCommand {
     /// Verify the proof of each verdict, such as its linearization, with a simpler, independent verifier
     #[arg(long)]
     verify: bool,
-    /// Write the proofs of the verdicts as JSON; only for a single history
+    /// Write the proofs of the verdicts as JSON. Requires a single history
     #[arg(long, value_name = "FILE")]
     certificate: Option<PathBuf>,
-    /// Write an HTML report; only for a single history
+    /// Write an HTML report. Requires a single history
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     /// Show the report in the browser
     #[arg(long, requires = "report")]
     open: bool,
-    /// Write the precedence graph of the first violation in Graphviz DOT format; only for a single history
+    /// Write the precedence graph of the first violation in Graphviz DOT format. Requires a single history
     #[arg(long, value_name = "FILE")]
     dot: Option<PathBuf>,
-    /// Convert a single history instead of checking it: jsonl, edn or tsv, or a file with one of these extensions
+    /// Convert a single history instead of checking it. Specify either a format (jsonl, edn or tsv) or a file name with one of these
+    /// extensions
     #[arg(long, value_name = "FORMAT", conflicts_with_all = ["report", "dot", "certificate", "verify"])]
     convert: Option<PathBuf>,
-    /// With --convert, the file to write the converted history to [default: stdout]
+    /// The file that --convert writes the converted history to [default: stdout]
     #[arg(long = "output", short, value_name = "FILE", requires = "convert")]
     output_file: Option<PathBuf>,
     #[command(flatten)]

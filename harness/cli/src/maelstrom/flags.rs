@@ -47,7 +47,7 @@ pub(super) struct MaelstromFlags {
     /// The isolation levels against which transactions are checked, separated by commas [default: strict-serializable]
     #[arg(long, value_name = "LEVELS")]
     consistency_models: Option<String>,
-    /// The fraction of requests that must succeed: total, or a number from 0 to 1
+    /// The fraction of requests that must succeed, from 0 to 1. Use `total` to require that all succeed
     #[arg(long, value_name = "FRACTION")]
     availability: Option<String>,
     /// The number of keys in use at the same time [default: 10; in lin-kv, one per 10 clients]

@@ -54,20 +54,20 @@ pub(crate) struct MutantsCommand {
     /// Search only for the planted bugs that are quick to find, and try fewer seeds
     #[arg(long)]
     quick: bool,
-    /// The number of times to find each bug; the table shows the median of the seeds needed [default: 5; 3 with --quick]
+    /// The number of times to find each bug; the table shows the median number of seeds needed [default: 5; 3 with --quick]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     finds: Option<u16>,
-    /// Minimize the first failing run of each bug, and print how many operations and faults remain and the CPU time that it took
+    /// Minimize the first failing run of each bug, and print how many operations and faults remain and how much CPU time shrinking took
     #[arg(long, help_heading = "Output")]
     shrink: bool,
-    /// Fail if finding the bugs takes significantly more seeds than in this file from --save-baseline
+    /// Fail if finding the bugs takes significantly more seeds than recorded in this file, which --save-baseline creates
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     baseline: Option<PathBuf>,
     /// Write the number of seeds that each bug needed to a file, for later use with --baseline
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     save_baseline: Option<PathBuf>,
-    /// Minimize the first failing run of each bug, and write these runs to a file as JSON, one per line, for replay; skips the
-    /// check that the cluster passes without bugs
+    /// Minimize the first failing run of each bug, and write these runs to a file for later replay, one JSON object per line. This skips
+    /// the check that the cluster passes without bugs
     #[arg(long, value_name = "FILE", help_heading = "Output", conflicts_with_all = ["baseline", "save_baseline", "report", "json"])]
     save_plans: Option<PathBuf>,
     /// Write the results as an HTML page

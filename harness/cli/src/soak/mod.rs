@@ -76,7 +76,8 @@ pub(crate) struct SoakCommand {
     /// Stop starting new seeds after the first violation
     #[arg(long, conflicts_with_all = ["guided", "known"])]
     fail_fast: bool,
-    /// Split the seeds into N shards and run only shard I, counted from 0; with N alone, I is read from JOB_COMPLETION_INDEX
+    /// Split the seeds into N shards and run only shard I, numbered from 0. If you specify only N, the shard number is read from
+    /// JOB_COMPLETION_INDEX
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<ShardFlag>,
     /// Start over from the first seed instead of resuming an interrupted soak
@@ -88,7 +89,7 @@ pub(crate) struct SoakCommand {
     /// Coverage-guided search: mutate the runs that reached new states, instead of generating each run at random
     #[arg(long, conflicts_with = "check_determinism")]
     guided: bool,
-    /// A file of known failures that should not affect the exit code; one cause per line, as printed in the summary,
+    /// A file of known failures that should not affect the exit code. List one cause per line, as printed in the summary,
     /// such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes, conflicts_with = "guided")]
     known: Option<KnownCauses>,
@@ -102,7 +103,7 @@ pub(crate) struct SoakCommand {
     shrink: ShrinkFlag,
     #[command(flatten)]
     results: ResultsFlag,
-    /// Upload results to an object store during the soak, such as s3://bucket/prefix; if the local directory is lost,
+    /// During the soak, upload results to an object store, such as s3://bucket/prefix. If the local directory is lost,
     /// the same command resumes from the uploaded copy
     #[arg(long, value_name = "URL")]
     upload: Option<String>,
