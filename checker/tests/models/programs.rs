@@ -286,7 +286,7 @@ fn nonsense_is_an_error_and_no_verdict() {
         judge("h.json", text, &JudgeOptions::default(), &Bounds::default(), Box::new(ask))
             .map(|(_, it)| it.outcome)
     };
-    assert!(judged("none", "").unwrap().violations[0].message.ends_with("the initial state is null: not so"));
+    assert!(judged("none", "").unwrap().violations[0].message.ends_with("the initial state is 0: not so"));
     for (prefix, answer, expected) in [
         (r#"{"init"#, r#"{"states":[]}"#, "must respond with the initial state"),
         (r#"{"init"#, "hello", "write other output to stderr"),

@@ -204,7 +204,7 @@ impl Exploring {
     fn shrunk(&mut self, found: Counterexample) -> Explanation {
         let _recorder = PanicRecorder::start();
         let shrunk = self.explorer.shrink(found);
-        self.explorer.explanation(&shrunk)
+        self.explorer.story(&shrunk)
     }
 
     /// Merges the coverage of the cached steps into the result, then clears the cache.
