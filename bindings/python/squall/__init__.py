@@ -11,14 +11,16 @@ See docs/python.md for the guide.
 """
 
 from ._check import check, judge
-from ._errors import InvalidHistory, SquallError, Undecided
-from ._history import History, Operation, Outcome
+from ._errors import IndeterminateWarning, InvalidHistory, SquallError, Undecided
+from ._history import History
+from ._operation import Operation, Outcome
 from ._own_model import Illegal, Model
 from ._result import LegalOrder, Result, Verdict, Violation
 
 __all__ = [
     "History",
     "Illegal",
+    "IndeterminateWarning",
     "InvalidHistory",
     "LegalOrder",
     "Model",

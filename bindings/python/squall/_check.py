@@ -1,19 +1,19 @@
-"""Checks a history with the squall binary. The model and initial values are always explicit, never auto-detected."""
+"""The entry points `check` and `judge`, which turn the binary's answer into a result."""
 
 from __future__ import annotations
 
-import math
 import os
-import time
-from collections.abc import Hashable, Mapping
+import warnings
+from collections.abc import Hashable, Iterable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
-from . import _command, _report
-from ._built_in import BuiltInModel
-from ._errors import InvalidHistory, Undecided
-from ._history import History, Operation
-from ._own_model import Model, OwnModel
+from . import _raised, _report
+from ._checker import Checker, Exchange
+from ._errors import IndeterminateWarning, InvalidHistory, SquallError, Undecided
+from ._history import History
+from ._operation import Operation
+from ._own_model import Model
 from ._result import LegalOrder, Result, Violation
 
 
@@ -26,11 +26,14 @@ def check(
     level: str | None = None,
     timeout: float | None = None,
     memory_bytes: int | None = None,
-    report: str | os.PathLike[str] | None = None,
+    report: str | os.PathLike[str] | Literal[False] | None = None,
+    indeterminate: Iterable[type[BaseException]] = (),
+    allow_vacuous: bool = False,
 ) -> Result:
     """Fails the test unless the history is valid. Takes the same arguments as `judge`.
 
     Raises `InvalidHistory` with the explanation and report path, or `Undecided` for an unknown or vacuous verdict.
+    With `allow_vacuous`, a vacuous history passes, which suits generated inputs such as those of Hypothesis.
     """
     __tracebackhide__ = True
     result = judge(
@@ -42,12 +45,16 @@ def check(
         timeout=timeout,
         memory_bytes=memory_bytes,
         report=report,
+        indeterminate=indeterminate,
     )
-    if not result:
-        error = (InvalidHistory if result.verdict == "invalid" else Undecided)(str(result))
-        error.result = result
-        raise error
-    return result
+    if result or (allow_vacuous and result.verdict == "vacuous"):
+        return result
+    message = str(result)
+    if result.verdict == "vacuous":
+        message += "\n\nif the test generates its input, as with Hypothesis, pass `allow_vacuous=True`"
+    error = (InvalidHistory if result.verdict == "invalid" else Undecided)(message)
+    error.result = result
+    raise error
 
 
 def judge(
@@ -59,7 +66,8 @@ def judge(
     level: str | None = None,
     timeout: float | None = None,
     memory_bytes: int | None = None,
-    report: str | os.PathLike[str] | None = None,
+    report: str | os.PathLike[str] | Literal[False] | None = None,
+    indeterminate: Iterable[type[BaseException]] = (),
 ) -> Result:
     """Checks a history and returns the result. Raises `SquallError` if the history cannot be checked.
 
@@ -67,52 +75,64 @@ def judge(
     value for all registers, per-key overrides in `initial_by_key`, and a `level` weaker than linearizability.
 
     The verdict is unknown after `timeout` seconds, or if the search needs more than `memory_bytes` (default 1 GiB).
-    An HTML report is written to `report` if given. Otherwise, an invalid or unknown verdict writes one to a new file.
+    An HTML report is written to `report` if given. Otherwise, an invalid or unknown verdict writes one to a new file,
+    unless `report` is False.
+
+    An exception that may hide a violation, such as a `KeyError` from a read, causes an unknown verdict or an
+    `IndeterminateWarning`. `indeterminate` lists the exception classes that say nothing about the data.
     """
-    operations, annotations = history.operations, history._annotations_so_far()
-    lines = [_line(operation) for operation in operations]
-    task: dict[str, Any] = {"wants_orders": True, "memory_bytes": memory_bytes, "timeout_ms": _milliseconds(timeout)}
-    began = time.monotonic()
-    if isinstance(model, str):
-        built_in = BuiltInModel()
-        for line, operation in zip(lines, operations):
-            line.update(built_in.fields(operation))
-        by_key = {built_in.key(key): built_in.value(value) for key, value in (initial_by_key or {}).items()}
-        task.update(model=model, level=level, initial=built_in.value(initial), initial_by_key=by_key)
-        name, keys, answer = model, built_in.keys, _command.request({"check": task}, lines)
-    else:
-        if initial is not None or initial_by_key is not None or level is not None:
-            raise TypeError("`initial`, `initial_by_key` and `level` are for built-in models; leave them out")
-        own = OwnModel(model, operations)
-        for number, (line, operation) in enumerate(zip(lines, operations)):
-            line.update(own.fields(number, operation), description=str(operation))
-        name, keys, answer = type(model).__name__, own.keys, _command.request({"check": task}, lines, own.answer)
-    if answer["verdict"] == "unknown" and timeout is not None and time.monotonic() - began >= timeout:
-        answer["reason"] = f"the timeout of {timeout} s was reached; {answer['reason']}"
-    path = None
-    if report is not None or answer["verdict"] in ("invalid", "unknown"):
-        page = _report.page(name, answer, lines, annotations)
-        path = (_report.new_path() if report is None else Path(report)).absolute()
-        path.write_text(page, encoding="utf-8")
-    violations = [Violation(it["text"], [operations[at] for at in it["operations"]]) for it in answer["violations"]]
-    return Result(answer["verdict"], name, answer["reason"], violations, _orders(answer, operations, keys), path)
-
-
-def _line(operation: Operation) -> dict[str, Any]:
-    return {
-        "process": operation.process,
-        "start": operation.start_ns,
-        "end": operation.end_ns,
-        "outcome": operation.outcome,
-        "f": operation.function,
-        "error": None if operation.error is None else str(operation.error),
-    }
-
-
-def _milliseconds(timeout: float | None) -> int | None:
+    if not isinstance(history, History):
+        raise TypeError(f"cannot check a {type(history).__name__}; pass a `squall.History`, and use its `merge` to combine several")
     if timeout is not None and not 0 < timeout < 1e9:
         raise ValueError(f"invalid timeout {timeout}; pass a positive number of seconds, or None")
-    return None if timeout is None else math.ceil(timeout * 1000)
+    if not isinstance(model, str) and (initial is not None or initial_by_key is not None or level is not None):
+        raise TypeError("`initial`, `initial_by_key` and `level` are for built-in models; leave them out")
+    if isinstance(indeterminate, (type, str)):
+        raise TypeError("`indeterminate` must be a list of exception classes, such as `[ServerError]`")
+    operations, annotations = history.operations, history._annotations_so_far()
+    origin_ns = min([0, *(it.start_ns for it in (*operations[:1], *annotations[:1]))])
+    checker = Checker(model, initial, initial_by_key or {}, level, timeout, memory_bytes, origin_ns)
+    exchange = checker.run(operations)
+    raised = [it for it in operations if it._raised]
+    if exchange.has_passed:
+        exchange = _review_exceptions(checker, operations, _raised.possible_answers(raised, indeterminate)) or exchange
+    answer, name = exchange.answer, model if isinstance(model, str) else type(model).__name__
+    path = None
+    if report is not False and (report is not None or not exchange.has_passed):
+        page = _report.page(name, answer, exchange.lines, annotations, origin_ns)
+        path = (_report.default_path(answer["verdict"]) if report is None else Path(report)).absolute()
+        path.write_text(page, encoding="utf-8")
+    violations = [Violation(it["text"], [operations[at] for at in it["operations"]]) for it in answer["violations"]]
+    return Result(answer["verdict"], name, answer["reason"], violations, _orders(answer, operations, exchange.keys), path, raised)
+
+
+def _review_exceptions(checker: Checker, operations: list[Operation], suspects: list[Operation]) -> Exchange | None:
+    """Returns an unknown verdict if exceptions that suggest absence hide a violation. Warns of those it cannot check."""
+    absent = [it for it in suspects if _raised.suggests_absence(it)]
+    if absent and isinstance(checker.model, str):
+        try:
+            exchange = _run_as_absent(checker, operations, set(absent))
+        except SquallError:
+            pass  # The model has no result for "nothing found", so only the warning remains.
+        else:
+            if exchange.answer["verdict"] == "invalid":
+                reason = f"{_raised.summary(absent)}, and the history is invalid if that means that nothing was found; {_raised.REMEDY}"
+                exchange.answer.update(verdict="unknown", reason=reason)
+                return exchange
+            if exchange.has_passed:
+                suspects = [it for it in suspects if not _raised.suggests_absence(it)]
+    if suspects:
+        message = f"{_raised.summary(suspects)}, which counts as indeterminate and may hide a violation; {_raised.REMEDY}"
+        warnings.warn(message, IndeterminateWarning, stacklevel=3)
+    return None
+
+
+def _run_as_absent(checker: Checker, operations: list[Operation], absent: set[Operation]) -> Exchange:
+    exchange = checker.run([_raised.as_absent(it, None) if it in absent else it for it in operations])
+    if exchange.has_passed or all(checker.initial_of(it.key) is None for it in absent):
+        return exchange
+    # A test may use the initial value to stand for a key that was never written.
+    return checker.run([_raised.as_absent(it, checker.initial_of(it.key)) if it in absent else it for it in operations])
 
 
 def _orders(answer: dict[str, Any], operations: list[Operation], keys: dict[str, Hashable]) -> dict[Hashable, LegalOrder]:

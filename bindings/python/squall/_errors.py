@@ -24,5 +24,9 @@ class Undecided(_VerdictError):
     """The verdict is unknown or vacuous, so the test is inconclusive. See `result` for details."""
 
 
-for _error in (SquallError, InvalidHistory, Undecided):
+class IndeterminateWarning(UserWarning):
+    """An exception was treated as indeterminate, which hides a violation if it was a wrong answer from the system."""
+
+
+for _error in (IndeterminateWarning, SquallError, InvalidHistory, Undecided):
     _error.__module__ = "squall"

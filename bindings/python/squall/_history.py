@@ -1,124 +1,41 @@
-"""Records operations from threads and asyncio tasks, independently of any model."""
+"""Collects operations from threads, asyncio tasks and processes, independently of any model."""
 
 from __future__ import annotations
 
-import asyncio
 import copy
-import threading
-import time
+import os
+import pickle
 import weakref
 from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
-from types import TracebackType
-from typing import Any, Literal, final
+from typing import Any
 
+from ._clock import Clock
+from ._entry import CLIENTS, LOCK, Annotation, Entry
 from ._errors import SquallError
-from ._snapshots import snapshot
+from ._journal import Journal
+from ._operation import Operation
 
-Outcome = Literal["ok", "fail", "info"]
-"""`ok`: the operation completed. `fail`: it definitely had no effect. `info`: it is indeterminate."""
-
-_MISSING: Any = object()
-
-
-@final
-class Operation:
-    """An operation in a history. Create it with `History.operation`, and record it with a `with` block."""
-
-    def __init__(self, history: History, function: str, key: Hashable, value: Any) -> None:
-        self.function = function
-        self.key = key
-        self.value: Any = snapshot(value)
-        #: The number assigned to the thread or task that ran the operation.
-        self.process = -1
-        #: Start and end times, in nanoseconds since the history began. `end_ns` is None while the operation is in flight.
-        self.start_ns = -1
-        self.end_ns: int | None = None
-        self.outcome: Outcome = "info"
-        #: The exception that ended the operation, or the reason passed to `fail`.
-        self.error: str | None = None
-        self._history = history
-        self._result = _MISSING
-
-    @property
-    def result(self) -> Any:
-        """The value that the operation returned. Set it inside the `with` block."""
-        if self._result is not _MISSING:
-            return self._result
-        if self.outcome == "info":
-            raise SquallError(f"{self} is indeterminate, so it has no result; in a model, use `operation.returned(value)`")
-        raise SquallError(f"{self} has no result; set `result` inside its `with` block")
-
-    @result.setter
-    def result(self, value: Any) -> None:
-        self._result = snapshot(value)
-
-    @property
-    def has_result(self) -> bool:
-        """True if `result` was set."""
-        return self._result is not _MISSING
-
-    def returned(self, value: Any) -> bool:
-        """Returns true if the result equals `value`. Always true for an indeterminate operation."""
-        return self.outcome == "info" or bool(self.result == value)
-
-    def fail(self, reason: str | None = None) -> None:
-        """Records that the operation definitely had no effect. Never call this for a timeout."""
-        self.outcome, self.error = "fail", reason
-
-    def __enter__(self) -> Operation:
-        if self.start_ns >= 0:
-            raise SquallError(f"{self} has already been recorded; call `history.operation` for each operation")
-        self._history._begin(self)
-        return self
-
-    def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
-        self._history._end(self, error)
-
-    async def __aenter__(self) -> Operation:
-        return self.__enter__()
-
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
-        self.__exit__(kind, error, traceback)
-
-    def __str__(self) -> str:
-        parts = [self.function]
-        if self.key is not None:
-            parts.append(str(self.key))
-        if self.value is not None:
-            parts.append(repr(self.value))
-        if self.has_result:
-            parts.append(f"-> {self._result!r}")
-        return " ".join(parts)
-
-    def __repr__(self) -> str:
-        return f"<{self} by process {self.process}: {self.outcome}>"
-
-
-@dataclass
-class Annotation:
-    """A note on the report's timeline. `end_ns` is None until the annotated interval ends."""
-
-    text: str
-    tag: str
-    details: str
-    color: str
-    start_ns: int
-    end_ns: int | None
+_journals: weakref.WeakSet[Journal] = weakref.WeakSet()
 
 
 class History:
-    """The operations recorded by a test. Safe to use from any number of threads and tasks concurrently."""
+    """The operations recorded by a test. Safe to use from any number of threads, tasks and processes concurrently.
+
+    A forked or unpickled copy on the same machine is the same history: each copy sees the operations of all others.
+    """
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._origin_ns = time.perf_counter_ns()
-        self._last_ns = -1
-        self._operations: list[Operation] = []
-        self._annotations: list[Annotation] = []
-        self._processes: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
-        self._process_count = 0
+        self._clock = Clock()
+        self._journal = Journal()
+        self._entries: dict[str, Entry] = {}
+        self._operation_count = 0
+        # Entries from before the journal was shared. A forked child inherits them, but a pickle must include them.
+        self._unpublished: list[str] = []
+        self._processes: dict[str, int] = {}
+        self._is_unpickled = False
+        with LOCK:
+            _journals.add(self._journal)
 
     def operation(self, function: str, key: Hashable = None, value: Any = None) -> Operation:
         """Returns an operation that lasts as long as its `with` block.
@@ -132,73 +49,142 @@ class History:
 
     def annotate(self, text: str, *, tag: str = "test", details: str = "", color: str = "") -> None:
         """Marks the current time in the report. `tag` selects the timeline lane, and `color` is a CSS color."""
-        with self._lock:
-            now_ns = self._now_ns()
-            self._annotations.append(Annotation(text, tag, details, color, now_ns, now_ns))
+        annotation = Annotation(text, tag, details, color)
+        with LOCK:
+            self._begin(annotation)
+            annotation.end_ns = annotation.start_ns
+            annotation._publish()
 
     @contextmanager
     def annotation(self, text: str, *, tag: str = "test", details: str = "", color: str = "") -> Iterator[None]:
         """Marks the duration of a `with` block in the report, for example to show a fault."""
-        with self._lock:
-            annotation = Annotation(text, tag, details, color, self._now_ns(), None)
-            self._annotations.append(annotation)
+        annotation = Annotation(text, tag, details, color)
+        self._begin(annotation)
         try:
             yield
         finally:
-            with self._lock:
-                annotation.end_ns = self._now_ns()
+            with LOCK:
+                annotation.end_ns = self._clock.now_ns()
+                annotation._publish()
+
+    def merge(self, *others: History) -> None:
+        """Adds the operations and annotations that other histories have recorded so far, without duplicating any.
+
+        Raises `SquallError` if they were recorded on another machine, whose timestamps are not comparable.
+        """
+        for other in others:
+            if not isinstance(other, History):
+                raise TypeError(f"cannot merge a {type(other).__name__}; pass each `squall.History` as a separate argument")
+            if other._clock.source != self._clock.source:
+                raise SquallError(
+                    f"the histories use different clocks ({self._clock.source}; {other._clock.source}); run all clients on one machine"
+                )
+        with LOCK:
+            for other in others:
+                offset_ns = other._clock.origin_ns - self._clock.origin_ns
+                for entry in other._all_entries():
+                    if self._is_new(entry._id, entry._revision):
+                        self._add_shifted(entry, offset_ns)
 
     @property
     def operations(self) -> list[Operation]:
         """The operations so far, ordered by start time. In-flight operations are returned as indeterminate copies."""
-        with self._lock:
-            return [it if it.end_ns is not None else _indeterminate(it) for it in self._operations]
+        with LOCK:
+            return [it._so_far() for it in self._all_entries() if isinstance(it, Operation)]
 
     def __len__(self) -> int:
-        return len(self._operations)
+        with LOCK:
+            self._receive()
+            return self._operation_count
 
-    def _now_ns(self) -> int:
-        # Keep timestamps strictly increasing, even if the clock is coarse.
-        self._last_ns = max(self._last_ns + 1, time.perf_counter_ns() - self._origin_ns)
-        return self._last_ns
+    def __getstate__(self) -> dict[str, Any]:
+        with LOCK:
+            self._journal.share()
+            for entry_id in self._unpublished:
+                self._journal.append(self._entries[entry_id]._record())
+            self._unpublished.clear()
+            return {"clock": self._clock, "journal": self._journal.export()}
 
-    def _begin(self, operation: Operation) -> None:
-        actor = _current_task() or threading.current_thread()
-        with self._lock:
-            if actor not in self._processes:
-                self._processes[actor] = self._process_count
-                self._process_count += 1
-            operation.process, operation.start_ns = self._processes[actor], self._now_ns()
-            self._operations.append(operation)
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        History.__init__(self)
+        self._clock, self._is_unpickled = state["clock"], True
+        with LOCK:
+            self._journal.attach(*state["journal"])
 
-    def _end(self, operation: Operation, error: BaseException | None) -> None:
-        text = None if error is None else repr(error)
-        with self._lock:
-            operation.end_ns = self._now_ns()
-            if operation.outcome == "fail":
-                operation.error = operation.error or text
-            elif error is None:
-                operation.outcome = "ok"
-            else:
-                operation.error, operation._result = text, _MISSING
+    def _begin(self, entry: Entry) -> None:
+        if not self._clock.is_local():
+            raise SquallError(f"the history uses the clock of {self._clock.source}; run all clients there, or record a new history")
+        # Appending to a file is not atomic on Windows.
+        if self._is_unpickled and os.name == "nt":
+            raise SquallError("processes cannot share a history on Windows; record one in each process, and `merge` them")
+        with LOCK:
+            entry._begin(self._clock, self._journal)
+            self._store(entry)
+            if not self._journal.is_shared:
+                self._unpublished.append(entry._id)
+
+    def _add_shifted(self, original: Entry, offset_ns: int) -> None:
+        entry = copy.copy(original)
+        entry.start_ns += offset_ns
+        if entry.end_ns is not None:
+            entry.end_ns += offset_ns
+        self._store(entry)
+        if self._journal.is_shared:
+            self._journal.append(entry._record())
+        else:
+            self._unpublished.append(entry._id)
+
+    def _is_new(self, entry_id: str, revision: int) -> bool:
+        return entry_id not in self._entries or self._entries[entry_id]._revision < revision
+
+    def _store(self, entry: Entry) -> None:
+        if isinstance(entry, Operation):
+            entry.process = self._processes.setdefault(entry._client, len(self._processes))
+            if entry._id not in self._entries:
+                self._operation_count += 1
+        self._entries[entry._id] = entry
+
+    def _receive(self) -> None:
+        """Stores what the other copies have recorded."""
+        for record in self._journal.unread():
+            entry_id, revision, content = pickle.loads(record)
+            if not self._is_new(entry_id, revision):
+                continue
+            try:
+                if isinstance(content, str):
+                    raise pickle.PicklingError(content)
+                self._store(pickle.loads(content))
+            except Exception as error:
+                raise SquallError(
+                    f"cannot transfer an operation between processes ({error}); record plain values, or dataclasses that are "
+                    "defined at module level"
+                ) from error
+
+    def _all_entries(self) -> list[Entry]:
+        self._receive()
+        return sorted(self._entries.values(), key=lambda it: it.start_ns)
 
     def _annotations_so_far(self) -> list[Annotation]:
-        """Returns copies of the annotations, with any that are still open ending at the current time."""
-        with self._lock:
-            annotations, now_ns = list(map(copy.copy, self._annotations)), self._now_ns()
+        """Returns copies of the annotations, with any that are still open ending at the last recorded time."""
+        with LOCK:
+            entries = self._all_entries()
+            annotations = [copy.copy(it) for it in entries if isinstance(it, Annotation)]
+        last_ns = max((it.start_ns if it.end_ns is None else it.end_ns for it in entries), default=0)
         for annotation in annotations:
-            annotation.end_ns = now_ns if annotation.end_ns is None else annotation.end_ns
+            annotation.end_ns = last_ns if annotation.end_ns is None else annotation.end_ns
         return annotations
 
 
-def _indeterminate(operation: Operation) -> Operation:
-    unfinished = copy.copy(operation)
-    unfinished.outcome, unfinished._result = "info", _MISSING
-    return unfinished
+def _before_fork() -> None:
+    LOCK.acquire()
+    for journal in _journals:
+        journal.prepare_fork()
 
 
-def _current_task() -> object:
-    try:
-        return asyncio.current_task()
-    except RuntimeError:
-        return None
+def _after_fork_in_child() -> None:
+    CLIENTS.clear()
+    LOCK.release()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_before_fork, after_in_parent=LOCK.release, after_in_child=_after_fork_in_child)

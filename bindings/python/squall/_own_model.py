@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Hashable, Iterator
 from typing import Any, Protocol
 
 from ._errors import SquallError
-from ._history import Operation
-from ._snapshots import identity, snapshot
+from ._operation import Operation
+from ._references import ChangeGuard
+from ._snapshots import identity, is_compared_by_identity, snapshot
 
 
 class Illegal(Exception):
@@ -48,6 +48,7 @@ class OwnModel:
                 "model that always returns None"
             )
         self._model, self._operations = model, operations
+        self._guard = ChangeGuard(reference for it in operations for reference in it._references())
         self._states: list[Any] = []
         self._state_numbers: dict[Hashable, int] = {}
         self._partitions: dict[Hashable, int] = {}
@@ -56,11 +57,12 @@ class OwnModel:
 
     def fields(self, number: int, operation: Operation) -> dict[str, Any]:
         """Returns the request fields that identify an operation and its partition."""
-        key = getattr(self._model, "partition", lambda it: it.key)(operation)
+        is_read_only = getattr(self._model, "is_read_only", lambda _: False)
+        with self._guard.watching():
+            key = getattr(self._model, "partition", lambda it: it.key)(operation)
+            read_only = operation.outcome != "fail" and bool(is_read_only(operation))
         partition = self._partitions.setdefault(key, len(self._partitions))
         self.keys[str(partition)] = key
-        is_read_only = getattr(self._model, "is_read_only", lambda _: False)
-        read_only = operation.outcome != "fail" and bool(is_read_only(operation))
         call = {"number": number, "partition": partition, "read_only": read_only}
         return {"call": call} if key is None else {"call": call, "key": str(key)}
 
@@ -71,9 +73,13 @@ class OwnModel:
         if "describe" in question:
             asked = question["describe"]
             return {"text": str(self._operations[asked["input"]]) if "input" in asked else repr(self._states[asked["state"]])}
+        with self._guard.watching():
+            return self._step(self._states[question["state"]], self._operations[question["input"]])
+
+    def _step(self, before: Any, operation: Operation) -> dict[str, Any]:
         states = []
         try:
-            following: object = self._model.step(snapshot(self._states[question["state"]]), self._operations[question["input"]])
+            following: object = self._model.step(snapshot(before), operation)
             # A state may be a list itself, so a returned list would be ambiguous.
             if not isinstance(following, Iterator):
                 raise TypeError(f"`step` returned {following!r}; it must `yield` the next state, or nothing")
@@ -85,7 +91,7 @@ class OwnModel:
 
     def _number(self, state: Any) -> int:
         remedy = "use plain values and collections, or a frozen dataclass"
-        if _is_compared_by_identity(state):
+        if is_compared_by_identity(state):
             raise TypeError(f"the state {state!r} is compared by its identity; {remedy}")
         try:
             number = self._state_numbers.setdefault(identity(state), len(self._states))
@@ -94,9 +100,3 @@ class OwnModel:
         if number == len(self._states):
             self._states.append(snapshot(state))
         return number
-
-
-def _is_compared_by_identity(state: object) -> bool:
-    """Returns true if `state` has no value-based `__eq__`, in which case a step could mutate it undetected."""
-    equals: object = type(state).__eq__
-    return equals is object.__eq__ and state is not None and not isinstance(state, enum.Enum)

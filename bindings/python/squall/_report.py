@@ -4,15 +4,36 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 import tempfile
+import traceback
 from pathlib import Path
 from typing import Any
 
 from . import _command
-from ._history import Annotation
+from ._entry import Annotation
+
+_hypothesis_paths: dict[tuple[object, ...], Path] = {}
 
 
-def new_path() -> Path:
+def default_path(verdict: str) -> Path:
+    """Returns a new file, except that the examples of a Hypothesis test share one. The smallest example runs last."""
+    is_in_hypothesis = getattr(sys.modules.get("hypothesis"), "currently_in_test_context", lambda: False)
+    if not is_in_hypothesis():
+        return _new_path()
+    # Hypothesis reports failures at different places separately, so each needs its own report.
+    callers = []
+    for frame, line in traceback.walk_stack(sys._getframe()):
+        if frame.f_globals.get("__name__", "").startswith("hypothesis."):
+            break
+        callers.append((frame.f_code.co_filename, line))
+    failure = (os.environ.get("PYTEST_CURRENT_TEST"), os.environ.get("SQUALL_RESULTS"), verdict, *callers)
+    if failure not in _hypothesis_paths or not _hypothesis_paths[failure].exists():
+        _hypothesis_paths[failure] = _new_path()
+    return _hypothesis_paths[failure]
+
+
+def _new_path() -> Path:
     """Creates an empty file named after the current test, in SQUALL_RESULTS or else in the temporary directory."""
     test = os.environ.get("PYTEST_CURRENT_TEST", "history").split("::")[-1].split(" ")[0]
     directory = os.environ.get("SQUALL_RESULTS") or None
@@ -24,7 +45,7 @@ def new_path() -> Path:
     return Path(path)
 
 
-def page(model: str, answer: dict[str, Any], lines: list[dict[str, Any]], annotations: list[Annotation]) -> str:
+def page(model: str, answer: dict[str, Any], lines: list[dict[str, Any]], annotations: list[Annotation], origin_ns: int) -> str:
     """Renders the HTML report for the check response `answer` and the operations in `lines`."""
     for order in answer["orders"]:
         for step, position in enumerate(order["operations"], 1):
@@ -33,18 +54,19 @@ def page(model: str, answer: dict[str, Any], lines: list[dict[str, Any]], annota
     task.update(
         model=model,
         violations=[violation["evidence"] for violation in answer["violations"]],
-        annotations=[_annotation(annotation) for annotation in annotations],
+        annotations=[_annotation(annotation, origin_ns) for annotation in annotations],
         has_nanoseconds=True,
     )
     return str(_command.request({"draw": task}, lines)["page"])
 
 
-def _annotation(annotation: Annotation) -> dict[str, Any]:
+def _annotation(annotation: Annotation, origin_ns: int) -> dict[str, Any]:
+    assert annotation.end_ns is not None
     return {
-        "tag": str(annotation.tag),
-        "start": annotation.start_ns,
-        "end": annotation.end_ns,
-        "text": str(annotation.text),
-        "details": str(annotation.details),
-        "background_color": str(annotation.color),
+        "tag": annotation.tag,
+        "start": annotation.start_ns - origin_ns,
+        "end": annotation.end_ns - origin_ns,
+        "text": annotation.text,
+        "details": annotation.details,
+        "background_color": annotation.color,
     }

@@ -7,10 +7,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal
 
-from ._history import Operation
+from ._operation import Operation
+from ._raised import summary
 
 Verdict = Literal["valid", "invalid", "unknown", "vacuous"]
-"""`unknown`: the check reached a limit. `vacuous`: no completed operation observed anything."""
+"""`unknown`: the check reached a limit, or depends on what an exception means.
+`vacuous`: no completed operation observed anything."""
 
 
 @dataclass(frozen=True)
@@ -47,6 +49,8 @@ class Result:
     longest_orders: dict[Hashable, LegalOrder] = field(repr=False)
     #: The path of the HTML report, if one was written.
     report: Path | None
+    #: The operations whose `with` block raised an exception. See the `error` attribute of each.
+    exceptions: list[Operation] = field(default_factory=list, repr=False)
 
     def __bool__(self) -> bool:
         return self.verdict == "valid"
@@ -54,6 +58,8 @@ class Result:
     def __str__(self) -> str:
         parts = [f"{self.verdict}: {self.model}" + (f"; {self.reason}" if self.reason else "")]
         parts += [violation.text.rstrip() for violation in self.violations]
+        if self.exceptions:
+            parts.append(f"exceptions: {summary(self.exceptions)}")
         if self.report:
             parts.append(f"report: {self.report}")
         return "\n\n".join(parts)

@@ -1,32 +1,50 @@
-"""Copies and compares mutable values: arguments, results and model states.
-
-Lists, dicts, sets, deques and byte arrays are copied. Any other object must not change.
-"""
+"""Copies and compares nested collections: arguments, results and model states."""
 
 from __future__ import annotations
 
 import copy
+import enum
 from collections import deque
-from typing import Any
+from collections.abc import Iterable
+from typing import Any, Callable
 
 
-def snapshot(value: Any) -> Any:
-    """Recursively copies the collections in `value`, so that later mutations do not affect the copy."""
-    if type(value) is tuple:
-        return tuple(map(snapshot, value))
-    if isinstance(value, tuple) and hasattr(value, "_make"):
-        return value._make(map(snapshot, value))
+def snapshot(
+    value: Any,
+    copy_object: Callable[[Any], Any] = lambda it: it,
+    note_keys: Callable[[Iterable[Any]], None] = lambda _: None,
+) -> Any:
+    """Recursively copies the collections in `value`, so that later mutations do not affect the copy.
+
+    Dict keys and set elements are not copied, but passed to `note_keys`. Other objects go through `copy_object`.
+    """
+    if isinstance(value, (dict, set, frozenset)):
+        note_keys(value)
     if isinstance(value, dict):
         entries = copy.copy(value)
         for key, item in value.items():
-            entries[key] = snapshot(item)
+            entries[key] = snapshot(item, copy_object, note_keys)
         return entries
-    if isinstance(value, (list, deque)):
-        items = copy.copy(value)
-        items.clear()
-        items.extend(map(snapshot, value))
-        return items
-    return copy.copy(value) if isinstance(value, (set, bytearray)) else value
+    if isinstance(value, (set, frozenset, bytearray)):
+        return copy.copy(value)
+    is_named_tuple = isinstance(value, tuple) and hasattr(value, "_make")
+    if not (is_named_tuple or type(value) is tuple or isinstance(value, (list, deque))):
+        return copy_object(value)
+    items = [it if type(it) in (int, str) else snapshot(it, copy_object, note_keys) for it in value]
+    if is_named_tuple:
+        return value._make(items)
+    if type(value) is tuple:
+        return tuple(items)
+    sequence = copy.copy(value)
+    sequence.clear()
+    sequence.extend(items)
+    return sequence
+
+
+def is_compared_by_identity(value: object) -> bool:
+    """Returns true if `value` has no value-based `__eq__`, so that no copy is equal to it."""
+    equals: object = type(value).__eq__
+    return equals is object.__eq__ and value is not None and not isinstance(value, enum.Enum)
 
 
 def identity(value: Any) -> tuple[type, object]:

@@ -11,30 +11,12 @@ import zlib
 
 import pytest
 import squall
-
-
-def recorded(*operations):
-    """Builds a sequential history from tuples of function, key, value and an optional result."""
-    history = squall.History()
-    for function, key, value, *result in operations:
-        with history.operation(function, key, value) as operation:
-            if result:
-                operation.result = result[0]
-    return history
-
-
-def verdict(model, *operations, **options):
-    return squall.judge(recorded(*operations), model, **options).verdict
+from histories import recorded, verdict
 
 
 def packed(report):
     data = json.loads(re.search(r'id="data">(.*?)</script>', report.read_text(encoding="utf-8"))[1])
     return json.loads(zlib.decompress(base64.b64decode(data["packed"])))
-
-
-@pytest.fixture(autouse=True)
-def results(tmp_path, monkeypatch):
-    monkeypatch.setenv("SQUALL_RESULTS", str(tmp_path))
 
 
 class Queue:

@@ -1,0 +1,98 @@
+"""Sends operations to the squall binary. The model and initial values are always explicit, never auto-detected."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Hashable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from . import _command
+from ._built_in import BuiltInModel
+from ._deletes import KeyValueWithDeletes, reports_existence
+from ._errors import SquallError
+from ._operation import Operation
+from ._own_model import Model, OwnModel
+
+
+@dataclass
+class Exchange:
+    """The operation lines of a request, the binary's answer, and the original key for each name in them."""
+
+    lines: list[dict[str, Any]]
+    answer: dict[str, Any]
+    keys: dict[str, Hashable]
+
+    @property
+    def has_passed(self) -> bool:
+        """True if the check finished without finding a violation."""
+        return self.answer["verdict"] in ("valid", "vacuous")
+
+
+@dataclass
+class Checker:
+    """The settings of one call to `judge`. All of its requests share the timeout."""
+
+    model: str | Model
+    initial: Any
+    initial_by_key: Mapping[Any, Any]
+    level: str | None
+    timeout: float | None
+    memory_bytes: int | None
+    #: Subtracted from all timestamps, which can be negative after a merge.
+    origin_ns: int
+    _deadline: float = math.inf
+
+    def initial_of(self, key: Hashable) -> Any:
+        """Returns the initial value of a register."""
+        return self.initial_by_key.get(key, self.initial)
+
+    def run(self, operations: list[Operation]) -> Exchange:
+        """Checks the operations against the model."""
+        if not isinstance(self.model, str):
+            return self._run_custom(self.model, operations)
+        has_delete_results = any(map(reports_existence, operations))
+        if has_delete_results and self.level not in (None, "linearizable", "strict-serializable"):
+            raise SquallError("the result of a delete is checked only for linearizability; omit the result or `level`")
+        exchange = self._run_built_in(self.model, operations)
+        if has_delete_results and exchange.has_passed:
+            return self._run_custom(KeyValueWithDeletes(operations, self.initial_of), operations)
+        return exchange
+
+    def _run_built_in(self, model: str, operations: list[Operation]) -> Exchange:
+        built_in = BuiltInModel(model)
+        lines = [self._line(it, built_in.fields(it)) for it in operations]
+        for line, operation in zip(lines, operations):
+            if reports_existence(operation):
+                del line["result"]
+        by_key = {built_in.key(key): built_in.value(value) for key, value in self.initial_by_key.items()}
+        task = {"model": model, "level": self.level, "initial": built_in.value(self.initial), "initial_by_key": by_key}
+        return Exchange(lines, self._request(task, lines, None), built_in.keys)
+
+    def _run_custom(self, model: Model, operations: list[Operation]) -> Exchange:
+        own = OwnModel(model, operations)
+        lines = [self._line(it, {**own.fields(number, it), "description": str(it)}) for number, it in enumerate(operations)]
+        return Exchange(lines, self._request({}, lines, own), own.keys)
+
+    def _request(self, task: dict[str, Any], lines: list[dict[str, Any]], own: OwnModel | None) -> dict[str, Any]:
+        task = {**task, "wants_orders": True, "memory_bytes": self.memory_bytes}
+        if self.timeout is not None:
+            # The timeout starts with the first request.
+            self._deadline = min(self._deadline, time.monotonic() + self.timeout)
+            task["timeout_ms"] = max(1, math.ceil((self._deadline - time.monotonic()) * 1000))
+        answer: dict[str, Any] = _command.request({"check": task}, lines, own.answer if own else None)
+        if answer["verdict"] == "unknown" and time.monotonic() >= self._deadline:
+            answer["reason"] = f"the timeout of {self.timeout} s was reached; {answer['reason']}"
+        return answer
+
+    def _line(self, operation: Operation, fields: dict[str, Any]) -> dict[str, Any]:
+        return {
+            "process": operation.process,
+            "start": operation.start_ns - self.origin_ns,
+            "end": None if operation.end_ns is None else operation.end_ns - self.origin_ns,
+            "outcome": operation.outcome,
+            "f": operation.function,
+            "error": None if operation.error is None else str(operation.error),
+            **fields,
+        }

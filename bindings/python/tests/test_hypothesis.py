@@ -1,0 +1,55 @@
+"""Tests the module with generated inputs."""
+
+import pytest
+import squall
+from histories import recorded
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+SETTINGS = settings(deadline=None, database=None, derandomize=True, max_examples=60)
+VALUES = st.integers() | st.text() | st.floats(allow_nan=False) | st.uuids()
+
+
+@pytest.mark.parametrize(("model", "update"), [("append", "append"), ("set", "add")])
+@SETTINGS
+@given(st.lists(VALUES, unique=True))
+def test_a_correct_collection_passes(model, update, elements):
+    operations = []
+    for count, element in enumerate(elements, 1):
+        operations += [(update, "x", element), ("read", "x", None, elements[:count])]
+    squall.check(recorded(*operations), model, allow_vacuous=True)
+
+
+@pytest.mark.parametrize("has_lists", [False, True])
+@SETTINGS
+@given(st.lists(st.tuples(st.sampled_from(["write", "append", "cas", "read", "delete"]), st.sampled_from("xy"), st.sampled_from("ab"))))
+def test_the_results_of_deletes_agree_with_a_dict(has_lists, commands):
+    store, operations = {}, []
+    for function, key, letter in [*commands, ("read", "x", ""), ("read", "y", ""), ("delete", "x", "")]:
+        value = [len(letter)] if has_lists else letter
+        if function == "write":
+            store[key] = value
+            operations.append((function, key, value))
+        elif function == "append":
+            store[key] = store[key] + value if key in store else value
+            operations.append((function, key, value[0]))
+        elif function == "cas":
+            operations.append((function, key, (value, value * 2), store.get(key) == value))
+            if store.get(key) == value:
+                store[key] = value * 2
+        else:
+            operations.append((function, key, None, store.get(key) if function == "read" else store.pop(key, None) is not None))
+    squall.check(recorded(*operations), "kv")
+    assert squall.judge(recorded(*operations, ("delete", "y", None, "y" not in store)), "kv", report=False).verdict == "invalid"
+
+
+@pytest.mark.parametrize(("report", "count"), [(None, 1), (False, 0)])
+def test_shrinking_leaves_at_most_one_report(tmp_path, report, count):
+    @SETTINGS
+    @given(st.integers(0, 1000))
+    def truncates(value):
+        squall.check(recorded(("write", "x", value), ("read", "x", None, value % 16)), "register", report=report)
+
+    with pytest.raises(squall.InvalidHistory, match="read x -> 0"):
+        truncates()
+    assert len(list(tmp_path.iterdir())) == count
