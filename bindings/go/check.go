@@ -67,31 +67,34 @@ type checkTask struct {
 	MemoryBytes int64           `json:"memory_bytes,omitempty"`
 }
 
-// A checkAnswer is the squall process's response to a check. Operations are indexes into the history's entries.
+// A checkAnswer is a check's result in the squall process's format. Operations are indexes into the history's entries.
 type checkAnswer struct {
 	Check      string
 	Verdict    string
 	Reason     string
-	Violations []struct {
-		Text     string
-		Evidence json.RawMessage
-	}
-	Orders []struct {
-		Operations []int
-		IsComplete bool `json:"is_complete"`
-		IsLongest  bool `json:"is_longest"`
-	}
+	Violations []violation
+	Orders     []partitionOrder
 }
 
-// severity ranks verdicts for merging the workers' results. Vacuous ranks lowest, so it never masks another verdict.
+type violation struct {
+	Text     string
+	Evidence json.RawMessage
+}
+
+type partitionOrder struct {
+	Operations []int
+	IsComplete bool `json:"is_complete"`
+	IsLongest  bool `json:"is_longest"`
+}
+
+// severity ranks verdicts for merging the partitions' results. Vacuous ranks lowest, so it never masks another verdict.
 var severity = map[string]int{"vacuous": 1, "valid": 2, "unknown": 3, "invalid": 4}
 
-// add merges another worker's response into this one.
+// add merges another partition's answer into this one.
 func (answer *checkAnswer) add(other checkAnswer) {
 	if severity[other.Verdict] > severity[answer.Verdict] {
 		answer.Check, answer.Verdict, answer.Reason = other.Check, other.Verdict, other.Reason
 	}
-	answer.Violations = append(answer.Violations, other.Violations...)
 	answer.Orders = append(answer.Orders, other.Orders...)
 }
 
@@ -104,11 +107,11 @@ func timedOut(timeout time.Duration) checkAnswer {
 }
 
 func check(model *Model, h history, timeout time.Duration, isVerbose bool) LinearizationInfo {
-	task := checkTask{WantsOrders: isVerbose, MemoryBytes: model.MemoryBytes}
-	if model.BuiltIn != nil {
-		return LinearizationInfo{history: h, name: model.BuiltIn.Name, answer: must(checkBuiltIn(model.BuiltIn, h, task, timeout))}
+	if model.BuiltIn == nil {
+		return must(checkPartitions(model, h, timeout, isVerbose))
 	}
-	return LinearizationInfo{history: h, answer: must(checkInShares(model, h, task, timeout))}
+	task := checkTask{WantsOrders: isVerbose, MemoryBytes: model.MemoryBytes}
+	return LinearizationInfo{history: h, name: model.BuiltIn.Name, answer: must(checkBuiltIn(model.BuiltIn, h, task, timeout))}
 }
 
 // grace is how long after the timeout the squall process may still send its results.

@@ -143,6 +143,9 @@ func TestPartitionsHaveTheirOwnOrders(t *testing.T) {
 		if text := info.Explanation(); !strings.Contains(text, "call {b 0} 1") && !strings.Contains(text, "dequeue b -> 1") {
 			t.Error(text)
 		}
+		if text := info.Explanation(); strings.Contains(text, "no detailed explanation") {
+			t.Error(text)
+		}
 		if porcupine.CheckOperations(model, history) || !porcupine.CheckOperations(model, history[:3]) {
 			t.Error("the short check disagrees")
 		}
@@ -253,9 +256,9 @@ func TestAMistakeIsAPanicAndNoVerdict(t *testing.T) {
 	expectPanic(t, "the model panicked", func() { porcupine.CheckOperations(queueModel, sequence("no request", nil)) })
 	expectPanic(t, "queue", func() { porcupine.CheckOperations(porcupine.Model{BuiltIn: &porcupine.BuiltIn{Name: "qeue"}}, nil) })
 	t.Setenv("SQUALL_BINARY", "false")
-	expectPanic(t, "did not respond", func() { porcupine.CheckOperations(queueModel, nil) })
+	expectPanic(t, "did not respond", func() { porcupine.CheckOperations(builtInQueue, nil) })
 	t.Setenv("SQUALL_BINARY", "no-such-squall")
-	expectPanic(t, "cargo install", func() { porcupine.CheckOperations(queueModel, nil) })
+	expectPanic(t, "cargo install", func() { porcupine.CheckOperations(builtInQueue, nil) })
 	if err := porcupine.Visualize(queueModel, porcupine.LinearizationInfo{}, io.Discard); !errors.Is(err, porcupine.ErrNoCommand) {
 		t.Error(err)
 	}

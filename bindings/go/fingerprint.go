@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"math"
 	"reflect"
+	"unsafe"
 )
 
 // partsMax is the maximum number of values hashed into a fingerprint. All larger states share one fingerprint.
@@ -47,14 +48,13 @@ func (walk *contentWalk) hash(value reflect.Value) (hash uint64) {
 	case value.CanFloat():
 		return math.Float64bits(value.Float())
 	case kind == reflect.String:
-		var text maphash.Hash
-		text.SetSeed(textSeed)
-		text.WriteString(value.String())
-		return text.Sum64()
+		return hashString(value.String())
 	case kind == reflect.Interface:
 		return walk.hash(value.Elem())
 	case kind == reflect.Pointer:
 		return walk.follow(value)
+	case kind == reflect.Slice && isInteger(value.Type().Elem().Kind()):
+		return hashIntegers(value)
 	case kind == reflect.Slice || kind == reflect.Array:
 		for index := 0; index < value.Len(); index++ {
 			hash = mix(hash, walk.hash(value.Index(index)))
@@ -64,9 +64,42 @@ func (walk *contentWalk) hash(value reflect.Value) (hash uint64) {
 			hash = mix(hash, walk.hash(value.Field(index)))
 		}
 	case kind == reflect.Map:
-		for entry := value.MapRange(); entry.Next(); {
-			hash += mix(mix(0, walk.hash(entry.Key())), walk.hash(entry.Value()))
+		return walk.hashMap(value)
+	}
+	return hash
+}
+
+func hashString(text string) uint64 {
+	var hash maphash.Hash
+	hash.SetSeed(textSeed)
+	hash.WriteString(text)
+	return hash.Sum64()
+}
+
+func isInteger(kind reflect.Kind) bool {
+	return reflect.Int <= kind && kind <= reflect.Uintptr
+}
+
+// hashIntegers hashes the memory of a slice of integers, which is much faster than reflecting on each element.
+func hashIntegers(slice reflect.Value) uint64 {
+	var hash maphash.Hash
+	hash.SetSeed(textSeed)
+	hash.Write(unsafe.Slice((*byte)(slice.UnsafePointer()), slice.Len()*int(slice.Type().Elem().Size())))
+	return hash.Sum64()
+}
+
+func (walk *contentWalk) hashMap(value reflect.Value) (hash uint64) {
+	// Reflection allocates for every entry, so the usual state of a key-value model bypasses it.
+	if value.CanInterface() {
+		if values, isStrings := value.Interface().(map[string]string); isStrings {
+			for key, text := range values {
+				hash += mix(hashString(key), hashString(text))
+			}
+			return hash
 		}
+	}
+	for entry := value.MapRange(); entry.Next(); {
+		hash += mix(mix(0, walk.hash(entry.Key())), walk.hash(entry.Value()))
 	}
 	return hash
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// A history is the list of operations sent to the squall process.
+// A history is the list of operations to check. With a Go model, the entries of each partition are adjacent.
 type history struct {
 	entries    []entry
 	partitions int
@@ -20,6 +20,14 @@ type entry struct {
 	id int
 	// action is the operation as translated for a built-in model.
 	action *Action
+}
+
+func (e *entry) validateInterval() error {
+	if e.Return < e.Call {
+		return fmt.Errorf("the operation %v returns at %d, before its call at %d; if it never returned, give it a "+
+			"Return after all others", e.Input, e.Return, e.Call)
+	}
+	return nil
 }
 
 func fromOperations(model *Model, operations []Operation) (history, error) {
@@ -93,7 +101,11 @@ func pair(events []Event, positions map[eventName]int64) ([]Operation, error) {
 }
 
 func fromPartitions(partitions [][]Operation) history {
-	joined := history{partitions: len(partitions)}
+	count := 0
+	for _, operations := range partitions {
+		count += len(operations)
+	}
+	joined := history{entries: make([]entry, 0, count), partitions: len(partitions)}
 	for partition, operations := range partitions {
 		for id, operation := range operations {
 			joined.entries = append(joined.entries, entry{Operation: operation, partition: partition, id: id})
@@ -120,6 +132,17 @@ func fromActions(builtIn *BuiltIn, operations []Operation) (history, error) {
 		sizes[partition]++
 	}
 	return history{entries, len(sizes)}, nil
+}
+
+// partitionRanges returns the start and end in entries of each non-empty partition of a Go model.
+func (h history) partitionRanges() (ranges [][2]int) {
+	for index := range h.entries {
+		if h.entries[index].id == 0 {
+			ranges = append(ranges, [2]int{index, index})
+		}
+		ranges[len(ranges)-1][1]++
+	}
+	return ranges
 }
 
 // origin returns the earliest timestamp in the history.
@@ -149,9 +172,8 @@ func (h history) lines(origin int64, more func(line []byte, index int) []byte) (
 		lines = strconv.AppendUint(append(lines, `{"process":`...), uint64(uint32(entry.ClientId)), 10)
 		lines = strconv.AppendUint(append(lines, `,"start":`...), stamp(entry.Call, origin), 10)
 		if entry.action == nil || entry.action.Outcome != Indeterminate {
-			if entry.Return < entry.Call {
-				return nil, fmt.Errorf("the operation %v returns at %d, before its call at %d; if it never returned, give it a "+
-					"Return after all others", entry.Input, entry.Return, entry.Call)
+			if err := entry.validateInterval(); err != nil {
+				return nil, err
 			}
 			lines = strconv.AppendUint(append(lines, `,"end":`...), stamp(entry.Return, origin), 10)
 		}

@@ -12,6 +12,8 @@ type LinearizationInfo struct {
 	name        string
 	answer      checkAnswer
 	annotations []Annotation
+	// explainer is nil for a built-in model, whose answer already has the violations.
+	explainer *explainer
 }
 
 // A LegalOrder is an ordering of one partition's operations that the model allows and that respects real-time order.
@@ -37,12 +39,15 @@ func (li LinearizationInfo) result() CheckResult {
 }
 
 // Explanation returns a human-readable verdict, with a diagram of the few operations that prove a violation.
+//
+// For a Go model, the first call of Explanation or [Visualize] computes the diagram, which calls the model again.
 func (li *LinearizationInfo) Explanation() string {
-	parts := []string{fmt.Sprintf("%s: %d operations", li.answer.Verdict, len(li.history.entries))}
-	if li.answer.Reason != "" {
-		parts[0] += "; " + li.answer.Reason
+	answer := li.explainedAnswer()
+	parts := []string{fmt.Sprintf("%s: %d operations", answer.Verdict, len(li.history.entries))}
+	if answer.Reason != "" {
+		parts[0] += "; " + answer.Reason
 	}
-	for _, violation := range li.answer.Violations {
+	for _, violation := range answer.Violations {
 		parts = append(parts, strings.TrimRight(violation.Text, "\n"))
 	}
 	return strings.Join(parts, "\n\n")

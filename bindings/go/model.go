@@ -1,11 +1,9 @@
 // Package porcupine checks histories for linearizability with Squall. It has the same API as
 // github.com/anishathalye/porcupine, so existing tests only need to change their import path.
 //
-// The package runs the squall binary, which it finds through the SQUALL_BINARY environment variable or else in PATH.
-// Porcupine's functions do not return errors, so they panic if the binary is missing or a history is malformed.
-//
-// A Go model runs in the test process, and squall queries it for each step. A [BuiltIn] model runs inside the squall
-// process, which is faster.
+// A Go model is checked in the test process. Explanations, reports and [BuiltIn] models use the squall binary, which is
+// found through the SQUALL_BINARY environment variable or else in PATH. Porcupine's check functions do not return errors,
+// so they panic if a history is malformed, or if a built-in model needs the binary and it is missing.
 package porcupine
 
 import "context"
@@ -62,7 +60,7 @@ type Model struct {
 	StepContext func(ctx context.Context, state, input, output any) (bool, any)
 	// Equal compares two states. The default is ==.
 	Equal func(state1, state2 any) bool
-	// Hash must return the same value for equal states. If it is nil, only states with identical contents are compared.
+	// Hash must return the same value for equal states. It is optional, and saves calls of Equal.
 	Hash func(state any) uint64
 	// DescribeOperation formats an operation for explanations and reports.
 	DescribeOperation func(input, output any) string
@@ -77,8 +75,15 @@ type Model struct {
 	ReadOnly func(input, output any) bool
 	// BuiltIn selects one of Squall's built-in models, replacing the partition, state and step functions above.
 	BuiltIn *BuiltIn
-	// MemoryBytes is the search's memory limit in each squall process. The default is 1 GiB.
+	// MemoryBytes limits the memory of a partition's search, not counting the contents of states. The default is 1 GiB.
 	MemoryBytes int64
+}
+
+func (model *Model) apply(ctx context.Context, state any, operation *Operation) (bool, any) {
+	if model.StepContext != nil {
+		return model.StepContext(ctx, state, operation.Input, operation.Output)
+	}
+	return model.Step(state, operation.Input, operation.Output)
 }
 
 // A CheckResult is the verdict on a history.

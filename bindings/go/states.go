@@ -6,10 +6,14 @@ import (
 	"reflect"
 )
 
-// comparedMax limits the equality checks per state, so that a weak hash does not make the check quadratic.
-const comparedMax = 64
+// These limit the equality checks per state, so that a weak hash does not make the table quadratic. The second applies to
+// states that merely result from the same calls, and are less likely to be equal.
+const (
+	comparedMax        = 64
+	comparedByCallsMax = 8
+)
 
-// A stateTable assigns ids to model states, so that the squall process can refer to them.
+// A stateTable is a [stateSpace] that assigns ids to the model's states and caches its steps.
 //
 // Many models accidentally mutate a state that they returned earlier:
 //
@@ -18,75 +22,139 @@ const comparedMax = 64
 //
 // The search backtracks to old states, so the table detects such mutations by fingerprint and recomputes the state.
 type stateTable struct {
-	ctx    context.Context
-	model  *Model
-	calls  []Operation
+	ctx     context.Context
+	model   *Model
+	entries []entry
+	// calls maps each operation to the first one with the same input and output.
+	calls []int
+	// steps maps a state and a call to the next state, or to none.
+	steps  map[[2]int]int
 	states []numberedState
-	// State ids, indexed by fingerprint and by the model's own hash.
+	// State ids, indexed by fingerprint and by hash.
 	byContent, byHash map[uint64][]int
+	hasSeenMutation   bool
 }
 
 type numberedState struct {
 	value       any
 	fingerprint uint64
+	// hash is the result of Model.Hash. Without that function, it is an order-independent hash of the calls that led here,
+	// so that Equal can recognize the results of calls that commute.
+	hash uint64
 	// The parent state and the call that produced this state. The initial state has id 0 and no parent.
 	parent, call int
 }
 
 var errUnrepeatable = errors.New("the model rejected a step that it allowed earlier; its result must depend only on its arguments")
 
-func newStateTable(ctx context.Context, model *Model, calls []Operation) *stateTable {
-	table := &stateTable{ctx: ctx, model: model, calls: calls, byContent: map[uint64][]int{}, byHash: map[uint64][]int{}}
-	table.number(model.Init(), 0, 0)
+func newStateTable(ctx context.Context, model *Model, entries []entry) *stateTable {
+	table := &stateTable{
+		ctx:       ctx,
+		model:     model,
+		entries:   entries,
+		calls:     numberCalls(entries),
+		steps:     map[[2]int]int{},
+		byContent: map[uint64][]int{},
+		byHash:    map[uint64][]int{},
+	}
+	table.number(model.Init(), none, none)
 	return table
 }
 
-// step returns the id of the state after a call, or false if the call is illegal.
-func (table *stateTable) step(state, call int) (int, bool, error) {
-	value, err := table.value(state)
-	if err != nil {
-		return 0, false, err
+func numberCalls(entries []entry) []int {
+	calls, first := make([]int, len(entries)), map[[2]any]int{}
+	number := func(operation int) {
+		calls[operation] = operation
+		// Slices and maps cannot be map keys, so each operation that contains one stands for itself.
+		defer func() { _ = recover() }()
+		call := [2]any{entries[operation].Input, entries[operation].Output}
+		if known, isKnown := first[call]; isKnown {
+			calls[operation] = known
+		} else {
+			first[call] = operation
+		}
 	}
-	isLegal, next := table.apply(value, call)
-	if !isLegal {
-		return 0, false, nil
+	for operation := range entries {
+		number(operation)
 	}
-	return table.number(next, state, call), true, nil
+	return calls
+}
+
+func (table *stateTable) initial() int {
+	return 0
+}
+
+func (table *stateTable) step(state, operation int) (int, bool) {
+	call := table.calls[operation]
+	next, isKnown := table.steps[[2]int{state, call}]
+	if !isKnown {
+		next = none
+		if isLegal, value := table.apply(table.value(state), call); isLegal {
+			next = table.number(value, state, call)
+		}
+		table.steps[[2]int{state, call}] = next
+	}
+	return next, next != none
+}
+
+// areEqual also recognizes equal states that have different ids.
+func (table *stateTable) areEqual(one, other int) bool {
+	if one == other {
+		return true
+	}
+	if !table.hasSeenMutation && !areEqual(table.model.Equal, table.states[one].value, table.states[other].value) {
+		return false
+	}
+	// Recomputing the second state may mutate the first.
+	first, second := table.value(one), table.value(other)
+	return !table.hasSeenMutation || (table.isIntact(one) && areEqual(table.model.Equal, first, second))
+}
+
+func (table *stateTable) hash(state int) uint64 {
+	if table.model.Hash == nil {
+		return 0
+	}
+	return table.states[state].hash
+}
+
+func (table *stateTable) memoryBytes() int64 {
+	const stateBytes, stepBytes = 2 * mapEntryBytes, 5 * wordBytes
+	return int64(len(table.states))*stateBytes + int64(len(table.steps))*stepBytes
 }
 
 func (table *stateTable) apply(state any, call int) (bool, any) {
-	operation := &table.calls[call]
-	if table.model.StepContext != nil {
-		return table.model.StepContext(table.ctx, state, operation.Input, operation.Output)
-	}
-	return table.model.Step(state, operation.Input, operation.Output)
+	return table.model.apply(table.ctx, state, &table.entries[call].Operation)
 }
 
 // number returns a state's id, assigning the next id if the state is new.
 func (table *stateTable) number(value any, parent, call int) int {
-	content := fingerprint(value)
-	known, isKnown := table.find(value, table.byContent[content])
-	var hash uint64
-	if !isKnown && table.model.Hash != nil {
-		hash = table.model.Hash(value)
-		known, isKnown = table.find(value, table.byHash[hash])
-	}
-	if isKnown {
+	state := numberedState{value: value, fingerprint: fingerprint(value), parent: parent, call: call}
+	if known, isKnown := table.find(value, table.byContent[state.fingerprint], comparedMax); isKnown {
 		return known
 	}
-	number := len(table.states)
-	table.states = append(table.states, numberedState{value, content, parent, call})
-	table.byContent[content] = append(table.byContent[content], number)
+	limit := comparedByCallsMax
 	if table.model.Hash != nil {
-		table.byHash[hash] = append(table.byHash[hash], number)
+		state.hash, limit = table.model.Hash(value), comparedMax
+	} else if parent != none {
+		state.hash = table.states[parent].hash + mix(0, uint64(call))
 	}
+	number := len(table.states)
+	// Only a custom Equal can match states with different contents.
+	if table.model.Equal != nil {
+		if known, isKnown := table.find(value, table.byHash[state.hash], limit); isKnown {
+			return known
+		}
+		table.byHash[state.hash] = append(table.byHash[state.hash], number)
+	}
+	table.states = append(table.states, state)
+	table.byContent[state.fingerprint] = append(table.byContent[state.fingerprint], number)
 	return number
 }
 
 // find looks for a state among the most recent candidates. A miss only costs time, because the state gets a second id.
-func (table *stateTable) find(value any, candidates []int) (int, bool) {
-	if len(candidates) > comparedMax {
-		candidates = candidates[len(candidates)-comparedMax:]
+func (table *stateTable) find(value any, candidates []int, limit int) (int, bool) {
+	if len(candidates) > limit {
+		candidates = candidates[len(candidates)-limit:]
 	}
 	for _, known := range candidates {
 		if areEqual(table.model.Equal, table.states[known].value, value) && table.isIntact(known) {
@@ -104,7 +172,8 @@ func (table *stateTable) isIntact(number int) bool {
 }
 
 // value returns the state with the given id. If it was mutated, it is recomputed from its nearest intact ancestor.
-func (table *stateTable) value(number int) (any, error) {
+// It panics with errUnrepeatable if that fails.
+func (table *stateTable) value(number int) any {
 	var changed []int
 	for ; !table.isIntact(number); number = table.states[number].parent {
 		if number == 0 {
@@ -117,14 +186,15 @@ func (table *stateTable) value(number int) (any, error) {
 	for index := len(changed) - 1; index >= 0; index-- {
 		var isLegal bool
 		if isLegal, value = table.apply(value, table.states[changed[index]].call); !isLegal {
-			return nil, errUnrepeatable
+			panic(errUnrepeatable)
 		}
 		table.replace(changed[index], value)
 	}
-	return value, nil
+	return value
 }
 
 func (table *stateTable) replace(number int, value any) {
+	table.hasSeenMutation = true
 	table.states[number].value, table.states[number].fingerprint = value, fingerprint(value)
 }
 

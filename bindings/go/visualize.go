@@ -116,10 +116,10 @@ func (li *LinearizationInfo) drawTask(origin int64) map[string]any {
 			"background_color": annotation.BackgroundColor,
 		})
 	}
-	for _, violation := range li.answer.Violations {
+	answer := li.explainedAnswer()
+	for _, violation := range answer.Violations {
 		violations = append(violations, violation.Evidence)
 	}
-	answer := li.answer
 	if answer.Verdict == "" {
 		answer = linearizability("vacuous", "no history was checked")
 	}
