@@ -11,7 +11,7 @@ See docs/python.md for the guide.
 """
 
 from ._check import check, judge
-from ._errors import IndeterminateWarning, InvalidHistory, SquallError, Undecided
+from ._errors import InvalidHistory, SquallError, SquallWarning, Undecided
 from ._history import History
 from ._operation import Operation, Outcome
 from ._own_model import Illegal, Model
@@ -20,7 +20,6 @@ from ._result import LegalOrder, Result, Verdict, Violation
 __all__ = [
     "History",
     "Illegal",
-    "IndeterminateWarning",
     "InvalidHistory",
     "LegalOrder",
     "Model",
@@ -28,6 +27,7 @@ __all__ = [
     "Outcome",
     "Result",
     "SquallError",
+    "SquallWarning",
     "Undecided",
     "Verdict",
     "Violation",

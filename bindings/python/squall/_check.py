@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Hashable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Literal
 
-from . import _raised, _report
-from ._checker import Checker, Exchange
-from ._errors import IndeterminateWarning, InvalidHistory, SquallError, Undecided
+from . import _report, _review
+from ._checker import Checker
+from ._errors import InvalidHistory, Undecided
 from ._history import History
 from ._operation import Operation
 from ._own_model import Model
@@ -78,8 +77,8 @@ def judge(
     An HTML report is written to `report` if given. Otherwise, an invalid or unknown verdict writes one to a new file,
     unless `report` is False.
 
-    An exception that may hide a violation, such as a `KeyError` from a read, causes an unknown verdict or an
-    `IndeterminateWarning`. `indeterminate` lists the exception classes that say nothing about the data.
+    An exception that may hide a violation, such as a `KeyError` from a read, causes an unknown verdict or a
+    `SquallWarning`. `indeterminate` lists the exception classes that say nothing about the data.
     """
     if not isinstance(history, History):
         raise TypeError(f"cannot check a {type(history).__name__}; pass a `squall.History`, and use its `merge` to combine several")
@@ -92,10 +91,8 @@ def judge(
     operations, annotations = history.operations, history._annotations_so_far()
     origin_ns = min([0, *(it.start_ns for it in (*operations[:1], *annotations[:1]))])
     checker = Checker(model, initial, initial_by_key or {}, level, timeout, memory_bytes, origin_ns)
-    exchange = checker.run(operations)
+    exchange = _review.run(checker, operations, history._journal.is_inherited, indeterminate)
     raised = [it for it in operations if it._raised]
-    if exchange.has_passed:
-        exchange = _review_exceptions(checker, operations, _raised.possible_answers(raised, indeterminate)) or exchange
     answer, name = exchange.answer, model if isinstance(model, str) else type(model).__name__
     path = None
     if report is not False and (report is not None or not exchange.has_passed):
@@ -104,35 +101,6 @@ def judge(
         path.write_text(page, encoding="utf-8")
     violations = [Violation(it["text"], [operations[at] for at in it["operations"]]) for it in answer["violations"]]
     return Result(answer["verdict"], name, answer["reason"], violations, _orders(answer, operations, exchange.keys), path, raised)
-
-
-def _review_exceptions(checker: Checker, operations: list[Operation], suspects: list[Operation]) -> Exchange | None:
-    """Returns an unknown verdict if exceptions that suggest absence hide a violation. Warns of those it cannot check."""
-    absent = [it for it in suspects if _raised.suggests_absence(it)]
-    if absent and isinstance(checker.model, str):
-        try:
-            exchange = _run_as_absent(checker, operations, set(absent))
-        except SquallError:
-            pass  # The model has no result for "nothing found", so only the warning remains.
-        else:
-            if exchange.answer["verdict"] == "invalid":
-                reason = f"{_raised.summary(absent)}, and the history is invalid if that means that nothing was found; {_raised.REMEDY}"
-                exchange.answer.update(verdict="unknown", reason=reason)
-                return exchange
-            if exchange.has_passed:
-                suspects = [it for it in suspects if not _raised.suggests_absence(it)]
-    if suspects:
-        message = f"{_raised.summary(suspects)}, which counts as indeterminate and may hide a violation; {_raised.REMEDY}"
-        warnings.warn(message, IndeterminateWarning, stacklevel=3)
-    return None
-
-
-def _run_as_absent(checker: Checker, operations: list[Operation], absent: set[Operation]) -> Exchange:
-    exchange = checker.run([_raised.as_absent(it, None) if it in absent else it for it in operations])
-    if exchange.has_passed or all(checker.initial_of(it.key) is None for it in absent):
-        return exchange
-    # A test may use the initial value to stand for a key that was never written.
-    return checker.run([_raised.as_absent(it, checker.initial_of(it.key)) if it in absent else it for it in operations])
 
 
 def _orders(answer: dict[str, Any], operations: list[Operation], keys: dict[str, Hashable]) -> dict[Hashable, LegalOrder]:

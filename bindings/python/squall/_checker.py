@@ -10,8 +10,6 @@ from typing import Any
 
 from . import _command
 from ._built_in import BuiltInModel
-from ._deletes import KeyValueWithDeletes, reports_existence
-from ._errors import SquallError
 from ._operation import Operation
 from ._own_model import Model, OwnModel
 
@@ -52,20 +50,11 @@ class Checker:
         """Checks the operations against the model."""
         if not isinstance(self.model, str):
             return self._run_custom(self.model, operations)
-        has_delete_results = any(map(reports_existence, operations))
-        if has_delete_results and self.level not in (None, "linearizable", "strict-serializable"):
-            raise SquallError("the result of a delete is checked only for linearizability; omit the result or `level`")
-        exchange = self._run_built_in(self.model, operations)
-        if has_delete_results and exchange.has_passed:
-            return self._run_custom(KeyValueWithDeletes(operations, self.initial_of), operations)
-        return exchange
+        return self._run_built_in(self.model, operations)
 
     def _run_built_in(self, model: str, operations: list[Operation]) -> Exchange:
         built_in = BuiltInModel(model)
         lines = [self._line(it, built_in.fields(it)) for it in operations]
-        for line, operation in zip(lines, operations):
-            if reports_existence(operation):
-                del line["result"]
         by_key = {built_in.key(key): built_in.value(value) for key, value in self.initial_by_key.items()}
         task = {"model": model, "level": self.level, "initial": built_in.value(self.initial), "initial_by_key": by_key}
         return Exchange(lines, self._request(task, lines, None), built_in.keys)

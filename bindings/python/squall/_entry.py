@@ -39,25 +39,30 @@ class Entry:
         self._id = f"{self._client}-{next(_serial_numbers)}"
         self._journal, self._pid = journal, os.getpid()
         self.start_ns = clock.now_ns()
-        self._publish()
 
     def _publish(self) -> None:
-        """Sends a change to the other copies of the history."""
+        """Sends a change to the other copies. Call it without `LOCK`, because pickling may take the test's own locks."""
         with LOCK:
             # A child that was forked inside a `with` block must not end its parent's operation.
-            if self._journal is not None and self._pid == os.getpid():
-                self._revision += 1
-                if self._journal.is_shared:
-                    self._journal.append(self._record())
+            if self._journal is None or self._pid != os.getpid():
+                return
+            self._revision += 1
+            if not self._journal.is_shared:
+                return
+        record = self._record()
+        with LOCK:
+            self._journal.append(record)
 
     def _record(self) -> bytes:
         """Encodes the id, the revision, and either the pickled entry or the reason why it cannot be pickled."""
+        # Another thread may change the entry meanwhile, and its record must supersede this one.
+        revision = self._revision
         content: bytes | str
         try:
             content = pickle.dumps(self)
         except Exception as error:  # noqa: BLE001 - This is an error only if another process needs the entry.
-            content = f"{self}: {error}"
-        return pickle.dumps((self._id, self._revision, content))
+            content = f"{getattr(self, 'function', 'annotation')}: {error}"
+        return pickle.dumps((self._id, revision, content))
 
     def __copy__(self: _Entry) -> _Entry:  # noqa: PYI019 - `Self` needs Python 3.11.
         copied = object.__new__(type(self))

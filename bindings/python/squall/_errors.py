@@ -24,9 +24,9 @@ class Undecided(_VerdictError):
     """The verdict is unknown or vacuous, so the test is inconclusive. See `result` for details."""
 
 
-class IndeterminateWarning(UserWarning):
-    """An exception was treated as indeterminate, which hides a violation if it was a wrong answer from the system."""
+class SquallWarning(UserWarning):
+    """The history may be incomplete or inaccurate, which can hide a violation. The message explains how to fix it."""
 
 
-for _error in (IndeterminateWarning, SquallError, InvalidHistory, Undecided):
+for _error in (SquallWarning, SquallError, InvalidHistory, Undecided):
     _error.__module__ = "squall"

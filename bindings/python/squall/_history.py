@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import os
 import pickle
+import warnings
 import weakref
 from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
@@ -12,7 +13,7 @@ from typing import Any
 
 from ._clock import Clock
 from ._entry import CLIENTS, LOCK, Annotation, Entry
-from ._errors import SquallError
+from ._errors import SquallError, SquallWarning
 from ._journal import Journal
 from ._operation import Operation
 
@@ -50,10 +51,9 @@ class History:
     def annotate(self, text: str, *, tag: str = "test", details: str = "", color: str = "") -> None:
         """Marks the current time in the report. `tag` selects the timeline lane, and `color` is a CSS color."""
         annotation = Annotation(text, tag, details, color)
-        with LOCK:
-            self._begin(annotation)
-            annotation.end_ns = annotation.start_ns
-            annotation._publish()
+        self._begin(annotation)
+        annotation.end_ns = annotation.start_ns
+        annotation._publish()
 
     @contextmanager
     def annotation(self, text: str, *, tag: str = "test", details: str = "", color: str = "") -> Iterator[None]:
@@ -65,7 +65,7 @@ class History:
         finally:
             with LOCK:
                 annotation.end_ns = self._clock.now_ns()
-                annotation._publish()
+            annotation._publish()
 
     def merge(self, *others: History) -> None:
         """Adds the operations and annotations that other histories have recorded so far, without duplicating any.
@@ -100,8 +100,11 @@ class History:
     def __getstate__(self) -> dict[str, Any]:
         with LOCK:
             self._journal.share()
-            for entry_id in self._unpublished:
-                self._journal.append(self._entries[entry_id]._record())
+            entries = [self._entries[it] for it in self._unpublished]
+        records = [it._record() for it in entries]
+        with LOCK:
+            for record in records:
+                self._journal.append(record)
             self._unpublished.clear()
             return {"clock": self._clock, "journal": self._journal.export()}
 
@@ -122,6 +125,14 @@ class History:
             self._store(entry)
             if not self._journal.is_shared:
                 self._unpublished.append(entry._id)
+        entry._publish()
+        if self._journal.is_detached and isinstance(entry, Operation):
+            warnings.warn(
+                "this copy of the history cannot reach the original, which will not see its operations; keep the original alive and "
+                "share its temporary directory, or record a new history and `merge` them",
+                SquallWarning,
+                stacklevel=3,
+            )
 
     def _add_shifted(self, original: Entry, offset_ns: int) -> None:
         entry = copy.copy(original)

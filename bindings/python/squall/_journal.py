@@ -24,8 +24,10 @@ _REMEDY = "set TMPDIR to a writable local directory that has free space and is n
 class _Link:
     """A unique file name. Its process removes it when it drops this object or exits."""
 
-    def __init__(self, directory: Path) -> None:
-        self.path = directory / f"squall-{uuid.uuid4().hex}.journal"
+    def __init__(self, original: Path | None = None) -> None:
+        directory = original.parent if original else Path(tempfile.gettempdir())
+        self.path = directory / f"squall-{os.getpid()}-{uuid.uuid4().hex}.journal"
+        self._is_first = original is None
         self._pid = os.getpid()
         self._schedule_removal()
         # A new `Process` discards all finalizers after it has unpickled its arguments.
@@ -36,7 +38,26 @@ class _Link:
             return
         # Unlike `weakref.finalize`, this runs when a worker process exits, and does not run in forked children.
         # The negative priority delays it until the children have been joined.
-        Finalize(self, self.path.unlink, kwargs={"missing_ok": True}, exitpriority=-1)
+        Finalize(self, _remove, (self.path, self._is_first), exitpriority=-1)
+
+
+def _remove(path: Path, is_first: bool) -> None:
+    """Removes a link. The first one takes along those of killed processes, such as the workers of `with Pool()`."""
+    with suppress(OSError):
+        if is_first and os.name == "posix" and path.stat().st_nlink > 1:
+            for other in path.parent.glob("squall-*-*.journal"):
+                with suppress(OSError):
+                    if other.samefile(path) and _has_exited(int(other.name.split("-")[1])):
+                        other.unlink()
+        path.unlink()
+
+
+def _has_exited(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return True
+    return False
 
 
 #: Links that forked children may be using, which are kept until this process exits.
@@ -52,16 +73,23 @@ class Journal:
         # The complete lines fetched so far, and how much of them `unread` has yielded.
         self._lines = bytearray()
         self._read_bytes = 0
+        #: True if records no longer reach the history that this one was copied from.
+        self.is_detached = False
+
+    @property
+    def is_inherited(self) -> bool:
+        """True in a forked child."""
+        return self._pid != os.getpid()
 
     @property
     def is_shared(self) -> bool:
         """True if other copies may exist."""
-        return self._link is not None or self._pid != os.getpid()
+        return self._link is not None or self.is_inherited
 
     def share(self) -> _Link:
         """Creates the file, unless it exists."""
         if self._link is None:
-            link = _Link(Path(tempfile.gettempdir()))
+            link = _Link()
             link.path.touch(0o600, exist_ok=False)
             link.path.write_bytes(self._lines)
             self._link = link
@@ -85,6 +113,7 @@ class Journal:
         except FileNotFoundError:
             # Either this process has outlived its parent, or `_fetch` reports the loss to the link's owner.
             self._lines += line
+            self.is_detached = True
         except OSError as error:
             # A read-only file tells the other copies that a record is missing, even if the disk is full.
             with suppress(OSError):
@@ -116,20 +145,24 @@ class Journal:
                 file.seek(len(self._lines))
                 added = file.read()
         except OSError as error:
-            if isinstance(error, FileNotFoundError) and self._pid != os.getpid():
+            if isinstance(error, FileNotFoundError) and self.is_inherited:
                 return
             raise SquallError(f"operations may be missing from {self._link.path} ({error}); {_REMEDY}") from error
         self._lines += added[: added.rfind(b"\n") + 1]
 
-    def export(self) -> tuple[str, bytes]:
+    def export(self) -> tuple[str, bytes, bool]:
         """Returns the arguments of `attach` for a new copy."""
         self._fetch()
-        return str(self.share().path), bytes(self._lines)
+        return str(self.share().path), bytes(self._lines), self.is_detached
 
-    def attach(self, path: str, lines: bytes) -> None:
-        """Joins an exported journal. If that no longer exists, this one continues from `lines` independently."""
+    def attach(self, path: str, lines: bytes, is_detached: bool) -> None:
+        """Joins an exported journal. If that is unreachable, this one continues from `lines` independently."""
         self._lines = bytearray(lines)
-        link = _Link(Path(path).parent)
-        with suppress(FileNotFoundError):
+        link = _Link(Path(path))
+        try:
             os.link(path, link.path)
-            self._link = link
+        except OSError:
+            # Raising while a `Pool` worker unpickles its task would make the pool hang.
+            self.is_detached = True
+        else:
+            self._link, self.is_detached = link, is_detached

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, final
 
 from ._entry import LOCK, Entry
 from ._errors import SquallError
-from ._recorded_values import record
+from ._recorded_values import NO_OBJECTS, record
 from ._references import Reference
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ class Operation(Entry):
         super().__init__()
         self.function = function
         self.key = key
-        self.value, self._value_references = record(value)
+        self.value, self._value_objects = record(value)
         #: The number assigned to the thread or task that ran the operation.
         self.process = -1
         self.outcome: Outcome = "info"
@@ -44,7 +44,8 @@ class Operation(Entry):
         self._history: History | None = history
         self._clock = history._clock
         self._result: Any = _Missing
-        self._result_references: tuple[Reference, ...] = ()
+        self._result_objects = NO_OBJECTS
+        self._is_received = False
 
     @property
     def result(self) -> Any:
@@ -57,7 +58,7 @@ class Operation(Entry):
 
     @result.setter
     def result(self, value: Any) -> None:
-        self._result, self._result_references = record(value)
+        self._result, self._result_objects = record(value)
         if self.end_ns is not None:
             self._publish()
 
@@ -94,8 +95,8 @@ class Operation(Entry):
             elif error is None:
                 self.outcome = "ok"
             else:
-                self.error, self._result, self._result_references = text, _Missing, ()
-            self._publish()
+                self.error, self._result, self._result_objects = text, _Missing, NO_OBJECTS
+        self._publish()
 
     async def __aenter__(self) -> Operation:
         return self.__enter__()
@@ -117,15 +118,33 @@ class Operation(Entry):
         return f"<{self} by process {self.process}: {self.outcome}>"
 
     def __getstate__(self) -> dict[str, Any]:
+        if attribute := self._changed_attribute():
+            raise SquallError(f"{attribute} changed after it was recorded")
         for kept in (self.key, *(it.target for it in self._references())):
             if pickle.loads(pickle.dumps(kept)) != kept:
-                raise SquallError(f"a pickled copy of {kept!r} is not equal to the original")
-        state = super().__getstate__()
-        state.update(_history=None, _clock=None, _value_references=(), _result_references=())
+                raise SquallError(f"a pickled copy of a {type(kept).__name__} is not equal to the original")
+        state = Entry.__getstate__(self._as_recorded())
+        state.update(_history=None, _clock=None, _value_objects=NO_OBJECTS, _result_objects=NO_OBJECTS, _is_received=True)
         return state
 
-    def _references(self) -> tuple[Reference, ...]:
-        return self._value_references + self._result_references
+    def _references(self) -> list[Reference]:
+        return self._value_objects.references + self._result_objects.references
+
+    def _changed_attribute(self) -> str | None:
+        """Names a changed attribute of a recorded object that cannot be copied."""
+        for reference in self._references():
+            if names := reference.changed_attributes():
+                return f"{type(reference.target).__name__}.{min(names)}"
+        return None
+
+    def _as_recorded(self) -> Operation:
+        """Returns this operation, or a copy with the earlier state of the objects that have changed."""
+        value, result = self._value_objects.restore(self.value), self._result_objects.restore(self._result)
+        if value is self.value and result is self._result:
+            return self
+        restored = copy.copy(self)
+        restored.value, restored._result = value, result
+        return restored
 
     def _so_far(self) -> Operation:
         """Returns this operation if it has ended, and otherwise an indeterminate copy."""

@@ -7,7 +7,6 @@ from typing import Any, Protocol
 
 from ._errors import SquallError
 from ._operation import Operation
-from ._references import ChangeGuard
 from ._snapshots import identity, is_compared_by_identity, snapshot
 
 
@@ -48,7 +47,6 @@ class OwnModel:
                 "model that always returns None"
             )
         self._model, self._operations = model, operations
-        self._guard = ChangeGuard(reference for it in operations for reference in it._references())
         self._states: list[Any] = []
         self._state_numbers: dict[Hashable, int] = {}
         self._partitions: dict[Hashable, int] = {}
@@ -58,9 +56,8 @@ class OwnModel:
     def fields(self, number: int, operation: Operation) -> dict[str, Any]:
         """Returns the request fields that identify an operation and its partition."""
         is_read_only = getattr(self._model, "is_read_only", lambda _: False)
-        with self._guard.watching():
-            key = getattr(self._model, "partition", lambda it: it.key)(operation)
-            read_only = operation.outcome != "fail" and bool(is_read_only(operation))
+        key = getattr(self._model, "partition", lambda it: it.key)(operation)
+        read_only = operation.outcome != "fail" and bool(is_read_only(operation))
         partition = self._partitions.setdefault(key, len(self._partitions))
         self.keys[str(partition)] = key
         call = {"number": number, "partition": partition, "read_only": read_only}
@@ -73,8 +70,7 @@ class OwnModel:
         if "describe" in question:
             asked = question["describe"]
             return {"text": str(self._operations[asked["input"]]) if "input" in asked else repr(self._states[asked["state"]])}
-        with self._guard.watching():
-            return self._step(self._states[question["state"]], self._operations[question["input"]])
+        return self._step(self._states[question["state"]], self._operations[question["input"]])
 
     def _step(self, before: Any, operation: Operation) -> dict[str, Any]:
         states = []

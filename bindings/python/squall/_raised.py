@@ -29,9 +29,10 @@ _READS = ("read", "get", "r", "dequeue", "pop")
 _WRITES = ("write", "put", "w", "append", "enqueue", "push")
 
 
-def possible_answers(raised: list[Operation], indeterminate: Iterable[type[BaseException]]) -> list[Operation]:
+def possible_answers(operations: list[Operation], indeterminate: Iterable[type[BaseException]]) -> list[Operation]:
     """Returns the operations that may have reported an observation through their exception."""
     declared = set(map(class_name, indeterminate))
+    raised = [it for it in operations if it._raised]
     return [
         it
         for it in raised
@@ -41,14 +42,14 @@ def possible_answers(raised: list[Operation], indeterminate: Iterable[type[BaseE
 
 def suggests_absence(operation: Operation) -> bool:
     """Returns true if the exception is a conventional way to report a missing key or an empty collection."""
-    return operation.function in (*_READS, "delete") and _matches(operation, _ABSENT)
+    return operation.function in _READS and _matches(operation, _ABSENT)
 
 
 def as_absent(operation: Operation, absent: Any) -> Operation:
-    """Returns a copy of the operation that completed and found nothing. A read returns `absent`."""
+    """Returns a copy of the operation that completed and returned `absent`."""
     completed = copy.copy(operation)
     completed.outcome, completed.error = "ok", None
-    completed.result = False if operation.function == "delete" else absent
+    completed.result = absent
     return completed
 
 

@@ -5,32 +5,46 @@ from __future__ import annotations
 import copy
 import enum
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import ItemsView, Iterable, KeysView, ValuesView
+from types import MappingProxyType
 from typing import Any, Callable
 
 
 def snapshot(
     value: Any,
-    copy_object: Callable[[Any], Any] = lambda it: it,
+    map_object: Callable[[Any], Any] = lambda it: it,
     note_keys: Callable[[Iterable[Any]], None] = lambda _: None,
 ) -> Any:
     """Recursively copies the collections in `value`, so that later mutations do not affect the copy.
 
-    Dict keys and set elements are not copied, but passed to `note_keys`. Other objects go through `copy_object`.
+    Dict keys and set elements are not copied, but passed to `note_keys`. Other objects go through `map_object`.
     """
+    if value is None or type(value) in (int, str):
+        return value
     if isinstance(value, (dict, set, frozenset)):
         note_keys(value)
     if isinstance(value, dict):
         entries = copy.copy(value)
         for key, item in value.items():
-            entries[key] = snapshot(item, copy_object, note_keys)
+            entries[key] = snapshot(item, map_object, note_keys)
         return entries
     if isinstance(value, (set, frozenset, bytearray)):
         return copy.copy(value)
+    # A view follows its collection, so it needs a copy of that.
+    if isinstance(value, KeysView):
+        return snapshot(dict.fromkeys(value), map_object, note_keys).keys()
+    if isinstance(value, ItemsView):
+        return snapshot(dict(value), map_object, note_keys).items()
+    if isinstance(value, ValuesView):
+        return snapshot(dict(enumerate(value)), map_object, note_keys).values()
+    if isinstance(value, MappingProxyType):
+        return snapshot(dict(value), map_object, note_keys)
+    if isinstance(value, memoryview) and value.format == "B" and value.ndim == 1:
+        return memoryview(value.tobytes())
     is_named_tuple = isinstance(value, tuple) and hasattr(value, "_make")
     if not (is_named_tuple or type(value) is tuple or isinstance(value, (list, deque))):
-        return copy_object(value)
-    items = [it if type(it) in (int, str) else snapshot(it, copy_object, note_keys) for it in value]
+        return map_object(value)
+    items = [snapshot(it, map_object, note_keys) for it in value]
     if is_named_tuple:
         return value._make(items)
     if type(value) is tuple:

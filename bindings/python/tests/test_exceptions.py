@@ -6,14 +6,14 @@ import pytest
 import squall
 from histories import recorded
 
-pytestmark = pytest.mark.filterwarnings("error::squall.IndeterminateWarning")
+pytestmark = pytest.mark.filterwarnings("error::squall.SquallWarning")
 
 
 @pytest.mark.parametrize(
     ("model", "update", "observer", "error"),
     [
         ("register", "write", "read", KeyError("x")),
-        ("kv", "write", "delete", FileNotFoundError()),
+        ("kv", "write", "read", FileNotFoundError()),
         ("append", "append", "read", KeyError("x")),
         ("set", "add", "read", KeyError("x")),
         ("counter", "add", "read", KeyError("x")),
@@ -49,5 +49,5 @@ class Anything:
 @pytest.mark.parametrize(("model", "error"), [("register", RuntimeError("500")), (Anything(), KeyError())])
 def test_an_exception_of_unknown_meaning_causes_a_warning(model, error):
     history = recorded(("write", "x", 1), ("read", "x", None, 1), ("read", "x", None, error))
-    with pytest.warns(squall.IndeterminateWarning, match=type(error).__name__):
+    with pytest.warns(squall.SquallWarning, match=type(error).__name__):
         squall.check(history, model)

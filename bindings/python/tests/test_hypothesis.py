@@ -20,29 +20,6 @@ def test_a_correct_collection_passes(model, update, elements):
     squall.check(recorded(*operations), model, allow_vacuous=True)
 
 
-@pytest.mark.parametrize("has_lists", [False, True])
-@SETTINGS
-@given(st.lists(st.tuples(st.sampled_from(["write", "append", "cas", "read", "delete"]), st.sampled_from("xy"), st.sampled_from("ab"))))
-def test_the_results_of_deletes_agree_with_a_dict(has_lists, commands):
-    store, operations = {}, []
-    for function, key, letter in [*commands, ("read", "x", ""), ("read", "y", ""), ("delete", "x", "")]:
-        value = [len(letter)] if has_lists else letter
-        if function == "write":
-            store[key] = value
-            operations.append((function, key, value))
-        elif function == "append":
-            store[key] = store[key] + value if key in store else value
-            operations.append((function, key, value[0]))
-        elif function == "cas":
-            operations.append((function, key, (value, value * 2), store.get(key) == value))
-            if store.get(key) == value:
-                store[key] = value * 2
-        else:
-            operations.append((function, key, None, store.get(key) if function == "read" else store.pop(key, None) is not None))
-    squall.check(recorded(*operations), "kv")
-    assert squall.judge(recorded(*operations, ("delete", "y", None, "y" not in store)), "kv", report=False).verdict == "invalid"
-
-
 @pytest.mark.parametrize(("report", "count"), [(None, 1), (False, 0)])
 def test_shrinking_leaves_at_most_one_report(tmp_path, report, count):
     @SETTINGS

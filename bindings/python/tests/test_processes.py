@@ -4,7 +4,9 @@ import multiprocessing
 import os
 import pickle
 import resource
+import signal
 import tempfile
+import threading
 from concurrent.futures import ProcessPoolExecutor
 
 import pytest
@@ -105,11 +107,53 @@ def test_the_journal_lives_as_long_as_any_copy(tmp_path, monkeypatch):
     del first, second
     assert not list(tmp_path.iterdir())
     restored = pickle.loads(stored)
-    add(restored, 3)
+    with pytest.warns(squall.SquallWarning, match="cannot reach the original"):
+        add(restored, 3)
     assert [it.result for it in pickle.loads(pickle.dumps(restored)).operations] == [1, 2, 3]
     next(tmp_path.iterdir()).unlink()
     with pytest.raises(squall.SquallError, match="may be missing"):
         len(restored)
+
+
+def add_and_die(history):
+    add(history, 1)
+    signal.raise_signal(signal.SIGKILL)
+
+
+def test_a_killed_child_leaves_its_operations_and_no_file(tmp_path, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    history = squall.History()
+    child = multiprocessing.get_context("spawn").Process(target=add_and_die, args=(history,))
+    child.start()
+    child.join()
+    assert len(history) == 1
+    del history
+    assert not list(tmp_path.iterdir())
+
+
+def test_children_that_test_separate_systems_are_not_invalid():
+    def client(total, expected):
+        add(history, total)
+        assert squall.judge(history, "counter").verdict == expected
+
+    history = recorded(("read", "visits", None, 0))
+    for total, expected in [(1, "valid"), (1, "unknown"), (7, "invalid")]:
+        assert run_forked(client, total, expected) == 0
+
+
+def test_pickling_a_value_does_not_block_other_threads():
+    class WaitsForAnotherThread(int):
+        def __reduce__(self):
+            thread = threading.Thread(target=add, args=(history, 1))
+            thread.start()
+            thread.join(10)
+            blocked.append(thread.is_alive())
+            return int, (2,)
+
+    history, blocked = squall.History(), []
+    run_forked(len, history)
+    add(history, WaitsForAnotherThread())
+    assert blocked == [False]
 
 
 def test_merging_keeps_real_time_order_and_adds_nothing_twice():

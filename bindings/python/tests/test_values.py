@@ -14,6 +14,8 @@ import pytest
 import squall
 from histories import recorded, verdict
 
+pytestmark = pytest.mark.filterwarnings("error::squall.SquallWarning")
+
 
 @dataclasses.dataclass
 class Row:
@@ -76,16 +78,32 @@ def test_filling_a_cache_is_not_a_change():
 
 @pytest.mark.parametrize("kind", [Handle, Slotted])
 @pytest.mark.parametrize(("wrap", "unwrap"), [(Row, lambda it: it.items), (Frozen, lambda it: it.items), (lambda it: {it}, min)])
-def test_a_changed_handle_is_refused_only_if_the_model_reads_the_change(kind, wrap, unwrap):
+def test_a_changed_handle_is_never_invalid_and_never_passes_silently(kind, wrap, unwrap):
     handle = kind([1])
     history = recorded(("get", None, None, wrap(handle)))
     reader = Accepts(lambda it: unwrap(it).items == [1])
     squall.check(history, reader)
     handle.items[0] = 2
-    squall.check(history, Accepts(lambda it: unwrap(it) is handle and handle.name == "handle"))
-    with pytest.raises(squall.SquallError, match="items changed after"):
-        squall.judge(history, reader)
-    assert handle.items == [2]
+    with pytest.warns(squall.SquallWarning, match="items changed after <get"):
+        squall.check(history, Accepts(lambda it: unwrap(it) is handle))
+    with pytest.raises(squall.Undecided, match="items changed after <get"):
+        squall.check(history, reader)
+
+
+def test_a_dataclass_keeps_its_identity_until_it_changes():
+    row = Row(1)
+    history = recorded(("get", None, None, row))
+    squall.check(history, Accepts(lambda it: it is row))
+    row.items = 2
+    assert history.operations[0].result is row
+    assert squall.judge(history, Accepts(lambda it: it is row)).verdict == "unknown"
+    verdicts = [squall.judge(history, Accepts(Row(items).__eq__)).verdict for items in (1, 2, 3)]
+    assert verdicts == ["valid", "unknown", "invalid"]
+
+
+def test_the_result_of_a_delete_is_rejected():
+    with pytest.raises(squall.SquallError, match="omit it"):
+        verdict("kv", ("delete", "x", None, False))
 
 
 @pytest.mark.parametrize("value", [2**64, 1e300, -(2**63) - 1, uuid.UUID(int=1), decimal.Decimal("1.5"), math.inf, math.nan])
