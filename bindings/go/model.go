@@ -52,7 +52,8 @@ type Model struct {
 	Partition func(history []Operation) [][]Operation
 	// PartitionEvent is like Partition, but for event histories.
 	PartitionEvent func(history []Event) [][]Event
-	// Init returns the state of a partition before its first operation.
+	// Init returns the state of a partition before its first operation. If Step mutates states, each call must return
+	// a new one.
 	Init func() any
 	// Step reports whether input can produce output in state and, if so, returns the next state.
 	Step func(state, input, output any) (bool, any)
@@ -77,13 +78,6 @@ type Model struct {
 	BuiltIn *BuiltIn
 	// MemoryBytes limits the memory of a partition's search, not counting the contents of states. The default is 1 GiB.
 	MemoryBytes int64
-}
-
-func (model *Model) apply(ctx context.Context, state any, operation *Operation) (bool, any) {
-	if model.StepContext != nil {
-		return model.StepContext(ctx, state, operation.Input, operation.Output)
-	}
-	return model.Step(state, operation.Input, operation.Output)
 }
 
 // A CheckResult is the verdict on a history.

@@ -10,31 +10,41 @@ import (
 // anything else by searching again with a stateTable.
 type optimisticSearch struct {
 	search
-	// direct is nil once the search uses a stateTable.
 	direct *directStates
+	// isConfirming is true once the second search has started, and firstWork is the work of the first.
+	isConfirming bool
+	firstWork    int64
 }
 
 func newOptimisticSearch(ctx context.Context, model *Model, entries []entry) *optimisticSearch {
-	direct := &directStates{ctx: ctx, model: model, entries: entries}
-	return &optimisticSearch{newPlainSearch[any](entries, direct), direct}
+	direct := &directStates{boundModel: boundModel{ctx, model, entries}}
+	return &optimisticSearch{search: newPlainSearch[any](entries, direct), direct: direct}
 }
 
 func (s *optimisticSearch) advance() CheckResult {
 	direct := s.direct
-	if s.isConfirming() {
-		return s.search.advance()
-	}
-	if result, isReliable := s.tryAdvance(); isReliable {
+	if s.isConfirming {
+		result := s.search.advance()
+		if result == Ok {
+			direct.mustAllow(s.longestOrder())
+		}
 		return result
 	}
+	result, isReliable := s.tryAdvance()
+	if isReliable || isCanceled(direct.ctx) {
+		return result
+	}
+	if result == Ok && fingerprint(direct.model.Init()) != direct.initialFingerprint {
+		// The replay failed, and a second search would start from a mutated initial state too.
+		panic(errUnrepeatable)
+	}
+	s.isConfirming, s.firstWork = true, s.search.cost().work
 	s.search = newPlainSearch[int](direct.entries, newStateTable(direct.ctx, direct.model, direct.entries))
-	s.direct = nil
 	return Unknown
 }
 
-// isConfirming returns true once the second search has started.
-func (s *optimisticSearch) isConfirming() bool {
-	return s.direct == nil
+func (s *optimisticSearch) cost() cost {
+	return s.search.cost().plus(cost{work: s.firstWork})
 }
 
 func (s *optimisticSearch) tryAdvance() (result CheckResult, isReliable bool) {
@@ -58,17 +68,18 @@ func (s *optimisticSearch) tryAdvance() (result CheckResult, isReliable bool) {
 
 // directStates is the [stateSpace] of the model's own values.
 type directStates struct {
-	ctx     context.Context
-	model   *Model
-	entries []entry
-	steps   int
+	boundModel
+	steps              int
+	initialFingerprint uint64
 	// isMutable is true if any state so far could be mutated. lastType is the most recent type that was examined.
 	isMutable bool
 	lastType  reflect.Type
 }
 
 func (d *directStates) initial() any {
-	return d.model.Init()
+	state := d.model.Init()
+	d.initialFingerprint = fingerprint(state)
+	return state
 }
 
 func (d *directStates) step(state any, operation int) (any, bool) {
@@ -76,7 +87,7 @@ func (d *directStates) step(state any, operation int) (any, bool) {
 		d.isMutable, d.lastType = hasReferences(own), own
 	}
 	d.steps++
-	isLegal, next := d.model.apply(d.ctx, state, &d.entries[operation].Operation)
+	isLegal, next := d.apply(state, operation)
 	return next, isLegal
 }
 
@@ -91,20 +102,8 @@ func (d *directStates) hash(state any) uint64 {
 	return d.model.Hash(state)
 }
 
-func (d *directStates) memoryBytes() int64 {
-	return 0
-}
-
-// allows replays an order from a new initial state, and returns true if every step is legal.
-func (d *directStates) allows(order []int) bool {
-	state := d.initial()
-	for _, operation := range order {
-		var isLegal bool
-		if state, isLegal = d.step(state, operation); !isLegal || isCanceled(d.ctx) {
-			return false
-		}
-	}
-	return true
+func (d *directStates) cost() cost {
+	return cost{}
 }
 
 // hasReferences returns true if copies of a value of this type can share mutable memory.

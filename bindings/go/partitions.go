@@ -36,6 +36,9 @@ func checkPartitions(model *Model, h history, timeout time.Duration, isVerbose b
 		start, end, memory := own[0], own[1], account
 		go runModel(outcomes, func() (partitionResult, error) {
 			defer memory.release()
+			if isCanceled(ctx) {
+				return partitionResult{result: Unknown}, nil
+			}
 			found := checkPartition(ctx, model, h.entries[start:end], &memory)
 			found.start, found.end = start, end
 			return found, nil

@@ -6,7 +6,7 @@ type stateSpace[State any] interface {
 	step(state State, operation int) (next State, isLegal bool)
 	areEqual(one, other State) bool
 	hash(state State) uint64
-	memoryBytes() int64
+	cost() cost
 }
 
 // A plainSearch is Wing and Gong's depth-first search with memoization (Lowe, "Testing for linearizability", 2017). Like
@@ -21,8 +21,8 @@ type plainSearch[State any] struct {
 	// tried is the last operation that was tried in the current state.
 	tried int
 	// deadEnds holds the states from which the remaining operations cannot be linearized.
-	deadEnds     map[plainPosition][]State
-	deadEndCount int64
+	deadEnds map[plainPosition][]State
+	spent    cost
 	// longest is the longest path so far. Its first sharedLength operations are still on the current path.
 	longest      []int
 	sharedLength int
@@ -54,6 +54,7 @@ func (s *plainSearch[State]) advance() CheckResult {
 	if s.nextToReturn() == none {
 		return Ok
 	}
+	s.spent.work += modelWork
 	state := &s.states[len(s.path)]
 	if s.tried = s.openAfter(s.tried); s.tried == none {
 		if len(s.path) == 0 {
@@ -81,6 +82,7 @@ func (s *plainSearch[State]) isDeadEnd(operation int, next *hashedState[State]) 
 		return false
 	}
 	for _, known := range s.deadEnds[plainPosition{s.placed.toggled(operation), s.hash(next)}] {
+		s.spent.work += modelWork
 		if s.space.areEqual(known, next.value) {
 			return true
 		}
@@ -100,7 +102,7 @@ func (s *plainSearch[State]) descend(operation int, next hashedState[State]) {
 func (s *plainSearch[State]) backtrack(state *hashedState[State]) {
 	position := plainPosition{s.placed, s.hash(state)}
 	s.deadEnds[position] = append(s.deadEnds[position], state.value)
-	s.deadEndCount++
+	s.spent.bytes += mapEntryBytes
 	last := len(s.path) - 1
 	s.tried = s.path[last]
 	s.unplace(s.tried)
@@ -114,6 +116,6 @@ func (s *plainSearch[State]) longestOrder() []int {
 	return s.longest
 }
 
-func (s *plainSearch[State]) memoryBytes() int64 {
-	return s.deadEndCount*mapEntryBytes + s.space.memoryBytes()
+func (s *plainSearch[State]) cost() cost {
+	return s.spent.plus(s.space.cost())
 }

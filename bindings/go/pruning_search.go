@@ -19,7 +19,7 @@ type pruningSearch struct {
 	current, deepest *node
 	// deadEnds holds the sets of provisional operations with which a position failed. It also fails with their subsets.
 	deadEnds map[position][][]int
-	bytes    int64
+	spent    cost
 }
 
 type position struct {
@@ -63,13 +63,15 @@ func newPruningSearch(ctx context.Context, model *Model, entries []entry) search
 }
 
 func (s *pruningSearch) advance() CheckResult {
+	s.spent.work++
 	switch current := s.current; {
 	case current.orderLength() == len(s.entries):
+		s.table.mustAllow(s.longestOrder())
 		return Ok
 	case len(current.untried) > 0:
 		next := current.untried[0]
 		current.untried = current.untried[1:]
-		s.bytes -= 2 * wordBytes
+		s.spent.bytes -= 2 * wordBytes
 		s.try(next)
 	case current.parent == nil:
 		return Illegal
@@ -93,6 +95,7 @@ func (s *pruningSearch) try(next move) {
 	}
 	// A dead end's set already contains the operations that become provisional in its state.
 	for _, failed := range s.deadEnds[position{s.placed, next.state}] {
+		s.spent.work++
 		if isSubsequence(inherited, failed) {
 			s.unplace(next.operation)
 			return
@@ -105,7 +108,7 @@ func (s *pruningSearch) try(next move) {
 
 func (s *pruningSearch) enter(n *node) {
 	s.current = n
-	s.bytes += mapEntryBytes + wordBytes*int64(cap(n.provisional)+2*len(n.untried))
+	s.spent.bytes += mapEntryBytes + wordBytes*int64(cap(n.provisional)+2*len(n.untried))
 	if n.orderLength() > s.deepest.orderLength() {
 		s.deepest = n
 	}
@@ -115,6 +118,7 @@ func (s *pruningSearch) enter(n *node) {
 func (s *pruningSearch) expand(n *node, inherited []int) {
 	var candidates []candidate
 	for operation := s.openAfter(none); operation != none; operation = s.openAfter(operation) {
+		s.spent.work++
 		isProvisional := len(inherited) > 0 && inherited[0] == operation
 		if isProvisional {
 			inherited = inherited[1:]
@@ -192,6 +196,6 @@ func (s *pruningSearch) longestOrder() (order []int) {
 	return order
 }
 
-func (s *pruningSearch) memoryBytes() int64 {
-	return s.bytes + s.table.memoryBytes()
+func (s *pruningSearch) cost() cost {
+	return s.spent.plus(s.table.cost())
 }

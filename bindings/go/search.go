@@ -3,7 +3,6 @@ package porcupine
 import (
 	"context"
 	"fmt"
-	"time"
 )
 
 // A search looks for a linearization of one partition.
@@ -12,82 +11,71 @@ type search interface {
 	advance() CheckResult
 	// longestOrder returns the longest legal order so far, as indexes into the partition.
 	longestOrder() []int
-	// memoryBytes estimates the size of the search's tables, without the contents of the model's states.
-	memoryBytes() int64
+	cost() cost
+}
+
+// A cost is counted instead of measured, so that a check is reproducible.
+type cost struct {
+	// work estimates the time spent. Its unit is one table lookup.
+	work int64
+	// bytes estimates the size of the tables, without the contents of the model's states.
+	bytes int64
+}
+
+func (c cost) plus(other cost) cost {
+	return cost{c.work + other.work, c.bytes + other.bytes}
 }
 
 const (
-	// The plain search first runs alone for this many moves per operation, which is enough for most histories.
-	headStartMoves = 32
-	timeSlice      = 500 * time.Microsecond
-	// Reading the clock costs about as much as a move.
-	movesPerClockRead = 16
+	// modelWork is the work of a step or a comparison of states in the plain search.
+	modelWork = 16
+	// tableWork is the work of adding a step to a [stateTable], which computes up to three fingerprints. It is deliberately
+	// high, so that a pruning search that only finds new states takes the smaller part of the time.
+	tableWork = 32 * modelWork
+	// The plain search first runs alone for this much work per operation, which is enough for most histories.
+	headStartWork = 64 * modelWork
 )
 
 // checkPartition alternates between two searches until one has a verdict, because either can be exponentially faster than
 // the other. If they exceed the memory limit together, the smaller one continues alone.
+//
+// The result is meaningless if ctx was canceled.
 func checkPartition(ctx context.Context, model *Model, entries []entry, memory *memoryAccount) partitionResult {
-	plain := newOptimisticSearch(ctx, model, entries)
-	for moves := 0; moves < headStartMoves*len(entries) && memory.reserve(ctx, plain.memoryBytes()); moves++ {
+	var plain search = newOptimisticSearch(ctx, model, entries)
+	var plainCost, pruningCost cost
+	headStart := headStartWork * int64(len(entries))
+	for plainCost.work < headStart && memory.reserve(ctx, plainCost.bytes) {
 		if result := plain.advance(); result != Unknown {
 			return partitionResult{result: result, order: plain.longestOrder()}
 		}
+		plainCost = plain.cost()
 	}
-	if ctx.Err() != nil {
-		return partitionResult{result: Unknown}
+	unknown := partitionResult{result: Unknown, reason: fmt.Sprintf("the search reached its memory limit of %d bytes", memory.limit)}
+	if isCanceled(ctx) {
+		return unknown
 	}
 	pruning := newPruningSearch(ctx, model, entries)
-	unknown := partitionResult{result: Unknown, reason: fmt.Sprintf("the search reached its memory limit of %d bytes", memory.limit)}
-	var plainTime, pruningTime time.Duration
-	for !isCanceled(ctx) && (plain != nil || pruning != nil) {
-		current, spent := search(plain), &plainTime
-		if plain == nil || (pruning != nil && plainTime > timeFactor(plain)*pruningTime) {
-			current, spent = pruning, &pruningTime
+	for plain != nil || pruning != nil {
+		current, spent := plain, &plainCost
+		if plain == nil || (pruning != nil && headStart+pruningCost.work < plainCost.work) {
+			current, spent = pruning, &pruningCost
 		}
-		start := time.Now()
-		if result := runSlice(ctx, current); result != Unknown {
+		if result := current.advance(); result != Unknown {
 			return partitionResult{result: result, order: current.longestOrder()}
 		}
-		*spent += time.Since(start)
-		var plainBytes, pruningBytes int64
-		if plain != nil {
-			plainBytes = plain.memoryBytes()
-		}
-		if pruning != nil {
-			pruningBytes = pruning.memoryBytes()
-		}
-		if memory.reserve(ctx, plainBytes+pruningBytes) {
+		*spent = current.cost()
+		if memory.reserve(ctx, plainCost.bytes+pruningCost.bytes) {
 			continue
 		}
-		if pruning == nil || plainBytes > pruningBytes {
-			plain = nil
+		if pruning == nil || plainCost.bytes > pruningCost.bytes {
+			plain, plainCost = nil, cost{}
 		} else {
 			// Only this search's order is known to be legal before there is a verdict.
-			unknown.order, pruning = pruning.longestOrder(), nil
+			unknown.order = pruning.longestOrder()
+			pruning, pruningCost = nil, cost{}
 		}
 	}
 	return unknown
-}
-
-// runSlice advances a search for one time slice.
-func runSlice(ctx context.Context, s search) CheckResult {
-	for start := time.Now(); time.Since(start) < timeSlice && !isCanceled(ctx); {
-		for moves := 0; moves < movesPerClockRead && !isCanceled(ctx); moves++ {
-			if result := s.advance(); result != Unknown {
-				return result
-			}
-		}
-	}
-	return Unknown
-}
-
-// timeFactor returns how many times as long as the pruning search the plain search runs. A pruning search that does not
-// help then adds only a third. It catches up when a violation needs confirming, at which it is usually faster.
-func timeFactor(plain *optimisticSearch) time.Duration {
-	if plain.isConfirming() {
-		return 1
-	}
-	return 3
 }
 
 // isCanceled is for inner loops, because ctx.Err takes a lock that all partitions share.

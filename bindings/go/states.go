@@ -2,7 +2,6 @@ package porcupine
 
 import (
 	"context"
-	"errors"
 	"reflect"
 )
 
@@ -22,9 +21,7 @@ const (
 //
 // The search backtracks to old states, so the table detects such mutations by fingerprint and recomputes the state.
 type stateTable struct {
-	ctx     context.Context
-	model   *Model
-	entries []entry
+	boundModel
 	// calls maps each operation to the first one with the same input and output.
 	calls []int
 	// steps maps a state and a call to the next state, or to none.
@@ -45,17 +42,13 @@ type numberedState struct {
 	parent, call int
 }
 
-var errUnrepeatable = errors.New("the model rejected a step that it allowed earlier; its result must depend only on its arguments")
-
 func newStateTable(ctx context.Context, model *Model, entries []entry) *stateTable {
 	table := &stateTable{
-		ctx:       ctx,
-		model:     model,
-		entries:   entries,
-		calls:     numberCalls(entries),
-		steps:     map[[2]int]int{},
-		byContent: map[uint64][]int{},
-		byHash:    map[uint64][]int{},
+		boundModel: boundModel{ctx, model, entries},
+		calls:      numberCalls(entries),
+		steps:      map[[2]int]int{},
+		byContent:  map[uint64][]int{},
+		byHash:     map[uint64][]int{},
 	}
 	table.number(model.Init(), none, none)
 	return table
@@ -117,13 +110,10 @@ func (table *stateTable) hash(state int) uint64 {
 	return table.states[state].hash
 }
 
-func (table *stateTable) memoryBytes() int64 {
+func (table *stateTable) cost() cost {
 	const stateBytes, stepBytes = 2 * mapEntryBytes, 5 * wordBytes
-	return int64(len(table.states))*stateBytes + int64(len(table.steps))*stepBytes
-}
-
-func (table *stateTable) apply(state any, call int) (bool, any) {
-	return table.model.apply(table.ctx, state, &table.entries[call].Operation)
+	states, steps := int64(len(table.states)), int64(len(table.steps))
+	return cost{work: steps * tableWork, bytes: states*stateBytes + steps*stepBytes}
 }
 
 // number returns a state's id, assigning the next id if the state is new.
