@@ -25,7 +25,7 @@ pub(super) struct ProgramFlag {
     /// The same as CLUSTER
     #[arg(long, value_name = "FILE", group = "servers", conflicts_with = "program")]
     programs: Option<PathBuf>,
-    /// Run the programs in real time, if this machine cannot simulate time; failures may not be reproducible
+    /// Run the programs in real time. Use this on a machine that cannot simulate time. Failures may not be reproducible
     #[arg(long)]
     real_time: bool,
     /// Check the history against a custom model program, such as 'python3 model.py'. Requires a cluster file

@@ -1,4 +1,4 @@
-//! Generates faults that hit a server mid-operation: crashes triggered by disk events, during slow fsyncs or stalls.
+//! Generates crashes that disk events trigger, so that they hit a server during a slow fsync or a thread stall.
 //!
 //! A crash at a random time rarely lands between a reply and the completion of the fsync that should have preceded it.
 //! The fsync must also take a few milliseconds before a runtime lets another thread reply. Similarly, a checkpoint
