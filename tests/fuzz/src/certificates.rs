@@ -19,7 +19,8 @@ fuzz_target!(|input: &[u8]| {
     if !matches!(certified.verify(&recording, model, &bounds), Ok(Ok(()))) {
         return;
     }
-    let judged = judge_recording(&recording, &certified.options(model), &bounds).expect("the verifier has read it");
+    let judged =
+        judge_recording(&recording, &certified.options(model), &bounds).expect("the verifier has read it");
     let is_decided = matches!(judged.outcome.verdict, Verdict::Valid | Verdict::Invalid);
     assert!(!is_decided || judged.outcome.verdict == certified.verdict, "a wrong verdict was proven");
 });

@@ -19,8 +19,14 @@ fuzz_target!(|input: &[u8]| {
     for format in Format::ALL {
         let Ok(text) = recording.converted(format) else { continue };
         let converted = read("converted", text.as_bytes(), Some(format), Limits::default());
-        let converted = converted.unwrap_or_else(|error| panic!("a converted history cannot be read: {error}\n{text}"));
-        assert_eq!(judged(&converted, Some(model)), Some((model, verdict)), "converted to {}:\n{text}", format.name());
+        let converted =
+            converted.unwrap_or_else(|error| panic!("a converted history cannot be read: {error}\n{text}"));
+        assert_eq!(
+            judged(&converted, Some(model)),
+            Some((model, verdict)),
+            "converted to {}:\n{text}",
+            format.name()
+        );
     }
 });
 
@@ -29,13 +35,15 @@ fuzz_target!(|input: &[u8]| {
 fn judged(recording: &Recording<'_>, model: Option<Model>) -> Option<(Model, Verdict)> {
     let options = JudgeOptions { model, ..JudgeOptions::default() };
     // Small histories reach all code paths and keep fuzzing throughput high.
-    let bounds = Bounds { steps_max: 2_000, memory_bytes_max: 1 << 24, certificates: true, ..Bounds::default() };
+    let bounds =
+        Bounds { steps_max: 2_000, memory_bytes_max: 1 << 24, certificates: true, ..Bounds::default() };
     let judged = judge_recording(recording, &options, &bounds).ok()?;
     if judged.outcome.verdict == Verdict::Unknown {
         return None;
     }
     let certified = CertifiedVerdict::new(recording, &options, &judged);
-    match certified.verify(recording, judged.model, &bounds).expect("the model has read this history before") {
+    match certified.verify(recording, judged.model, &bounds).expect("the model has read this history before")
+    {
         Ok(()) => {}
         Err(reason) if reason.is_undecided() || judged.outcome.verdict == Verdict::Vacuous => {}
         Err(reason) => panic!("{} is not proven: {reason}", judged.outcome.verdict),

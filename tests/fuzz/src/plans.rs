@@ -15,7 +15,10 @@ fuzz_target!(|input: &[u8]| {
     let Ok(plan) = serde_json::from_slice::<ClusterPlan>(input) else { return };
     let Ok(experiment) = Experiment::from_plan(&plan) else { return };
     let config = &plan.config;
-    if config.duration_ms > DURATION_MS_MAX || config.clients > CLIENTS_MAX || config.recovery_ms > DURATION_MS_MAX {
+    if config.duration_ms > DURATION_MS_MAX
+        || config.clients > CLIENTS_MAX
+        || config.recovery_ms > DURATION_MS_MAX
+    {
         return;
     }
     assert_eq!(experiment.run(&plan).digest, experiment.run(&plan).digest, "a plan gives the same run again");

@@ -7,10 +7,10 @@ use omnipaxos::messages::Message;
 use omnipaxos_store::{Change, Command, ReplicatedLog};
 use squall::checker::Value;
 use squall::checker::kv::{KvOp, KvSpec};
-use squall::sans_io::{Boot, SansIoNode, Io, RequestId};
+use squall::sans_io::{Boot, Io, RequestId, SansIoNode};
 use squall::trial::SystemUnderTest;
 use squall::workloads::{KeyValue, append};
-use squall::{Trial, sans_io, has_bug};
+use squall::{Trial, has_bug, sans_io};
 
 type Request = (RequestId, KvOp);
 

@@ -10,10 +10,10 @@ use raft::{RawNode, StateRole};
 use raft_rs_store::{Record, Step, start, steps};
 use squall::checker::Value;
 use squall::checker::kv::{KvOp, KvSpec};
-use squall::sans_io::{Boot, SansIoNode, Io, RequestId};
+use squall::sans_io::{Boot, Io, RequestId, SansIoNode};
 use squall::trial::SystemUnderTest;
 use squall::workloads::{KeyValue, append};
-use squall::{Trial, sans_io, has_bug};
+use squall::{Trial, has_bug, sans_io};
 
 struct Replica {
     node: RawNode<MemStorage>,
