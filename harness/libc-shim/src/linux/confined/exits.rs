@@ -63,15 +63,33 @@ pub(super) fn notice_pause() {
 /// Resets the guard in `std::process::exit`, so that other threads can still call it.
 ///
 /// `std::process::exit` stores the address of the caller's `errno` in a private static, and blocks all later callers
-/// forever, including a return from `main`. No other static holds that address, so a scan for the value finds the
-/// guard.
+/// forever, including a return from `main`. A scan for that address finds the guard. Every match is cleared, because
+/// the uninitialized bytes of another static, such as the backtrace cache, can hold a stale copy.
 fn release_guard() {
     // SAFETY: the function has no requirements.
     let own = unsafe { libc::__errno_location() } as usize;
     let words = variables().flat_map(|range| (range.start.next_multiple_of(8)..range.end & !7).step_by(8));
     // SAFETY: the words are aligned and stay mapped. A word that holds this value is writable.
-    let mut words = words.map(|address| unsafe { AtomicUsize::from_ptr(address as *mut usize) });
-    if let Some(guard) = words.find(|word| word.load(Relaxed) == own) {
-        guard.store(0, Release);
+    let words = words.map(|address| unsafe { AtomicUsize::from_ptr(address as *mut usize) });
+    for word in words.filter(|word| word.load(Relaxed) == own) {
+        // Another thread may have overwritten a stale copy with real data in the meantime.
+        let _ = word.compare_exchange(own, 0, Release, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stale_copy_of_the_address_does_not_hide_the_guard() {
+        static COPY_AND_GUARD: [AtomicUsize; 2] = [const { AtomicUsize::new(0) }; 2];
+        // SAFETY: the function has no requirements.
+        let own = unsafe { libc::__errno_location() } as usize;
+        for word in &COPY_AND_GUARD {
+            word.store(own, Relaxed);
+        }
+        release_guard();
+        assert_eq!(COPY_AND_GUARD[1].load(Relaxed), 0);
     }
 }
