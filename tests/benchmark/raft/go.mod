@@ -1,0 +1,3 @@
+module squall-bench-raft
+
+go 1.19
