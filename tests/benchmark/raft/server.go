@@ -2,7 +2,10 @@
 
 package main
 
-import "time"
+import (
+	"runtime"
+	"time"
+)
 
 const heartbeatInterval = 50 * time.Millisecond
 
@@ -89,6 +92,7 @@ func (s *server) run() {
 func (s *server) finishBatch() {
 	if bug == "reply-before-sync" {
 		s.flushLinks()
+		runtime.Gosched() // lets the links send before the fsync blocks the thread
 	}
 	s.sync()
 	if s.role == leader {
