@@ -121,7 +121,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "harness/pipeline",
         &[
             "clocks determinism figures invocation seed_text vacuous_seeds workers",
-            "explanation store",
+            "explanation store swarm",
             "experiment",
             "model_program",
             "explore programs",

@@ -99,6 +99,10 @@ impl Workload for BankWorkload {
         }
     }
 
+    fn is_read(&self, step: &BankStep) -> bool {
+        *step == BankStep::Read
+    }
+
     fn ping(&self) -> BankAction {
         BankAction::Read
     }

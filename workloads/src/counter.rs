@@ -65,6 +65,10 @@ impl Workload for CounterWorkload {
         CounterOp { key, action }
     }
 
+    fn is_read(&self, step: &AddOrRead) -> bool {
+        matches!(step, AddOrRead::Read { .. })
+    }
+
     fn ping(&self) -> CounterOp {
         CounterOp::new("ping", CounterAction::Read)
     }

@@ -225,6 +225,10 @@ impl Workload for KeyValue {
         memory.0.insert(Arc::clone(op.key()), seen);
     }
 
+    fn is_read(&self, step: &KeyValueStep) -> bool {
+        step.f == Function::Read
+    }
+
     fn ping(&self) -> KvOp {
         KvOp::Get { key: "ping".into() }
     }

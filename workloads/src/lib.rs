@@ -61,3 +61,5 @@ pub use workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep
 
 #[doc(hidden)]
 pub use crate::released::in_root::*;
+#[doc(hidden)]
+pub use script::KEY_LIFE_MS;

@@ -83,7 +83,7 @@ impl AddOrRead {
 }
 
 /// How long a key stays active before it is replaced, in simulated milliseconds.
-pub(crate) const KEY_LIFE_MS: u64 = 1_000;
+pub const KEY_LIFE_MS: u64 = 1_000;
 
 /// The table of active keys. Each key is replaced about once per simulated second, so that indeterminate operations do
 /// not pile up on one key and checking stays cheap.

@@ -65,6 +65,10 @@ impl Workload for SetWorkload {
         SetOp { key, action }
     }
 
+    fn is_read(&self, step: &AddOrRead) -> bool {
+        matches!(step, AddOrRead::Read { .. })
+    }
+
     fn ping(&self) -> SetOp {
         SetOp::new("ping", SetAction::Read)
     }

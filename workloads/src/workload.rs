@@ -153,6 +153,13 @@ pub trait Workload: Sync + 'static {
         false
     }
 
+    /// Returns true if a step only reads. A workload may say so only if any client can issue any of its steps, and its
+    /// final reads have no side effects.
+    #[doc(hidden)]
+    fn is_read(&self, _step: &Self::Step) -> bool {
+        false
+    }
+
     /// Returns this workload's overrides of the default run behaviour.
     #[doc(hidden)]
     fn run_rules(&self) -> RunRules {

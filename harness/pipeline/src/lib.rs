@@ -45,6 +45,8 @@ pub mod soak;
 #[doc(hidden)]
 pub mod store;
 #[doc(hidden)]
+pub mod swarm;
+#[doc(hidden)]
 pub mod vacuous_seeds;
 
 #[doc(hidden)]

@@ -209,6 +209,18 @@ impl ServerSystem {
         self.cluster.has_function(function)
     }
 
+    /// Returns true if each concurrent operation needs a client process.
+    #[doc(hidden)]
+    pub fn has_client_programs(&self) -> bool {
+        self.cluster.has_client_programs()
+    }
+
+    /// Returns true if there are several servers, and they report which is the leader.
+    #[doc(hidden)]
+    pub fn reports_leader(&self) -> bool {
+        self.cluster.servers > 1 && self.cluster.lifecycle.leader.is_some()
+    }
+
     /// Returns the operator actions configured in the cluster file, and the number of nodes that serve clients.
     #[doc(hidden)]
     pub fn actions(&self) -> (Vec<squall_engine::nemesis::Action>, u32) {
@@ -335,8 +347,7 @@ impl ServerSystem {
         programs.progress().stage = Stage::Boot;
         let context = program_context(context, self.is_in_real_time);
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
-        let shows_leader = self.cluster.servers > 1 && self.cluster.lifecycle.leader.is_some();
-        let activity = Arc::new(Mutex::new(Activity::new(shows_leader)));
+        let activity = Arc::new(Mutex::new(Activity::new(self.reports_leader())));
         let run = Arc::new(ServerRun {
             activity: Arc::clone(&activity),
             cluster: Arc::clone(&self.cluster),
@@ -350,15 +361,16 @@ impl ServerSystem {
             directory: data.as_ref().map(|data| data.path().to_owned()),
             hardware: Arc::clone(&hardware),
         });
+        let machines = Arc::clone(&hardware);
         let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs));
         let system =
-            sans_io(nodes, start).ordered_links().with_machines(hardware).sparing(plan.config.nodes - nodes);
+            sans_io(nodes, start).ordered_links().with_machines(machines).sparing(plan.config.nodes - nodes);
         let system = system.serving(self.cluster.servers, self.cluster.lifecycle.ready_timeout);
         let session = programs.session.clone();
         let system = system.guarded(move || Attempt::begin(session.clone()));
         let mut outcome = programs.complete(simulate(&system, &context));
         outcome.files_read.extend(lock(&self.setup.files_read).iter().cloned());
-        lock(&activity).complete(&mut outcome);
+        lock(&activity).complete(hardware.action_counts(), &mut outcome);
         readiness.complete(outcome)
     }
 }
@@ -371,7 +383,7 @@ impl ServerSystem {
         plan: &RunSpec<W::Step>,
         context: &RunContext,
     ) -> RunResult {
-        let timeout = Duration::from_millis(plan.config.timeout_ms);
+        let timeout = Duration::from_millis(plan.config.timeout_ms.max(plan.config.script_timeout_ms()));
         self.make(plan, context, |programs| {
             let (own, protocol) = (workload.clone(), self.cluster.protocol().clone());
             let clients = move |_: &_| WorkloadClients::new(own.clone(), protocol.clone(), timeout);

@@ -199,6 +199,10 @@ impl Workload for MaelstromTest {
         }
     }
 
+    fn is_read(&self, step: &MaelstromStep) -> bool {
+        matches!(step, MaelstromStep::Read { .. })
+    }
+
     fn ping(&self) -> MaelstromOp {
         if self.pace.is_some() { MaelstromOp::new(READY, None, Json::Null) } else { self.workload.ping() }
     }

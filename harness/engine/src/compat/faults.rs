@@ -3,7 +3,8 @@
 //! The stable types have no variant for operator actions. An action is encoded as a delay of the message kind
 //! `operator-NAME`, which no server sends. A maintenance task is encoded as a second message kind.
 //!
-//! They have no field for a log pattern either, so a log trigger is encoded as the event name `log /PATTERN/`.
+//! They have no field for a log pattern either, so a log trigger is encoded as the event name `log /PATTERN/`. A
+//! trigger's delay is appended to the event name.
 
 use std::fmt::{self, Display, Formatter, Write};
 
@@ -125,15 +126,19 @@ pub(super) fn encoded_fault(fault: FaultSpec) -> Fault {
 }
 
 impl From<TriggerSpec> for Trigger {
-    fn from(TriggerSpec { event, moment, of, nth }: TriggerSpec) -> Self {
-        Self { event: event.to_string(), moment, of, nth }
+    fn from(TriggerSpec { event, moment, of, nth, delay_ms }: TriggerSpec) -> Self {
+        let event = if delay_ms > 0 { format!("{event} plus {delay_ms}ms") } else { event.to_string() };
+        Self { event, moment, of, nth }
     }
 }
 
-/// Copies the event name without decoding it.
+/// Decodes the delay, but not the event name.
 impl From<Trigger> for TriggerSpec {
     fn from(Trigger { event, moment, of, nth }: Trigger) -> Self {
-        Self { event: TriggerEvent::Named(event), moment, of, nth }
+        let parts = event.strip_suffix("ms").and_then(|rest| rest.rsplit_once(" plus "));
+        let delayed = parts.and_then(|(name, digits)| Some((name.to_owned(), digits.parse().ok()?)));
+        let (event, delay_ms) = delayed.unwrap_or((event, 0));
+        Self { event: TriggerEvent::Named(event), moment, of, nth, delay_ms }
     }
 }
 

@@ -132,6 +132,7 @@ impl ServerMachines for Arc<dyn Machines> {
             has_renamed,
         } = self.take_report(server);
         MachineEvents {
+            trigger_events: Vec::new(),
             disk_error: disk_error.map(|description| ServerEventKind::DiskDamage { description }),
             events: spans.into_iter().map(|(kind, words)| event_kind(kind, words)).collect(),
             has_unwritten_pages: false,

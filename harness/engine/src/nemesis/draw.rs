@@ -14,7 +14,7 @@ use super::faults::Fault;
 use super::model::{Mode, SHARD_GROUPS, Topology};
 use super::target::{ClientSide, Target};
 use super::trigger::TriggerPhase;
-use super::trigger_spec::{TriggerEvent, TriggerSpec};
+use super::trigger_spec::TriggerSpec;
 
 /// The minimum duration of a generated fault, in milliseconds.
 pub(super) const SHORTEST_MS: u64 = 50;
@@ -51,6 +51,23 @@ pub(super) fn draw_fault(
     let (fault, for_ms) = (kind.draw)(&mut FaultSampler { random, style, topology });
     assert_eq!(fault.name(), kind.fault.name(), "{} generates the fault that it declares", kind.name);
     (fault, for_ms)
+}
+
+impl FaultKind {
+    /// Generates a fault of this kind with random parameters.
+    #[doc(hidden)]
+    pub fn sample(&self, random: &mut Draw, topology: &Topology) -> Fault {
+        let style = FaultStyle { leader_ppm: 600_000, follow_ppm: 300_000, doublings: random.range(0..=2) };
+        draw_fault(self, random, &style, topology).0
+    }
+
+    /// Generates a large skew of one server's clock. Returns `None` unless this kind is a clock fault that can last for
+    /// a whole run.
+    #[doc(hidden)]
+    pub fn sample_skew(&self, server: u32, random: &mut Draw) -> Option<Fault> {
+        let Fault::Clock(fault) = &self.fault else { return None };
+        fault.draw_lasting(server, random).map(Fault::from)
+    }
 }
 
 impl FaultSampler<'_> {
@@ -107,7 +124,7 @@ impl FaultSampler<'_> {
 
 /// Samples a roughly log-uniform duration: first a power-of-two bucket of the range, then a value within it, both
 /// uniformly.
-pub(super) fn length_ms(random: &mut Draw, range_ms: RangeInclusive<u64>) -> u64 {
+pub fn length_ms(random: &mut Draw, range_ms: RangeInclusive<u64>) -> u64 {
     let (first, last) = (*range_ms.start(), *range_ms.end());
     assert!(0 < first && first <= last, "lengths run from at least 1 ms: {range_ms:?}");
     let octaves = (0..64).take_while(|octave| first << octave <= last).count();
@@ -145,5 +162,5 @@ pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topo
             Target::Actor
         };
     }
-    TriggerSpec { event: TriggerEvent::Named(event.to_owned()), moment, of, nth }
+    TriggerSpec { moment, of, nth, ..TriggerSpec::first(event) }
 }

@@ -94,7 +94,7 @@ impl FaultSpec {
     }
 
     /// Returns mutable references to the fault's target servers.
-    pub(super) fn targets_mut(&mut self) -> Vec<&mut Target> {
+    pub fn targets_mut(&mut self) -> Vec<&mut Target> {
         self.fields().into_iter().flat_map(FaultField::into_targets).collect()
     }
 

@@ -16,7 +16,6 @@ use super::faults::clock::ClockFault;
 use super::faults::partition::PartitionFault;
 use super::faults::process::{DiskLoss, ProcessFault};
 use super::faults::{Family, Fault};
-use super::mid_operation;
 use super::model::Topology;
 use super::patterns::{FaultPattern, PatternPart, patterns};
 use super::target::{ClientSide, Target};
@@ -72,7 +71,6 @@ fn build<'topology>(
     }
     let profile = SeedProfile::draw(&selected, *selection == Selection::All, decide, topology);
     let mut plan = PlanBuilder::new(profile, topology);
-    plan.add_mid_operation_faults(&selected, decide);
     plan.add_lasting_fault(decide);
     plan.add_changes(decide);
     plan.add_corruption(decide);
@@ -212,24 +210,6 @@ impl<'topology> PlanBuilder<'topology> {
     fn new(profile: SeedProfile, topology: &'topology Topology) -> Self {
         assert!(!profile.kinds.is_empty(), "a plan uses at least one fault kind");
         Self { profile, topology, faults: Vec::new(), placed: Vec::new(), spent_ms: 0 }
-    }
-
-    /// For some seeds, adds faults that hit servers mid-operation. They do not count towards the fault limit, but leave
-    /// only half of the throughput budget for other faults.
-    fn add_mid_operation_faults(&mut self, selected: &[&'static FaultKind], decide: &Decide) {
-        if !self.topology.system.traits().has_machines {
-            return;
-        }
-        let is_selected = |name: &str| selected.iter().any(|kind| kind.name == name);
-        for planned in mid_operation::draw_faults(&is_selected, decide, self.topology) {
-            if planned.end_ms() <= self.topology.horizon_ms
-                && self.keeps_service(std::slice::from_ref(&planned))
-            {
-                self.faults.push(planned);
-                self.profile.faults_max += 1;
-                self.spent_ms = self.profile.cost_max_ms / 2;
-            }
-        }
     }
 
     /// Adds a mild fault that lasts for the whole run, if the seed's profile calls for one.

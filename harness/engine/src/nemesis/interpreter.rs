@@ -109,8 +109,10 @@ impl Interpreter {
         assert_eq!(ids.len(), faults.len(), "ids of faults are unique: validate the plan first");
         let have_lengths = faults.iter().all(|planned| planned.for_ms > 0);
         assert!(have_lengths, "faults have a length: validate the plan first");
-        let running =
-            |planned| RunningFault { planned, actor: None, later_ms: 0, state: FaultState::Waiting };
+        let running = |planned: PlannedFaultSpec| {
+            let later_ms = planned.on.as_ref().map_or(0, |trigger| trigger.delay_ms);
+            RunningFault { planned, actor: None, later_ms, state: FaultState::Waiting }
+        };
         Self {
             faults: faults.into_iter().map(running).collect(),
             limits,
@@ -147,7 +149,7 @@ impl Interpreter {
                 .iter()
                 .any(|own| (&own.event, own.of) == (&trigger.event, trigger.of) && own.nth > trigger.nth);
             if follows || fault.planned.id == id {
-                fault.later_ms = later_ms;
+                fault.later_ms = fault.later_ms.saturating_add(later_ms);
             }
         }
         self

@@ -13,7 +13,6 @@ pub mod faults;
 pub mod generate;
 pub mod interpreter;
 mod line;
-mod mid_operation;
 pub mod model;
 mod trigger_spec;
 
@@ -47,7 +46,6 @@ pub(crate) use interpreter::{FaultChange, Interpreter};
 pub use interpreter::{Nemesis, NemesisEvent};
 pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SystemKind, Tolerance, ToleratedCorruption, Topology};
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
-pub(crate) use model::{RENAMED, REPLY_DURING_SYNC};
 pub use planned::{FaultId, PlannedFault, in_words};
 pub use read::{ParsedPlan, ReadError, read};
 pub use surface::{ClockChange, DiskEffect, Endpoint, LinkEffect, Surface};
@@ -56,11 +54,12 @@ pub use trigger::{FiredTrigger, Trigger, TriggerPhase};
 pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError, validate};
 #[doc(hidden)]
 pub use {
+    draw::length_ms as log_uniform,
     fault_spec::{FaultSpec, PlannedFaultSpec},
     faults::server::{Action, ServerFault},
     generate::generate_fault_plan,
     model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT},
-    model::{SYNC_AFTER_STALL, SYNC_BEGUN},
+    model::{OPERATOR_DONE, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN, WRITE_ACKNOWLEDGED},
     read::{WrittenPlan, read_named_plan, read_plan},
     server_names::ServerNames,
     system_kind::KindTraits,

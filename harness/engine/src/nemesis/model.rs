@@ -85,12 +85,14 @@ const SANS_IO_EVENTS: &[(&str, bool)] =
 #[doc(hidden)]
 pub const SYNC_BEGUN: &str = "sync-begun";
 /// Emitted when a server replies to a client while one of its fsyncs is in flight.
-pub(crate) const REPLY_DURING_SYNC: &str = "reply-during-sync";
+#[doc(hidden)]
+pub const REPLY_DURING_SYNC: &str = "reply-during-sync";
 /// Emitted for a server's first fsync that starts 10 to 80 ms after a fault stalled one of its threads.
 #[doc(hidden)]
 pub const SYNC_AFTER_STALL: &str = "sync-after-stall";
 /// Emitted when a server renames a file.
-pub(crate) const RENAMED: &str = "renamed";
+#[doc(hidden)]
+pub const RENAMED: &str = "renamed";
 /// The events just before and after a crash point (an infrequent file operation). The server blocks there until the
 /// fault has started.
 #[doc(hidden)]
@@ -100,8 +102,16 @@ pub const AFTER_CRASH_POINT: &str = "after-crash-point";
 /// Emitted after a server passes a given kind of crash point for the first time.
 #[doc(hidden)]
 pub const AFTER_NEW_CRASH_POINT: &str = "after-new-crash-point";
-/// The events derived from a server's disk activity. They do not support `before sync` or `before send`.
-pub(super) const DISK_EVENTS: [&str; 7] = [
+/// Emitted when a server has acknowledged a client's write.
+#[doc(hidden)]
+pub const WRITE_ACKNOWLEDGED: &str = "write-acknowledged";
+/// Emitted when a maintenance task or a step of an operator action has succeeded.
+#[doc(hidden)]
+pub const OPERATOR_DONE: &str = "operator-done";
+/// The events observed on a server's machine. They do not support `before sync` or `before send`.
+pub(super) const MACHINE_EVENTS: [&str; 9] = [
+    WRITE_ACKNOWLEDGED,
+    OPERATOR_DONE,
     SYNC_BEGUN,
     REPLY_DURING_SYNC,
     SYNC_AFTER_STALL,

@@ -21,7 +21,7 @@ use super::catalogue::unknown_fault;
 use super::fault_spec::FaultSpec;
 use super::fault_spec::PlannedFaultSpec;
 use super::line::{PlanLine, WHERE_EVENTS, suggestion};
-use super::model::DISK_EVENTS;
+use super::model::MACHINE_EVENTS;
 use super::model::Topology;
 use super::planned::FaultId;
 use super::server_names::ServerNames;
@@ -160,10 +160,11 @@ fn fault(line: &mut PlanLine<'_>) -> Result<FaultSpec, ReadError> {
     Ok(fault)
 }
 
-/// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [from TIME]`. Returns the time and the trigger.
+/// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [plus TIME] [from TIME]`. Returns the start time
+/// and the trigger.
 fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<TriggerSpec>), ReadError> {
     let event = line.word("an event, as in leader-elected")?;
-    let known = [EVENT_KINDS, &DISK_EVENTS].concat();
+    let known = [EVENT_KINDS, &MACHINE_EVENTS].concat();
     let mut trigger = match event {
         _ if TriggerEvent::with_pattern(event, "").is_some() => {
             let typed = line.typed("a pattern, as in /became leader/")?;
@@ -207,6 +208,9 @@ fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<TriggerSpec>), ReadEr
                 line.error_at_last_token("events are numbered from 1: write nth 1, or omit it".to_owned())
             );
         }
+    }
+    if line.takes("plus") {
+        trigger.delay_ms = line.time()?;
     }
     let from_ms = if line.takes("from") { line.time()? } else { 0 };
     Ok((from_ms, Some(trigger)))

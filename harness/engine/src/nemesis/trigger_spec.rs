@@ -24,6 +24,9 @@ pub struct TriggerSpec {
     /// Which occurrence of the event fires the fault, starting at 1. Events before the fault's start time are ignored.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub nth: u32,
+    /// How long after the event the fault starts, in milliseconds.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub delay_ms: u64,
 }
 
 /// The kind of event that a trigger waits for.
@@ -49,7 +52,13 @@ pub enum TriggerEvent {
 impl TriggerSpec {
     /// Creates a trigger for the first occurrence of `event` on any server.
     pub fn first(event: &str) -> Self {
-        Self { event: TriggerEvent::Named(event.to_owned()), moment: TriggerPhase::After, of: None, nth: 1 }
+        Self {
+            event: TriggerEvent::Named(event.to_owned()),
+            moment: TriggerPhase::After,
+            of: None,
+            nth: 1,
+            delay_ms: 0,
+        }
     }
 }
 
@@ -139,12 +148,15 @@ impl Display for TriggerSpec {
         if let Some(target) = self.of {
             write!(f, " of {target}")?;
         }
-        if self.nth > 1 { write!(f, " nth {}", self.nth) } else { Ok(()) }
+        if self.nth > 1 {
+            write!(f, " nth {}", self.nth)?;
+        }
+        if self.delay_ms > 0 { write!(f, " plus {}ms", self.delay_ms) } else { Ok(()) }
     }
 }
 
-fn is_default(moment: &TriggerPhase) -> bool {
-    *moment == TriggerPhase::default()
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 fn one() -> u32 {

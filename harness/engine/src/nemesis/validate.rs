@@ -13,7 +13,7 @@ use thiserror::Error;
 use super::fault_spec::PlannedFaultSpec;
 use super::faults::Downtime;
 use super::line::{WHERE_EVENTS, WHERE_MESSAGES, suggestion};
-use super::model::{DISK_EVENTS, Topology};
+use super::model::{MACHINE_EVENTS, Topology};
 use super::planned::FaultId;
 use super::target::{Links, Target};
 use super::trigger::{NTH_MAX, TriggerPhase};
@@ -191,7 +191,7 @@ impl FaultCheck<'_> {
     fn trigger(&self, trigger: &TriggerSpec) -> Result<(), PlanError> {
         let (event, traits) = (&trigger.event, self.topology.system.traits());
         event.pattern().map_err(|words| self.problem(words))?;
-        let name = event.name().filter(|name| traits.names_own_events || !DISK_EVENTS.contains(name));
+        let name = event.name().filter(|name| traits.names_own_events || !MACHINE_EVENTS.contains(name));
         if let Some(name) = name {
             if !traits.names_own_events && !EVENT_KINDS.contains(&name) {
                 return Err(self.unknown("event", name, EVENT_KINDS, WHERE_EVENTS));
@@ -209,6 +209,7 @@ impl FaultCheck<'_> {
             }
         }
         self.number("nth", u64::from(trigger.nth), 1, u64::from(NTH_MAX))?;
+        self.time("delay_ms", trigger.delay_ms, 0)?;
         match trigger.of {
             Some(Target::Actor) => {
                 Err(self

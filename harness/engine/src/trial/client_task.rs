@@ -2,7 +2,7 @@
 //! key.
 //!
 //! A client has at most one operation in flight. After an indeterminate operation, it continues as a new process on a
-//! new connection. Clients of a user's system also switch to another server.
+//! new connection. Clients of a user's system also switch to another server, unless they are sticky.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -45,6 +45,8 @@ pub(crate) struct ClientProgress {
     pub(crate) first_recovery: Option<Micros>,
     /// The number of in-flight operations.
     pub(crate) in_flight: usize,
+    /// How many of them belong to sticky clients. Their server may be a follower that is not obliged to respond.
+    pub(crate) sticky_in_flight: usize,
     /// The number of operations that clients are retrying until they succeed.
     pub(crate) repeated: usize,
 }
@@ -76,6 +78,10 @@ pub(super) struct ClientTask {
     pub(crate) warms_up: bool,
     /// The time after which an operation or a connection attempt fails.
     pub(crate) timeout: Duration,
+    /// The timeout for requests during the chaos phase.
+    pub(crate) script_timeout: Duration,
+    /// True if the client sends its whole script to its home server, even after errors and redirects.
+    pub(crate) is_sticky: bool,
     /// The timeout for requests before the chaos phase.
     pub(crate) boot_timeout: Duration,
     /// How soon the system must be available again after the faults end.
@@ -115,6 +121,9 @@ impl ClientTask {
         }
         let phase = &self.shared.phase;
         phase.reached(RunPhase::Chaos).await;
+        if self.is_sticky && session.server != self.home {
+            self.reconnect(&mut session, self.home).await;
+        }
         self.execute_script(&mut session).await;
         phase.reached(RunPhase::Liveness).await;
         self.recover(&mut session).await;
@@ -140,9 +149,14 @@ impl ClientTask {
         *session = self.connect(self.next_process(session.process), server).await;
     }
 
+    /// Returns true if the client must currently stay with its server.
+    fn must_stay(&self) -> bool {
+        self.is_sticky && self.shared.phase.current() == RunPhase::Chaos
+    }
+
     /// Returns the server to try after an error from `server`.
     fn server_after(&self, server: usize) -> usize {
-        let changes = self.connector.changes_server() && !self.rules.keeps_server;
+        let changes = self.connector.changes_server() && !self.rules.keeps_server && !self.must_stay();
         if changes { (server + 1) % self.servers.len() } else { server }
     }
 
@@ -150,7 +164,9 @@ impl ClientTask {
     fn next_server(&self, error: &OpError, server: usize) -> Option<usize> {
         let leader = match error {
             OpError::Refused(_) => return None,
-            OpError::NotLeader(Some(leader)) => self.servers.iter().position(|name| name.as_str() == leader),
+            OpError::NotLeader(Some(leader)) if !self.must_stay() => {
+                self.servers.iter().position(|name| name.as_str() == leader)
+            }
             _ => None,
         };
         let next = leader.unwrap_or_else(|| self.server_after(server));
@@ -172,11 +188,25 @@ impl ClientTask {
 
     /// Sends a request and waits for its result. The timeout is extended while the request is known to be in progress.
     async fn invoke(&self, op: &AnyOp, session: &mut Session) -> Result<AnyRet, OpError> {
-        let timeout =
-            if self.shared.phase.current() == RunPhase::Start { self.boot_timeout } else { self.timeout };
+        let SharedState { clock, phase, .. } = &self.shared;
+        let (timeout, extra) = match phase.current() {
+            RunPhase::Start => (self.boot_timeout, Duration::ZERO),
+            RunPhase::Chaos => {
+                (self.script_timeout.min(self.timeout), self.script_timeout.saturating_sub(self.timeout))
+            }
+            RunPhase::Liveness | RunPhase::Quiet | RunPhase::Done => (self.timeout, Duration::ZERO),
+        };
         let mut request = session.connection.invoke(op);
+        // The extra wait ends with the faults, so that it does not use up the time that the system has to recover.
+        if !extra.is_zero() {
+            tokio::select! {
+                biased;
+                result = request.as_mut() => return result,
+                _ = clock.timeout(extra, phase.reached(RunPhase::Liveness)) => {}
+            }
+        }
         loop {
-            if let Some(result) = self.shared.clock.timeout(timeout, request.as_mut()).await {
+            if let Some(result) = clock.timeout(timeout, request.as_mut()).await {
                 return result;
             }
             if !self.operations.borrow().is_in_progress(Some(session.process)) {
@@ -233,7 +263,7 @@ impl ClientTask {
                 self.operations.borrow_mut().forget(self.client);
             }
             let op = self.operations.borrow().scripted(self.client, step, now_ms);
-            self.issue(&op, session, true).await;
+            self.issue(&op, session, Some(step)).await;
         }
     }
 
@@ -281,7 +311,7 @@ impl ClientTask {
     async fn repeat(&self, mut op: AnyOp, phase: RunPhase, session: &mut Session) -> bool {
         self.shared.progress.borrow_mut().repeated += 1;
         loop {
-            match self.issue(&op, session, false).await {
+            match self.issue(&op, session, None).await {
                 Attempt::Answered => {
                     self.shared.progress.borrow_mut().repeated -= 1;
                     return true;
@@ -297,13 +327,15 @@ impl ClientTask {
     }
 
     /// Issues an operation and records its invocation and completion. Reconnects after an error if necessary.
-    async fn issue(&self, op: &AnyOp, session: &mut Session, is_scripted: bool) -> Attempt {
+    async fn issue(&self, op: &AnyOp, session: &mut Session, step: Option<usize>) -> Attempt {
         let process = session.process;
         let node = self.servers[session.server].as_str();
         let origin = |time| EventOrigin { time, process, node };
+        let sticky = usize::from(self.must_stay());
         let began = {
             let mut progress = self.shared.progress.borrow_mut();
             progress.in_flight += 1;
+            progress.sticky_in_flight += sticky;
             progress.now
         };
         self.operations.borrow_mut().record_invocation(origin(began), op);
@@ -326,13 +358,14 @@ impl ClientTask {
         let ended = {
             let mut progress = self.shared.progress.borrow_mut();
             progress.in_flight -= 1;
+            progress.sticky_in_flight -= sticky;
             if attempt == Attempt::Answered {
                 progress.last_success = progress.now;
             }
             progress.now
         };
         let is_final = self.shared.phase.current() == RunPhase::Quiet;
-        let end = OperationEnd { client: self.client, completion, error, is_scripted, is_final };
+        let end = OperationEnd { client: self.client, completion, error, step, is_final };
         self.operations.borrow_mut().record_completion(origin(ended), op, end);
         if let Some(server) = next {
             self.reconnect(session, server).await;

@@ -21,6 +21,7 @@ pub mod own_process;
 mod phase;
 pub mod plan;
 mod planted_bug;
+mod read_targets;
 pub mod record;
 mod recorder;
 mod recovery;

@@ -8,14 +8,16 @@ use std::rc::Rc;
 use squall_checker::{Completion, ProcessId, Violation};
 use squall_model::node::Micros;
 use squall_workloads::workload::RunRules;
-use squall_workloads::{ClientScript, IssueContext, Workload};
+use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, Workload};
 
 use super::connector::{AnyOp, AnyRet, typed_op};
 use super::judge::judge;
 use super::plan::Minima;
+use super::read_targets::ReadTargets;
 use super::recorder::{EventOrigin, OpOf, Recorder, RetOf};
 use super::result::RunResult;
 use super::rules::TrialRules;
+use super::settings::SystemRules;
 use super::spec::RunSpec;
 
 /// A run's operation history, and the operations that clients have yet to issue.
@@ -31,8 +33,9 @@ pub(super) struct WorkloadOperations<W: Workload> {
     final_reads: Vec<VecDeque<OpOf<W>>>,
     /// The id for the next operation that is not part of a client's script.
     next_id: u32,
-    /// The speedup applied to the workload's clock, from which it derives its key names.
-    key_pace: u64,
+    rules: SystemRules,
+    decide: Decide,
+    read_targets: ReadTargets<OpOf<W>>,
 }
 
 impl<W: Workload> WorkloadOperations<W> {
@@ -43,12 +46,21 @@ impl<W: Workload> WorkloadOperations<W> {
             recorder: Recorder::new(Rc::clone(&workload), steps),
             workload,
             scripts: plan.script.clone(),
-            key_pace: plan.config.rules.keys_per_second.map_or(1, |count| count.get().into()),
+            rules: plan.config.rules,
+            decide: Decide::new(plan.key),
+            read_targets: ReadTargets::new(),
             memories: plan.script.iter().map(|_| W::Memory::default()).collect(),
             required: VecDeque::new(),
             final_reads: plan.script.iter().map(|_| VecDeque::new()).collect(),
             next_id: ids.max().map_or(0, |id| id + 1),
         }
+    }
+
+    /// Converts a time to the workload's clock, on which each key stays active for `KEY_LIFE_MS`.
+    fn workload_ms(&self, now_ms: u64) -> u64 {
+        let speedup = self.rules.keys_per_second.map_or(1, |count| u64::from(count.get()));
+        let life_ms = self.rules.key_life_ms.map_or(KEY_LIFE_MS, |life_ms| life_ms.get().into());
+        now_ms * speedup * KEY_LIFE_MS / life_ms
     }
 }
 
@@ -58,8 +70,8 @@ pub(super) struct OperationEnd {
     pub(super) completion: Completion<AnyRet>,
     /// The reason for a failure or an unknown outcome.
     pub(super) error: Option<String>,
-    /// True if the operation is a step of the client's script, whose later steps may depend on it.
-    pub(super) is_scripted: bool,
+    /// The operation's index in the client's script, or `None` if it is not scripted.
+    pub(super) step: Option<usize>,
     /// True during the final reads, where a result may require a follow-up read.
     pub(super) is_final: bool,
 }
@@ -167,12 +179,20 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp {
+        let scripted = &self.scripts[client].steps[step];
+        if self.rules.targeted_reads
+            && self.workload.is_read(&scripted.step)
+            && let Some(read) =
+                self.read_targets.choose(&mut self.decide.at("script.read", &[scripted.id.into()]))
+        {
+            return Box::new(read.clone());
+        }
         let issuer = IssueContext {
             client: u32::try_from(client).expect("bounded"),
-            now_ms: now_ms * self.key_pace,
+            now_ms: self.workload_ms(now_ms),
             seen: &self.memories[client],
         };
-        Box::new(self.workload.operation(&self.scripts[client].steps[step], &issuer))
+        Box::new(self.workload.operation(scripted, &issuer))
     }
 
     fn forget(&mut self, client: usize) {
@@ -208,8 +228,15 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
             Completion::Info => Completion::Info,
         };
         let ret = if let Completion::Ok(ret) = &completion { Some(ret) } else { None };
-        if end.is_scripted {
+        if end.step.is_some() {
             self.workload.remember(&mut self.memories[end.client], op, ret);
+        }
+        if self.rules.targeted_reads
+            && end.step.is_some_and(|step| !self.workload.is_read(&self.scripts[end.client].steps[step].step))
+            && ret.is_none_or(|ret| !self.workload.is_mismatch(ret))
+            && let Some(read) = self.workload.final_reads(std::slice::from_ref(op)).pop()
+        {
+            self.read_targets.note_write(read, ret.is_some());
         }
         if let Some(next) =
             ret.filter(|_| end.is_final).and_then(|ret| self.workload.next_final_read(op, ret))
@@ -229,7 +256,8 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
             id += 1;
             id - 1
         };
-        self.required = self.workload.recovery(now_ms * self.key_pace, &mut next_id).into();
+        let skipped_ms = if self.rules.key_life_ms.is_some() { KEY_LIFE_MS } else { 0 };
+        self.required = self.workload.recovery(self.workload_ms(now_ms) + skipped_ms, &mut next_id).into();
         self.next_id = id;
     }
 

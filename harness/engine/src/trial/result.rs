@@ -112,6 +112,10 @@ pub struct ServerActivity {
     pub maintenance_begun: u64,
     /// The number of maintenance commands that succeeded.
     pub maintenance_done: u64,
+    /// The number of operator actions that started.
+    pub actions_begun: u64,
+    /// The number of operator actions that succeeded.
+    pub actions_done: u64,
     /// True if the run resumed from a snapshot.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_resumed: bool,

@@ -3,6 +3,7 @@
 //! These values come from editable plan files and the command line, so each is validated before a run.
 
 use std::fmt::{self, Display, Formatter};
+use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 use squall_model::machine::RuntimeOptions;
@@ -112,6 +113,19 @@ pub struct SystemRules {
     /// How many times per second each active key is replaced by a new one. `None` means once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys_per_second: Option<std::num::NonZeroU8>,
+    /// How long each key stays active, in simulated milliseconds. `None` means one second. If set, the recovery
+    /// operations use fresh keys, so that they cannot overwrite the evidence of a lost write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_life_ms: Option<NonZeroU32>,
+    /// The number of clients, counted from the first, that send their whole script to their home server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sticky_clients: Option<NonZeroU32>,
+    /// The timeout for scripted operations, in simulated milliseconds. `None` selects the run's timeout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub script_timeout_ms: Option<NonZeroU32>,
+    /// True if most scripted reads ask for the latest acknowledged write, or for a write that a fault has put at risk.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub targeted_reads: bool,
     /// True if a plan for a user's nodes predates schema 3. Clocks then start up to 10 s apart, clients start once a
     /// read succeeds, disk faults have only their original form, and threads run until they block. In a plan file, this
     /// is implied by the schema version.
@@ -267,6 +281,7 @@ impl RunSettings {
             ("keys", u64::from(self.keys), 1, u64::from(limits::KEYS_MAX)),
             ("duration_ms", self.duration_ms, 1, limits::DURATION_MS_MAX),
             ("timeout_ms", self.timeout_ms, 1, limits::WAIT_MS_MAX),
+            ("script_timeout_ms", self.script_timeout_ms(), 1, limits::WAIT_MS_MAX),
             ("recovery_ms", self.recovery_ms, 1, limits::WAIT_MS_MAX),
             ("gap_max_ms", self.gap_max_ms, 0, limits::DURATION_MS_MAX),
             ("latency_min_ms", self.latency_min_ms, 1, limits::WAIT_MS_MAX),
@@ -305,7 +320,15 @@ impl RunSettings {
         if keys_per_second.is_some() && self.workload == "lease" {
             return Some("leases keep their keys: remove keys_per_second".into());
         }
+        if self.rules.key_life_ms.is_some() && self.workload == "lease" {
+            return Some("leases keep their keys: remove key_life_ms".into());
+        }
         None
+    }
+
+    /// Returns the timeout for the operations in the clients' scripts.
+    pub fn script_timeout_ms(&self) -> u64 {
+        self.rules.script_timeout_ms.map_or(self.timeout_ms, |timeout_ms| timeout_ms.get().into())
     }
 
     /// Returns the run parameters that fault plans depend on: mode, sizes and duration.

@@ -37,7 +37,7 @@ impl<S, W> fmt::Debug for TrialSubject<S, W> {
 
 impl<S: SystemUnderTest<W>, W: Workload + Send> Runner for TrialSubject<S, W> {
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        RunSpec::generate(settings, &self.workload, seed).with_json_steps()
+        crate::swarm::plan(settings, &self.workload, seed).with_json_steps()
     }
 
     fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
@@ -181,6 +181,7 @@ impl Subject for UserSystem {
             let faults = plan.faults(config)?;
             nemesis::check_plan(&faults, &config.topology()).map_err(InvalidPlan::from)?;
             config.nemesis = format!("plan {}", plan.file_name());
+            *nemesis = Selection::None;
             (experiment.faults, experiment.may_leave_model) = (Some(faults), true);
         }
         if let Some(simulator) = &requested.simulator {

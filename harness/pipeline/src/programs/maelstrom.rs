@@ -98,7 +98,7 @@ impl MaelstromSubject {
 impl Runner for MaelstromSubject {
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         let Some(pace) = self.test.pace() else {
-            return RunSpec::generate(settings, &self.test, seed).with_json_steps();
+            return crate::swarm::plan(settings, &self.test, seed).with_json_steps();
         };
         let (config, decide) = (&settings.config, Decide::new(seed));
         let has_partitions = config.nemesis == PARTITION;

@@ -3,9 +3,10 @@
 //! A stored run does not specify which program to start, so an untrusted file cannot execute anything. The program must
 //! be passed to `replay` again.
 
+mod calibration;
 #[doc(hidden)]
 pub mod maelstrom;
-mod server_plans;
+mod server_runner;
 mod servers;
 
 use std::path::{Path, PathBuf};

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use squall_checker::transactions::ConsistencyLevel;
 use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register, set, transactions};
 
-use super::server_plans::{Failover, ServerPlans, WRITE_ONCE_KEYS};
+use super::server_runner::{ServerRunner, WorkloadRunner};
 use super::{ClusterFile, ProgramError, ServerSystem, config};
-use crate::experiment::{Experiment, Runner, TrialSubject, UnknownName};
+use crate::experiment::{Experiment, TrialSubject, UnknownName};
 use crate::model_program::ModelCommand;
+use crate::swarm::{system_facts::SystemFacts, write_once};
 use squall_engine::nemesis::Selection;
 use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings, SystemMode};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
@@ -81,25 +82,28 @@ pub(super) fn experiment_of(
         _ => usual(system, Guarantee::from_name(name).expect("only guarantee workloads remain")),
     };
     let (actions, servers) = system.actions();
-    // The failover time cannot be measured in real time or with test commands.
-    let is_measured = servers > 1 && !is_in_real_time && steps_per_client.is_none();
-    let plans = ServerPlans {
+    let facts = SystemFacts {
+        monitors: config.nodes - servers,
+        reports_leader: system.reports_leader(),
+        actions,
+        tasks: system.maintenance(),
+        boot_targets: system.boot_targets(),
+        has_client_programs: system.has_client_programs(),
+        needs_clocks: Guarantee::from_name(name) == Some(Guarantee::Lease),
+        keeps_keys: Guarantee::from_name(name).is_some(),
+        has_transactions: ["transactions", "bank"].contains(&name),
+    };
+    let plans = ServerRunner {
         usual: runner,
         write_once: (name == "register")
-            .then(|| usual(system, judged(register(WRITE_ONCE_KEYS).recovering(KEYS))).1),
+            .then(|| usual(system, judged(register(write_once::KEYS).recovering(KEYS))).1),
         lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
-        actions,
-        servers,
-        needs_clocks: Guarantee::from_name(name) == Some(Guarantee::Lease),
-        has_transactions: ["transactions", "bank"].contains(&name),
-        boot_targets: system.boot_targets(),
+        facts,
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
         // Each test command is a new process, and even the first commands depend on the plan.
         shares_boots: system.can_have_snapshots() && steps_per_client.is_none(),
         identity: (!is_in_real_time).then_some(identity),
-        survey: Default::default(),
-        tasks: system.maintenance(),
-        failover: if is_measured { Failover::default() } else { Failover::known(0) },
+        calibration: Default::default(),
     };
     let open = OpenSizes { clients: steps_per_client.is_none(), duration: !is_in_real_time };
     let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client, swarm: true, open };
@@ -141,7 +145,7 @@ fn choose(
 }
 
 /// Returns a workload's default settings, and a runner that applies it to the servers.
-fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunSettings, Arc<dyn Runner>)
+fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunSettings, Arc<dyn WorkloadRunner>)
 where
     ServerSystem: SystemUnderTest<W>,
 {

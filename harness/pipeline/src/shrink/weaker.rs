@@ -81,6 +81,10 @@ fn plainer(fault: &PlannedFaultSpec, at_its_time: Vec<PlannedFaultSpec>) -> Vec<
                 variants.push(on(TriggerSpec { nth: trigger.nth / 2, ..trigger.clone() }));
                 variants.push(on(TriggerSpec { nth: trigger.nth - 1, ..trigger.clone() }));
             }
+            if trigger.delay_ms > 0 {
+                let immediate = TriggerSpec { delay_ms: 0, ..trigger.clone() };
+                variants.push(PlannedFaultSpec { on: Some(immediate), ..fault.clone() });
+            }
             if trigger.of.is_some() {
                 variants.push(on(TriggerSpec { of: None, ..trigger.clone() }));
             }

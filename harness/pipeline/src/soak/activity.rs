@@ -22,6 +22,8 @@ impl ActivityTally {
         all.faults_at_crash_points = all.faults_at_crash_points.saturating_add(seed.faults_at_crash_points);
         all.maintenance_begun = all.maintenance_begun.saturating_add(seed.maintenance_begun);
         all.maintenance_done = all.maintenance_done.saturating_add(seed.maintenance_done);
+        all.actions_begun = all.actions_begun.saturating_add(seed.actions_begun);
+        all.actions_done = all.actions_done.saturating_add(seed.actions_done);
     }
 
     /// Formats the totals as a note, or returns `None` if the soak ran no servers.
@@ -41,6 +43,9 @@ impl ActivityTally {
             (_, 0) => "maintenance never succeeded: see the notes in seeds.jsonl".into(),
             (begun, done) => format!("maintenance succeeded {done} of {}", pluralize(begun, "time")),
         };
+        let actions = (all.actions_begun > 0).then(|| {
+            format!("{} of {} succeeded", all.actions_done, pluralize(all.actions_begun, "operator action"))
+        });
         let (crashed, seen) = (all.calls_crashed.count(), all.calls_seen.count());
         let places =
             (seen > 0).then(|| format!("crashes hit {crashed} of about {seen} kinds of crash points"));
@@ -48,6 +53,7 @@ impl ActivityTally {
             leader
                 .into_iter()
                 .chain([crashes, targeted, maintenance])
+                .chain(actions)
                 .chain(places)
                 .chain(
                     all.lacks_snapshot

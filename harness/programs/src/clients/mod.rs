@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use squall_checker::{Spec, ViolationKind};
 use squall_engine::facts::GapCause;
+use squall_engine::nemesis::WRITE_ACKNOWLEDGED;
 use squall_engine::sans_io::{Blame, RequestId};
 use squall_workloads::OpError;
 
@@ -158,6 +159,9 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
                     has_acted = true;
                     continue;
                 }
+            }
+            if matches!(reply, Reply::Ok(_)) && !self.workload.call(&op).is_read() {
+                machine.note_event(WRITE_ACKNOWLEDGED);
             }
             results.push((id, self.result(&op, reply, machine)));
         }

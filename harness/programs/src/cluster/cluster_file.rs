@@ -290,6 +290,10 @@ impl ClusterFile {
         self.client.as_ref().is_none_or(|client| client.has(function))
     }
 
+    pub(crate) fn has_client_programs(&self) -> bool {
+        matches!(self.client, Some(ClientProtocol::Command { .. }))
+    }
+
     /// Returns true if the configured client supports the `register` workload.
     pub fn has_registers(&self) -> bool {
         self.client_workloads().iter().any(|(name, lacking)| *name == "register" && lacking.is_empty())

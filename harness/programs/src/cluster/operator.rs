@@ -74,6 +74,8 @@ pub(crate) enum Step {
     Add,
     /// Replaces the server command with the `upgrade` command.
     Upgrade,
+    /// Counts the action as successful, unless one of its steps has failed.
+    End,
 }
 
 /// The queue of pending operator steps for a node.
@@ -83,6 +85,11 @@ pub(crate) struct OperatorQueue {
     /// The faults whose operator actions are in progress.
     active: BTreeSet<FaultId>,
     pub(crate) is_upgraded: bool,
+    /// True if a step of the current action has failed.
+    has_failed: bool,
+    /// The number of actions that have started, and that have succeeded.
+    pub(crate) begun: u64,
+    pub(crate) succeeded: u64,
 }
 
 impl OperatorQueue {
@@ -95,7 +102,11 @@ impl OperatorQueue {
             _ => &[Step::Stop, Step::Hold(fault)],
         };
         let is_new = self.active.insert(fault);
-        self.steps.extend(steps.iter().filter(|_| is_new));
+        if is_new {
+            self.steps.extend(steps);
+            self.steps.push_back(Step::End);
+            self.begun += 1;
+        }
         is_new
     }
 
@@ -108,14 +119,16 @@ impl OperatorQueue {
         loop {
             match *self.steps.front()? {
                 Step::Upgrade => self.is_upgraded = true,
+                Step::End => self.succeeded += u64::from(!std::mem::take(&mut self.has_failed)),
                 Step::Hold(fault) if !self.active.contains(&fault) => {}
                 step => return Some(step),
             }
-            self.finish_step();
+            self.finish_step(true);
         }
     }
 
-    pub(crate) fn finish_step(&mut self) {
+    pub(crate) fn finish_step(&mut self, has_succeeded: bool) {
+        self.has_failed |= !has_succeeded;
         self.steps.pop_front();
     }
 }

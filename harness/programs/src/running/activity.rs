@@ -38,7 +38,7 @@ impl Activity {
     }
 
     /// Adds the activity counters to the run result.
-    pub(crate) fn complete(&self, outcome: &mut RunResult) {
+    pub(crate) fn complete(&self, (actions_begun, actions_done): (u64, u64), outcome: &mut RunResult) {
         let crashes = outcome.node_events.iter().filter(|event| event.what.is_crash());
         let effective = outcome.faults.iter().filter(|fault| fault.effective > 0);
         let targeted =
@@ -55,6 +55,8 @@ impl Activity {
             calls_crashed: CrashPointKinds::of(crashed),
             crashes: crashes.count() as u64,
             faults_at_crash_points: targeted.count() as u64,
+            actions_begun,
+            actions_done,
             ..self.counts
         });
     }

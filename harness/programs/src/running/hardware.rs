@@ -84,6 +84,8 @@ struct NodeHardware {
     has_defect: bool,
     /// Output lines that the simulator has not collected yet.
     lines: Vec<String>,
+    /// Trigger events that the simulator has not collected yet.
+    trigger_events: Vec<&'static str>,
 }
 
 impl Hardware {
@@ -244,6 +246,18 @@ impl Hardware {
         self.machines().entry(node as usize - 1).or_default().has_defect = true;
     }
 
+    /// Records an event that may trigger a fault.
+    pub(crate) fn note_event(&self, node: u32, event: &'static str) {
+        self.machines().entry(node as usize - 1).or_default().trigger_events.push(event);
+    }
+
+    /// Returns the number of operator actions that have started, and the number that have succeeded.
+    pub(crate) fn action_counts(&self) -> (u64, u64) {
+        let machines = self.machines();
+        let queues = || machines.values().map(|own| &own.operator_queue);
+        (queues().map(|queue| queue.begun).sum(), queues().map(|queue| queue.succeeded).sum())
+    }
+
     /// Buffers a node's new output lines if a trigger is waiting for a log line.
     pub(crate) fn note_lines(&self, node: u32, lines: Vec<String>) {
         if self.awaits_lines {
@@ -402,8 +416,10 @@ impl ServerMachines for Hardware {
     }
 
     fn take_machine_events(&self, server: usize) -> MachineEvents {
-        let lines =
-            self.machines().get_mut(&server).map(|own| std::mem::take(&mut own.lines)).unwrap_or_default();
+        let take = |own: &mut NodeHardware| {
+            (std::mem::take(&mut own.lines), std::mem::take(&mut own.trigger_events))
+        };
+        let (lines, trigger_events) = self.machines().get_mut(&server).map(take).unwrap_or_default();
         let Some(machine) = self.machine(server) else {
             return MachineEvents { lines, ..MachineEvents::default() };
         };
@@ -434,6 +450,7 @@ impl ServerMachines for Hardware {
                 .any(|wait| matches!(wait.reason, WaitReason::Stall { is_by_fault: true, .. })),
             events: waits.into_iter().map(ServerEventKind::Wait).chain(crash_points).chain(restart).collect(),
             lines,
+            trigger_events,
             has_begun_sync: activity.has_begun_sync,
             has_synced_after_stall: activity.has_synced_after_stall,
             is_syncing: activity.is_syncing,

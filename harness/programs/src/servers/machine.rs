@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use squall_checker::ViolationKind;
+use squall_engine::nemesis::OPERATOR_DONE;
 use squall_engine::sans_io::Blame;
 use squall_engine::trial::own_process;
 use squall_tracer::Command;
@@ -460,7 +461,10 @@ impl Machine {
     /// Records the result of a maintenance task: success or an error message.
     pub(crate) fn end_maintenance(&self, task: &str, result: Result<(), String>) {
         match result {
-            Ok(()) => lock(&self.run.activity).note_maintenance_done(),
+            Ok(()) => {
+                lock(&self.run.activity).note_maintenance_done();
+                self.note_event(OPERATOR_DONE);
+            }
             Err(words) => self.add_note(&format!("has not completed `{task}`: {words}")),
         }
     }
@@ -481,8 +485,16 @@ impl Machine {
         self.run.hardware.operator_queue(self.number, OperatorQueue::step)
     }
 
-    pub(crate) fn finish_step(&self) {
-        self.run.hardware.operator_queue(self.number, OperatorQueue::finish_step);
+    pub(crate) fn finish_step(&self, has_succeeded: bool) {
+        self.run.hardware.operator_queue(self.number, |queue| queue.finish_step(has_succeeded));
+        if has_succeeded {
+            self.note_event(OPERATOR_DONE);
+        }
+    }
+
+    /// Records an event that may trigger a fault.
+    pub(crate) fn note_event(&self, event: &'static str) {
+        self.run.hardware.note_event(self.number, event);
     }
 
     /// Returns true if the plan lets client programs keep running when this node crashes.

@@ -183,12 +183,12 @@ impl Processes {
             Step::Transfer => ("transfer", &operator.transfer),
             Step::Remove => ("remove", &operator.remove),
             Step::Add => ("add", &operator.add),
-            Step::Hold(_) | Step::Upgrade => return false,
+            Step::Hold(_) | Step::Upgrade | Step::End => return false,
         };
         let words = words.as_ref().expect("only actions with commands begin");
         match self.operator.advance(machine, (key, words), CHECK) {
             Some(Err(_)) if step != Step::Transfer => {}
-            Some(_) => machine.finish_step(),
+            Some(result) => machine.finish_step(result.is_ok()),
             None => {}
         }
         false
@@ -199,6 +199,7 @@ impl Processes {
         let (cluster, now) = (machine.shared_cluster(), machine.now.steady);
         let (operator, is_first) = (&cluster.lifecycle.operator, self.stopping.is_none());
         let (since, has_asked) = self.stopping.get_or_insert((now, false));
+        let mut is_graceful = true;
         if let (Process::Running(server), Some(words)) = (&mut self.services[0], &operator.stop)
             && server.program.end().is_none()
         {
@@ -215,12 +216,13 @@ impl Processes {
                 return is_first;
             }
             machine.add_note(&format!("did not exit within {STOP_MAX:?} after `stop`, and was killed"));
+            is_graceful = false;
         }
         (self.stopping, self.operator) = (None, HelperCommand::default());
         self.services.fill_with(|| Process::Due(now));
         machine.may_have_sent = true;
         machine.set_leading(false);
-        machine.finish_step();
+        machine.finish_step(is_graceful);
         true
     }
 

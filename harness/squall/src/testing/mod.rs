@@ -336,7 +336,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     fn spec(&self, seed: u64) -> RunSpec<W::Step> {
         let checked = self.settings.nemesis.check(&self.settings.config.topology());
         checked.unwrap_or_else(|error| panic!("{error}"));
-        RunSpec::generate(&self.settings, &self.workload, seed)
+        squall_pipeline::swarm::plan(&self.settings, &self.workload, seed)
     }
 
     /// Runs the first seed and returns the outcome, valid or not.

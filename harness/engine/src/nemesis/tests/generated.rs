@@ -127,15 +127,10 @@ fn users_nodes_lose_synced_records_only_if_they_tolerate_it() {
 }
 
 #[test]
-fn servers_get_faults_of_disks_and_crashes_at_their_events() {
+fn servers_get_the_disk_faults_that_they_must_survive() {
     for servers in [1, 3] {
         let topology = Topology { system: SystemKind::Server, ..topology(Mode::Paxos, servers, 10, 10_000) };
         let faults: Vec<PlannedFault> = (0..200).flat_map(|seed| plan("all", seed, &topology)).collect();
-        for event in ["reply-during-sync", "sync-begun", "renamed", "sync-after-stall"] {
-            let targeted =
-                faults.iter().filter(|planned| planned.on.as_ref().is_some_and(|on| on.event == event));
-            assert!(targeted.count() > 30, "{event}");
-        }
         let has = |name| faults.iter().any(|planned| planned.fault.name() == name);
         assert!(["slow-sync", "failed-sync", "disk-full", "torn-write"].into_iter().all(has));
         assert!(!["wipe", "bit-flip", "lying-sync", "truncate"].into_iter().any(has));

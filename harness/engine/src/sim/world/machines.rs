@@ -84,6 +84,8 @@ pub struct MachineEvents {
     pub has_stalled: bool,
     /// The new output lines. Collected only if a trigger may be waiting for one.
     pub lines: Vec<String>,
+    /// The names of events that matter only to triggers, and are not recorded.
+    pub trigger_events: Vec<&'static str>,
     /// True if an fsync started.
     pub has_begun_sync: bool,
     /// True if the first fsync after an injected stall started.
@@ -235,6 +237,9 @@ impl<N: Server> World<N> {
             self.add_node_event(server, what);
         }
         report.lines.iter().for_each(|line| self.triggers.on_line(server, line));
+        for event in &report.trigger_events {
+            self.triggers.on_event(server, TriggerPhase::After, event);
+        }
         let is = |output: &Output<N>, kind| matches!(output, Output::Event(event) if event.kind() == kind);
         let has_replied = outputs.iter().any(|output| is(output, "reply-sent"));
         let events = [

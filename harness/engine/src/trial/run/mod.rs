@@ -84,7 +84,10 @@ fn run_any(
     }
     let start_ms = service.start_max.map_or(plan.config.rules.start_ms(), |time| time.as_secs() * 1_000);
     // An explicit schedule controls client timeouts itself.
-    let timeout_ms = if plan.schedule.is_some() { limits::DURATION_MS_MAX } else { plan.config.timeout_ms };
+    let [timeout_ms, script_timeout_ms] = match plan.schedule {
+        Some(_) => [limits::DURATION_MS_MAX; 2],
+        None => [plan.config.timeout_ms, plan.config.script_timeout_ms()],
+    };
     let clients = (0..count).map(|client| -> ClientFuture {
         let task = ClientTask {
             connector: Rc::clone(connector),
@@ -98,6 +101,8 @@ fn run_any(
             warms_up: plan.config.rules.boot_key().is_some() && !rules.has_no_ping && client < nodes.len(),
             servers: nodes.clone(),
             timeout: Duration::from_millis(timeout_ms) + TIMEOUT_MARGIN,
+            script_timeout: Duration::from_millis(script_timeout_ms) + TIMEOUT_MARGIN,
+            is_sticky: plan.config.rules.sticky_clients.is_some_and(|count| client < count.get() as usize),
             boot_timeout: Duration::from_millis(timeout_ms.max(plan.config.boot_timeout_ms()))
                 + TIMEOUT_MARGIN,
             recovery: Duration::from_millis(plan.config.recovery_ms),
@@ -344,7 +349,7 @@ impl Run {
         let gap_max = Micros::from_millis(self.plan.config.gap_max_ms);
         let (is_idle, last) = {
             let progress = self.clients.shared.progress.borrow();
-            (progress.in_flight == 0, progress.last_success)
+            (progress.in_flight == progress.sticky_in_flight, progress.last_success)
         };
         // No operation can succeed while all clients are idle.
         if is_idle {
@@ -364,7 +369,7 @@ impl Run {
         let now = self.now();
         let (is_idle, last) = {
             let progress = self.clients.shared.progress.borrow();
-            (progress.in_flight == 0, progress.last_success)
+            (progress.in_flight == progress.sticky_in_flight, progress.last_success)
         };
         if is_idle
             || self.nemesis.active().next().is_some()
@@ -373,7 +378,10 @@ impl Run {
             self.service_due_since = now;
         }
         let since = self.service_due_since.max(last);
-        let bound = Micros::from_millis(self.plan.config.recovery_ms);
+        // A client with a long timeout may still be waiting for a request that a fault has dropped.
+        let config = &self.plan.config;
+        let extra_ms = config.script_timeout_ms().saturating_sub(config.timeout_ms);
+        let bound = Micros::from_millis(config.recovery_ms + extra_ms);
         if now.0 - since.0 <= bound.0 {
             return Ok(());
         }

@@ -1,0 +1,122 @@
+//! Generates and runs the plans of a server cluster.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde_json::json;
+use squall_engine::nemesis::Selection;
+use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings, SystemUnderTest};
+use squall_programs::ServerSystem;
+use squall_workloads::Workload;
+
+use super::calibration::{self, Calibration};
+use crate::experiment::{ExperimentError, Runner, TrialSubject};
+use crate::swarm::{self, system_facts::SystemFacts};
+
+/// The number of consecutive seeds that share a boot. They also share the servers' random choices during boot, such as
+/// the first leader.
+const SEEDS_PER_BOOT: u64 = 32;
+
+/// Servers with a workload of any type.
+pub(super) trait WorkloadRunner: Runner {
+    fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec;
+}
+
+impl<W: Workload + Send> WorkloadRunner for TrialSubject<ServerSystem, W>
+where
+    ServerSystem: SystemUnderTest<W>,
+{
+    fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec {
+        swarm::plan_with(calibration.facts, calibration, calibration.settings, &self.workload, seed)
+            .with_json_steps()
+    }
+}
+
+/// A server cluster and a workload.
+pub(super) struct ServerRunner {
+    pub(super) usual: Arc<dyn WorkloadRunner>,
+    /// The same servers with write-once keys, if the workload overwrites values.
+    pub(super) write_once: Option<Arc<dyn WorkloadRunner>>,
+    /// The register operations that the configured client does not support. Writes replace them.
+    pub(super) lacking: Vec<&'static str>,
+    pub(super) facts: SystemFacts,
+    /// The server system, if it supports snapshots. `shares_boots` is true if seeds share boot snapshots.
+    pub(super) with_snapshots: Option<ServerSystem>,
+    pub(super) shares_boots: bool,
+    /// The cache key for measurements, or `None` in real time.
+    pub(super) identity: Option<String>,
+    pub(super) calibration: calibration::Results,
+}
+
+impl fmt::Debug for ServerRunner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ServerRunner").finish_non_exhaustive()
+    }
+}
+
+impl ServerRunner {
+    fn system_of(&self, plan: &RunSpec) -> &dyn WorkloadRunner {
+        let write_once =
+            self.write_once.as_ref().filter(|_| plan.config.workload_settings.write_once_from.is_some());
+        &**write_once.unwrap_or(&self.usual)
+    }
+}
+
+impl Runner for ServerRunner {
+    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        let calibration = Calibration {
+            runner: self,
+            facts: &self.facts,
+            settings,
+            identity: self.identity.as_deref(),
+            results: &self.calibration,
+        };
+        let mut plan = self.usual.calibrated_plan(&calibration, seed);
+        for scripted in plan.script.iter_mut().flat_map(|script| &mut script.steps) {
+            if self.lacking.iter().any(|function| scripted.step["f"] == *function) {
+                scripted.step["f"] = json!("write");
+            }
+        }
+        if self.write_once.is_some() && settings.swarm {
+            swarm::write_once::apply(&mut plan);
+        }
+        let rules = &mut plan.config.rules;
+        rules.shared_boot = (self.shares_boots && !rules.from_boot).then_some(seed / SEEDS_PER_BOOT);
+        rules.runtimes = self.with_snapshots.as_ref().map(ServerSystem::runtime_options).unwrap_or_default();
+        rules.lasting_clients = self.shares_boots;
+        plan
+    }
+
+    fn give_up_snapshots(&self, reason: &str) {
+        self.with_snapshots.iter().for_each(|servers| servers.give_up_snapshots(reason));
+    }
+
+    fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
+        self.system_of(plan).check(plan)
+    }
+
+    fn bugs(&self) -> &[String] {
+        &[]
+    }
+
+    fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
+        self.system_of(plan).run(plan, context)
+    }
+
+    fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
+        for fault in selection.named_server_faults() {
+            let name = fault.name();
+            let lack = match fault.action() {
+                Some(action) if !self.facts.actions.contains(&action) => {
+                    format!("for {name} in the table [operator]")
+                }
+                None if self.facts.tasks.is_empty() => "in the table [maintenance]".into(),
+                _ => continue,
+            };
+            return Err(InvalidPlan::Contradiction(format!(
+                "--nemesis {name} needs simulated time, and a command {lack} of the cluster file"
+            )));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,147 @@
+//! Generates plans for users' systems by swarm testing (Groce et al., ISSTA 2012).
+//!
+//! A run that enables every feature dilutes all of them. Each seed therefore enables a random subset of the
+//! ingredients, and uses those intensely. The `weights` module lists the ingredients with their probabilities.
+//!
+//! | Module | Ingredients |
+//! |---|---|
+//! | `age` | faults during the first boot, uptime and bulk loads |
+//! | `outages`, `interruptions` | long and brief faults, and their targets |
+//! | `triggers` | the events at which faults start |
+//! | `operator` | maintenance tasks and operator actions |
+//! | `environment` | latency, stalls, clock skew and unreliable links |
+//! | `clients`, `write_once` | roles, pace, timeouts and keys |
+//! | `rounds` | the order of the faults, and the ending |
+
+#![cfg_attr(not(feature = "programs"), expect(dead_code, reason = "some ingredients need servers"))]
+
+mod age;
+mod choices;
+mod clients;
+mod environment;
+mod interruptions;
+mod operator;
+mod outages;
+mod rounds;
+mod seed;
+pub(crate) mod survey;
+pub(crate) mod system_facts;
+#[cfg(test)]
+mod tests;
+mod triggers;
+mod weights;
+pub(crate) mod write_once;
+
+use squall_engine::nemesis::{Selection, SystemKind};
+use squall_engine::trial::limits::WAIT_MS_MAX;
+use squall_engine::trial::{RunSpec, SeedSettings};
+use squall_workloads::Workload;
+
+use age::Age;
+use choices::Choices;
+use clients::Pace;
+use rounds::Rounds;
+use seed::Seed;
+use system_facts::{Measurements, SystemFacts, Unmeasured};
+use triggers::Event;
+
+/// At least one in this many operations must succeed. Elections can take up most of a run, and followers may refuse
+/// every operation of the clients that stay with them.
+const STEPS_PER_SUCCESS: u64 = 20;
+/// This many successful operations are always enough.
+const SUCCESSES_ENOUGH: u64 = 10;
+
+/// Generates a seed's plan for a Rust system or for Maelstrom programs.
+pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> RunSpec<W::Step> {
+    // The built-in cluster has fault patterns of its own, and turmoil supports too few faults.
+    let is_supported = !matches!(settings.config.mode.kind(), SystemKind::BuiltIn | SystemKind::Own);
+    if is_supported
+        && settings.nemesis != Selection::None
+        && (Choices { seed }).has(weights::WITHOUT_MACHINES)
+    {
+        plan_with(&SystemFacts::default(), &Unmeasured, settings, workload, seed)
+    } else {
+        RunSpec::generate(settings, workload, seed)
+    }
+}
+
+/// Generates a seed's plan for a system about which more is known.
+pub(crate) fn plan_with<W: Workload>(
+    facts: &SystemFacts,
+    measurements: &dyn Measurements,
+    settings: &SeedSettings,
+    workload: &W,
+    seed: u64,
+) -> RunSpec<W::Step> {
+    if !settings.swarm {
+        return RunSpec::generate(settings, workload, seed);
+    }
+    if settings.nemesis == Selection::None {
+        let mut plan = RunSpec::generate(settings, workload, seed);
+        clients::gather_in_bursts(&mut plan);
+        return plan;
+    }
+    let mut seed = Seed::new(Choices { seed }, settings, facts, measurements);
+    let age = Age::new(&seed);
+    let (sized, pace) = add_faults(&mut seed, &age);
+
+    let mut plan = RunSpec::generate(&sized, workload, seed.choices.seed);
+    if let Some(pace) = &pace {
+        pace.apply(seed.choices, &mut plan.script);
+    }
+    clients::gather_in_bursts(&mut plan);
+    clients::assign_readers(&seed, &mut plan.script, |step| workload.is_read(step));
+    clients::apply_age(&age, &mut plan.script, |step| workload.is_read(step));
+
+    if let Some(pace) = &pace {
+        pace.slow_down(&mut plan.script);
+    }
+
+    plan.limits.may_leave = settings.nemesis.leaves_model(&seed.topology);
+    plan.faults = seed.into_faults(plan.config.duration_ms);
+    let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
+    if let Some(minima) = &mut plan.minima {
+        minima.ok = minima.ok.min(steps.div_ceil(STEPS_PER_SUCCESS)).min(SUCCESSES_ENOUGH);
+        minima.ok_percent = 100 / STEPS_PER_SUCCESS;
+        minima.concurrent_percent = 0;
+        minima.effective_faults = u64::from(!plan.faults.is_empty() && workload.needs_messages());
+    }
+    plan
+}
+
+/// Generates the faults. Returns the settings of a run that fits them, and the clients' pace if the seed chooses it.
+fn add_faults(seed: &mut Seed<'_>, age: &Age) -> (SeedSettings, Option<Pace>) {
+    let mut rounds = Rounds::new(seed, age);
+    let is_busy = rounds.events[0] == Event::SyncAfterStall;
+    seed.topology.clients = clients::count(seed, is_busy || age.bulk > 0);
+    let duration_ms = rounds.add_all(seed, age);
+    let from_ms = (age.faults_from_ms + age.backlog_ms.unwrap_or(0)).min(duration_ms - 1);
+    let has_stalls = environment::add(seed, &(from_ms..duration_ms), &rounds.events);
+
+    let mut sized = SeedSettings { nemesis: Selection::None, ..seed.settings.clone() };
+    let config = &mut sized.config;
+    (config.clients, config.duration_ms) = (seed.topology.clients, duration_ms);
+    let aftermath_ms =
+        seed.faults.iter().map(|planned| outages::aftermath_ms(&planned.fault)).max().unwrap_or(0);
+    // A cluster that must bootstrap again gets the longest timeout, and a slow one gets time for another failover.
+    let extra_ms = if age.boot_ms.is_some() { WAIT_MS_MAX } else { aftermath_ms + seed.failover_ms };
+    config.recovery_ms = (config.recovery_ms + extra_ms).min(WAIT_MS_MAX);
+    let traits = seed.topology.system.traits();
+    if traits.has_machines {
+        config.rules.from_boot = age.boot_ms.is_some();
+        config.rules.durable_boot =
+            age.boot_ms.is_none() && seed.settings.open.duration && seed.has(weights::DURABLE_BOOT);
+        config.rules.stalls_anywhere = has_stalls && seed.has(weights::STALLS_ANYWHERE);
+    }
+    // The released `Plan` type, through which Rust tests can run a seed, has no place for these rules.
+    if traits.has_programs && !config.mode.traits().is_of_a_test && sized.steps_per_client.is_none() {
+        clients::choose_rules(seed, age, config);
+    }
+    let pace = seed.chooses_size().then(|| Pace::new(seed, duration_ms, rounds.long_outage, is_busy));
+    if let Some(pace) = &pace {
+        sized.steps_per_client = Some(
+            u32::try_from(age.bulk.div_ceil(seed.topology.clients.into()) + pace.steps).expect("few steps"),
+        );
+    }
+    (sized, pace)
+}

@@ -1,0 +1,249 @@
+//! Arranges a seed's faults in rounds that follow each other without a break.
+//!
+//! A round starts an outage, an operator's job or both, and waits for an event. That event may start an interruption,
+//! the next round's outage, or both.
+
+use std::ops::{Range, RangeInclusive};
+
+use squall_engine::nemesis::{DiskLoss, ProcessFault, Target, TriggerSpec};
+use squall_engine::trial::limits::DURATION_MS_MAX;
+use squall_workloads::decide::Draw;
+
+use super::age::Age;
+use super::interruptions::Interruptions;
+use super::operator::Operator;
+use super::outages::{Outage, Outages};
+use super::seed::{Seed, below};
+use super::survey::Occasion;
+use super::triggers::{Activity, Event};
+use super::weights;
+
+/// The number of rounds in a run whose duration the seed chooses. No more than the minimum start after `ROUNDS_MS`.
+const ROUNDS: RangeInclusive<u64> = 5..=18;
+const ROUNDS_MS: u64 = 15_000;
+/// The duration of a long and of a very long outage, in milliseconds.
+const LONG_MS: RangeInclusive<u64> = 10_000..=20_000;
+const VERY_LONG_MS: RangeInclusive<u64> = 60_000..=150_000;
+/// The minimum duration of a round without an outage, in milliseconds.
+const ROUND_MS: RangeInclusive<u64> = 400..=900;
+/// The interval between crashes after stalls, and their maximum per round. Few of them hit a half-finished update.
+const STALL_CRASH_MS: u64 = 300;
+const STALL_CRASHES_MAX: u64 = 6;
+/// The choices for the share of rounds in which an enabled ingredient is used.
+const INTENSITIES_PPM: [u32; 3] = [400_000, 700_000, 1_000_000];
+/// The events that a round with an operator's job waits for. Only a crash point keeps the job from finishing.
+const JOB_EVENTS: [Event; 4] = [Event::CrashPoint, Event::CrashPoint, Event::OperatorDone, Event::AnyTime];
+
+/// The ingredients of a seed's rounds, and the state that one round passes to the next.
+pub(super) struct Rounds {
+    pub(super) events: Vec<Event>,
+    /// The period of the long outage, if there is one.
+    pub(super) long_outage: Range<u64>,
+    outages: Option<Outages>,
+    interruptions: Option<Interruptions>,
+    operator: Operator,
+    /// The shares of rounds whose event starts an interruption, and the next outage.
+    interruption_ppm: u32,
+    early_outage_ppm: u32,
+    draw: Draw,
+    now_ms: u64,
+    /// The next round's outage, if this round's event has already started it.
+    early_outage: Option<Outage>,
+    /// The restart with which the previous round's outage ends, if any.
+    restart: Option<Activity>,
+}
+
+impl Rounds {
+    pub(super) fn new(seed: &Seed<'_>, age: &Age) -> Self {
+        let mut events = seed.choices.subset(weights::EVENTS, |event| event.is_possible(seed));
+        // Storage events always lead to restarts, which would crowd out the elections of too many seeds.
+        let main = events[0];
+        events.retain(|event| *event == main || !event.is_about_storage());
+        let (operator, interruptions) = (Operator::new(seed), Interruptions::new(seed));
+        let are_costly = !seed.has_spare || main == Event::SyncAfterStall || operator.has_jobs();
+        let has_outages = seed.has(if are_costly { weights::COSTLY_OUTAGES } else { weights::OUTAGES })
+            || events.contains(&Event::Election) && !operator.has_jobs()
+            || interruptions.is_none()
+            || age.backlog_ms.is_some()
+            || seed.has(weights::LONG_OUTAGE);
+        let outages = Outages::new(seed).filter(|_| has_outages);
+        let mut draw = seed.choices.draw("swarm.rounds");
+        let mut intensity = |is_enabled| if is_enabled { *draw.pick(&INTENSITIES_PPM) } else { 0 };
+        Self {
+            interruption_ppm: intensity(seed.has(weights::INTERRUPTIONS)),
+            early_outage_ppm: intensity(seed.has_spare && seed.has(weights::TRIGGERED_OUTAGES)),
+            now_ms: age.faults_from_ms,
+            early_outage: None,
+            long_outage: 0..0,
+            restart: None,
+            events,
+            outages,
+            interruptions,
+            operator,
+            draw,
+        }
+    }
+
+    /// Adds all rounds and the ending to the plan. Returns the run's duration in milliseconds.
+    pub(super) fn add_all(&mut self, seed: &mut Seed<'_>, age: &Age) -> u64 {
+        if age.boot_ms.is_some() {
+            self.interrupt_boot(seed);
+        }
+        let first_ms = age.backlog_ms.or_else(|| self.long_outage_ms(seed));
+        self.add_round(seed, first_ms);
+        if age.backlog_ms.is_some() {
+            self.interrupt_catching_up(seed);
+        } else if first_ms.is_some() {
+            self.long_outage = age.faults_from_ms..self.now_ms;
+        }
+        let end_ms = if seed.chooses_size() {
+            let second_ms = self.now_ms;
+            for round in 1..self.draw.range(ROUNDS) {
+                if round < *ROUNDS.start() || self.now_ms < second_ms + ROUNDS_MS {
+                    self.add_round(seed, None);
+                }
+            }
+            (self.now_ms + seed.unit_ms).min(DURATION_MS_MAX)
+        } else {
+            let end_ms =
+                seed.topology.horizon_ms + first_ms.filter(|_| seed.settings.open.duration).unwrap_or(0);
+            while self.now_ms + 2 * seed.unit_ms < end_ms {
+                self.add_round(seed, None);
+            }
+            end_ms
+        };
+        // Events may never occur, and a run without any fault would be vacuous.
+        if let Some(interruptions) = &mut self.interruptions
+            && seed.faults.iter().all(|planned| planned.on.is_some())
+        {
+            interruptions.add(seed, end_ms * 3 / 4, Event::AnyTime, None);
+        }
+        if seed.allows("crash-all") && seed.has(weights::FINAL_RESTART) {
+            let restart = ProcessFault::CrashAll { loss: seed.loss };
+            // The moment after a reply is the one at which the fewest servers have stored the write.
+            if Event::Reply.is_possible(seed) && seed.loss != DiskLoss::Nothing {
+                let trigger = Event::Reply.trigger(seed, None, &mut self.draw).map(|trigger| TriggerSpec {
+                    nth: 1,
+                    delay_ms: 0,
+                    ..trigger
+                });
+                seed.add(end_ms.saturating_sub(seed.unit_ms), seed.unit_ms, trigger, restart.clone());
+            }
+            seed.add(end_ms - 1, 1, None, restart);
+        }
+        end_ms
+    }
+
+    fn long_outage_ms(&mut self, seed: &Seed<'_>) -> Option<u64> {
+        let range = if seed.has(weights::VERY_LONG_OUTAGE) {
+            VERY_LONG_MS
+        } else {
+            seed.has(weights::LONG_OUTAGE).then_some(LONG_MS)?
+        };
+        let length_ms = self.draw.range(range).max(4 * seed.unit_ms).min(*VERY_LONG_MS.end());
+        Some(if seed.settings.open.duration {
+            length_ms
+        } else {
+            length_ms.min(seed.topology.horizon_ms.div_ceil(2))
+        })
+    }
+
+    /// Adds one round. `outage_ms` overrides the duration of its outage, which no event then disturbs.
+    fn add_round(&mut self, seed: &mut Seed<'_>, outage_ms: Option<u64>) {
+        let (start_ms, restart) = (self.now_ms, self.restart.take());
+        let interval_ms = self.start_outage(seed, outage_ms);
+        let job = self.operator.start(seed, start_ms);
+        let calm_ms = self.draw.range(ROUND_MS).min(2 * seed.unit_ms);
+        let job_ms = job.as_ref().map_or(0, |(_, needed_ms)| needed_ms + calm_ms);
+        self.now_ms += interval_ms.unwrap_or(calm_ms).max(job_ms);
+        if outage_ms.is_some() && interval_ms.is_some() {
+            return;
+        }
+
+        let event = *self.draw.pick(if job.is_some() { &JOB_EVENTS } else { &self.events[..] });
+        let mut activity = job.map(|(activity, _)| activity).or(restart);
+        if event == Event::CrashPoint && activity.is_none() {
+            activity = self.restart_server(seed, start_ms);
+        }
+        let trigger = event.trigger(seed, activity.as_ref(), &mut self.draw);
+        let at_ms = match (event, activity) {
+            (Event::AnyTime, _) => self.draw.range(start_ms..=self.now_ms),
+            (Event::CrashPoint, Some(activity)) => activity.at_ms,
+            _ => start_ms,
+        };
+        if let Some(interruptions) = &mut self.interruptions
+            && (self.outages.is_none() || event.is_about_storage() || self.draw.chance(self.interruption_ppm))
+        {
+            interruptions.add(seed, at_ms, event, trigger.as_ref());
+            if event == Event::SyncAfterStall && seed.has_spare {
+                for nth in 1..((self.now_ms - at_ms) / STALL_CRASH_MS).min(STALL_CRASHES_MAX) {
+                    let trigger = event.trigger(seed, None, &mut self.draw);
+                    interruptions.add(seed, at_ms + nth * STALL_CRASH_MS, event, trigger.as_ref());
+                }
+            }
+        }
+        if let Some(trigger) = trigger.filter(|_| self.draw.chance(self.early_outage_ppm)) {
+            self.start_outage_early(seed, at_ms, event, &trigger);
+        }
+    }
+
+    /// Starts the round's outage, unless it has already started. Returns the time until the next one.
+    fn start_outage(&mut self, seed: &mut Seed<'_>, for_ms: Option<u64>) -> Option<u64> {
+        let outages = self.outages.as_mut()?;
+        let outage = self.early_outage.take().unwrap_or_else(|| {
+            let outage = match for_ms {
+                Some(for_ms) => outages.lasting(seed, for_ms),
+                None => outages.next(seed),
+            };
+            outages.add(seed, self.now_ms, None, outage);
+            outage
+        });
+        self.restart = outage.is_crash().then(|| Activity {
+            at_ms: self.now_ms + outage.for_ms,
+            server: Some(outage.target).filter(|target| matches!(target, Target::Server(_))),
+            occasion: Occasion::Restart,
+        });
+        Some(outages.interval_ms(seed, outage.for_ms))
+    }
+
+    /// Starts the next round's outage at this round's event, and lengthens it so that it ends at about the usual time.
+    fn start_outage_early(&mut self, seed: &mut Seed<'_>, at_ms: u64, event: Event, trigger: &TriggerSpec) {
+        let Some(outages) = &mut self.outages else { return };
+        let mut outage = outages.next(seed);
+        if event == Event::Election {
+            outage.target = Target::Leader;
+        }
+        let mut longer = outage;
+        longer.for_ms += self.now_ms.saturating_sub(at_ms + seed.unit_ms);
+        outages.add(seed, at_ms, Some(trigger), longer);
+        self.early_outage = Some(outage);
+    }
+
+    /// Restarts a random server, so that it passes the crash points of its recovery.
+    fn restart_server(&mut self, seed: &mut Seed<'_>, at_ms: u64) -> Option<Activity> {
+        let server = seed.any_server(&mut self.draw);
+        self.interruptions.as_mut()?.restart(seed, at_ms, server);
+        Some(Activity { at_ms, server: Some(server), occasion: Occasion::Restart })
+    }
+
+    fn interrupt_boot(&mut self, seed: &mut Seed<'_>) {
+        let Some(interruptions) = &mut self.interruptions else { return };
+        let targets = &seed.facts.boot_targets;
+        let server = Target::Server(targets.start + below(targets.end - targets.start, &mut self.draw));
+        let boot = Activity { at_ms: 0, server: Some(server), occasion: Occasion::Boot };
+        let trigger = Event::CrashPoint.trigger(seed, Some(&boot), &mut self.draw);
+        interruptions.add(seed, 0, Event::CrashPoint, trigger.as_ref());
+    }
+
+    /// Gives a server time to catch up on its backlog, and may crash it at each step.
+    fn interrupt_catching_up(&mut self, seed: &mut Seed<'_>) {
+        if let Some(interruptions) = &mut self.interruptions
+            && self.interruption_ppm > 0
+            && Event::CrashPoint.is_possible(seed)
+        {
+            let at_ms = seed.faults.first().map_or(self.now_ms, |outage| outage.end_ms());
+            interruptions.add_stepwise(seed, at_ms, self.restart.take().and_then(|restart| restart.server));
+            self.now_ms += 3 * seed.unit_ms;
+        }
+    }
+}

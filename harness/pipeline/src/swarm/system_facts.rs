@@ -1,0 +1,68 @@
+//! What the generator knows about the system under test.
+
+use std::ops::Range;
+
+use squall_engine::nemesis::Action;
+
+use super::survey::Survey;
+
+/// How long a cluster takes to replace an isolated leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Failover {
+    /// The time was not measured, so each seed makes its own guess.
+    #[default]
+    Unknown,
+    /// No other server takes over.
+    Never,
+    AfterMs(u64),
+}
+
+/// The properties of a system and its workload that the run's settings do not contain. The default assumes nothing.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SystemFacts {
+    /// The number of nodes at the end of the node list that serve no clients.
+    pub(crate) monitors: u32,
+    /// True if servers report when they become the leader.
+    pub(crate) reports_leader: bool,
+    /// The operator actions and maintenance tasks that have a command.
+    pub(crate) actions: Vec<Action>,
+    pub(crate) tasks: Vec<String>,
+    /// The indexes of the servers that faults may target during their first boot.
+    pub(crate) boot_targets: Range<u32>,
+    /// True if each concurrent operation needs a client process.
+    pub(crate) has_client_programs: bool,
+    /// True if the workload checks timing guarantees, which no server can meet under clock faults.
+    pub(crate) needs_clocks: bool,
+    /// True if the workload uses keys across operations, so their lifetime must not change.
+    pub(crate) keeps_keys: bool,
+    /// True if operations are multi-statement transactions.
+    pub(crate) has_transactions: bool,
+}
+
+impl SystemFacts {
+    /// Returns how many of a run's nodes serve clients.
+    pub(crate) fn servers(&self, nodes: u32) -> u32 {
+        nodes.saturating_sub(self.monitors).max(1)
+    }
+}
+
+/// Properties that take extra runs to find out. The generator asks only when a seed needs them.
+pub(crate) trait Measurements {
+    fn failover(&self) -> Failover;
+
+    /// Returns the servers' crash points, or `None` if they are not surveyed.
+    fn survey(&self) -> Option<&Survey>;
+}
+
+/// A system that is not run in order to generate its plans.
+pub(super) struct Unmeasured;
+
+impl Measurements for Unmeasured {
+    fn failover(&self) -> Failover {
+        Failover::Unknown
+    }
+
+    fn survey(&self) -> Option<&Survey> {
+        None
+    }
+}

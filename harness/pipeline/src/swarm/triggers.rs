@@ -1,0 +1,112 @@
+//! The events at which faults start.
+//!
+//! An election or a compaction takes milliseconds, so a fault at a random time would seldom fall within one.
+
+use squall_engine::nemesis::{
+    AFTER_CRASH_POINT, BEFORE_CRASH_POINT, OPERATOR_DONE, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL,
+    SYNC_BEGUN, Target, TriggerSpec, WRITE_ACKNOWLEDGED,
+};
+use squall_workloads::decide::Draw;
+
+use super::seed::{Seed, below};
+use super::survey::Occasion;
+
+/// The share of crash point triggers that wait for a kind from the survey. The rest can hit kinds that it missed.
+const SURVEYED_PPM: u32 = 700_000;
+/// The choices for how many of the next crash points a fault may wait for. A compaction has about ten.
+const CRASH_POINTS_MAX: [u32; 3] = [3, 6, 12];
+/// The share of triggers that start their fault a little after the event, if the event is not a disk event.
+const DELAYED_PPM: u32 = 500_000;
+
+/// What a fault waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Event {
+    /// The fault starts at a random time.
+    AnyTime,
+    Election,
+    /// A reply to a client, which acknowledges a write if the system can tell. The first one after an outage also
+    /// reveals an election that servers do not report.
+    Reply,
+    Sync,
+    Rename,
+    ReplyDuringSync,
+    SyncAfterStall,
+    CrashPoint,
+    OperatorDone,
+}
+
+/// Infrequent work that a server starts at a known time, and whose crash points a fault can wait for.
+#[derive(Clone)]
+pub(super) struct Activity {
+    pub(super) at_ms: u64,
+    /// The server, if the plan knows it.
+    pub(super) server: Option<Target>,
+    pub(super) occasion: Occasion,
+}
+
+impl Event {
+    /// Returns true if the system reports the event, and the selected faults can make use of it.
+    pub(super) fn is_possible(self, seed: &Seed<'_>) -> bool {
+        let traits = seed.topology.system.traits();
+        match self {
+            Self::AnyTime => true,
+            Self::Election => seed.has_spare && (seed.facts.reports_leader || traits.names_own_events),
+            Self::Reply => {
+                traits.has_machines && seed.settings.steps_per_client.is_none() || traits.names_own_events
+            }
+            Self::Sync | Self::OperatorDone => traits.has_machines,
+            Self::Rename | Self::ReplyDuringSync | Self::CrashPoint => {
+                traits.has_machines && seed.allows("crash")
+            }
+            Self::SyncAfterStall => traits.has_machines && seed.allows("crash") && seed.allows("slow"),
+        }
+    }
+
+    /// Returns true if the event marks a moment at which its server's files may be inconsistent.
+    pub(super) fn is_about_storage(self) -> bool {
+        matches!(self, Self::Rename | Self::ReplyDuringSync | Self::SyncAfterStall | Self::CrashPoint)
+    }
+
+    /// Returns a trigger for one of the next occurrences of the event, or `None` if it needs no trigger.
+    pub(super) fn trigger(
+        self,
+        seed: &Seed<'_>,
+        activity: Option<&Activity>,
+        draw: &mut Draw,
+    ) -> Option<TriggerSpec> {
+        let has_machines = seed.topology.system.traits().has_machines;
+        let (name, nth_max) = match self {
+            Self::AnyTime => return None,
+            Self::CrashPoint => return Some(crash_point(seed, activity, draw)),
+            Self::Election => ("leader-elected", 1),
+            Self::Reply if has_machines => (WRITE_ACKNOWLEDGED, 2),
+            Self::Reply => ("reply-sent", 8),
+            Self::Sync => (SYNC_BEGUN, 8),
+            Self::Rename => (RENAMED, 2),
+            Self::ReplyDuringSync => (REPLY_DURING_SYNC, 3),
+            Self::SyncAfterStall => (SYNC_AFTER_STALL, 1),
+            Self::OperatorDone => (OPERATOR_DONE, 1),
+        };
+        let mut trigger = TriggerSpec { nth: 1 + below(nth_max, draw), ..TriggerSpec::first(name) };
+        if matches!(self, Self::Election | Self::Reply | Self::OperatorDone) && draw.chance(DELAYED_PPM) {
+            trigger.delay_ms = seed.duration_ms(1..=31, draw);
+        }
+        // A crash of a follower leaves the cluster available for the next attempt.
+        if self == Self::SyncAfterStall {
+            trigger.of = Some(seed.any_follower(draw));
+        }
+        Some(trigger)
+    }
+}
+
+fn crash_point(seed: &Seed<'_>, activity: Option<&Activity>, draw: &mut Draw) -> TriggerSpec {
+    let any = TriggerSpec {
+        of: activity.and_then(|activity| activity.server),
+        nth: 1 + below(*draw.pick(&CRASH_POINTS_MAX), draw),
+        ..TriggerSpec::first(draw.pick::<&str>(&[BEFORE_CRASH_POINT, AFTER_CRASH_POINT]))
+    };
+    let surveyed = activity.filter(|_| draw.chance(SURVEYED_PPM));
+    surveyed
+        .and_then(|activity| seed.measurements.survey()?.aim(&activity.occasion, &any, draw))
+        .unwrap_or(any)
+}
