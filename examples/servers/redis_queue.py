@@ -13,7 +13,7 @@ class Streams(QueueClient):
     def connect(self) -> Any:
         return Redis(sys.argv[1], socket_timeout=0.4, retry=None, single_connection_client=True)
 
-    def enqueue(self, key: str, message: int) -> None:
+    def enqueue(self, key: str, message: int | str) -> None:
         self.connection.xadd(key, {"message": message})
 
     def receive(self, key: str) -> tuple[bytes, bytes] | None:

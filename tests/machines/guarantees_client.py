@@ -4,10 +4,15 @@ import json
 import socket
 import sys
 
-from squall_client import QueueClient
+from squall_client import QueueClient, WatchClient
 
 
-class Remote(QueueClient):
+class Remote(QueueClient, WatchClient):
+    def open_watch(self, key, after):
+        watch = self.create_watch(key, after)
+        while True:
+            yield self.next_events(watch)
+
     def __getattr__(self, function):
         def call(*arguments):
             with socket.socket() as connection, connection.makefile() as answer:

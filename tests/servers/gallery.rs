@@ -92,6 +92,7 @@ fn the_gallery_has_each_guarantee() {
     for workload in ["versions", "watch", "lease"] {
         assert_runs(&format!("etcd-guarantees.toml --workload {workload}"), "etcd");
     }
+    assert_runs("nats-queue.toml", "nats-server");
     assert_nodes_run("redis-queue.toml", "redis-server", 1);
     assert_runs("etcd-local-reads.toml --workload convergence", "etcd");
 }

@@ -3,15 +3,20 @@
 
 use crate::common::replicas::{Replicas, SAMPLES};
 
-fn servers(nodes: u32, bug: &str) -> Option<Replicas> {
+fn servers(nodes: u32, bug: &str, keys: &str) -> Option<Replicas> {
     let client = format!("kind = 'command'\ncommand = '{SAMPLES}/guarantees_client.py {{host}}'");
-    Replicas::with_client(nodes, &format!("{SAMPLES}/guarantees.py {bug}"), "", &client)
+    Replicas::with_client(nodes, &format!("{SAMPLES}/guarantees.py {bug}"), keys, &client)
 }
 
 /// Asserts that the correct server passes, even when operations time out, and that each bug fails with the expected
 /// message.
 fn assert_finds(workload: &str, bugs: &[(u32, &str, &str)]) {
-    let Some(correct) = servers(1, "correct") else { return };
+    assert_finds_with("", workload, bugs);
+}
+
+/// Like `assert_finds`, with additional keys in the cluster file.
+fn assert_finds_with(keys: &str, workload: &str, bugs: &[(u32, &str, &str)]) {
+    let Some(correct) = servers(1, "correct", keys) else { return };
     std::fs::write(correct.0.path().join("faults"), "at 900ms: pause n1 for 2100ms").unwrap();
     let run = format!("run --workload {workload} --clients 4 --shrink 0s");
     let (code, text) = correct.squall(&format!("{run} --duration 5s --plan faults"));
@@ -19,7 +24,7 @@ fn assert_finds(workload: &str, bugs: &[(u32, &str, &str)]) {
     assert!(correct.file("history.jsonl").contains("timed out"));
     for (nodes, bug, words) in bugs {
         let (code, text) =
-            servers(*nodes, bug).unwrap().squall(&format!("{run} --duration 2s --nemesis none"));
+            servers(*nodes, bug, keys).unwrap().squall(&format!("{run} --duration 2s --nemesis none"));
         assert!(code == 1 && text.contains(words), "{bug}: {text}");
     }
 }
@@ -67,4 +72,77 @@ fn leases_require_a_client_program() {
     let Some(server) = Replicas::new(1, "correct", "") else { return };
     let (code, text) = server.squall("run --workload lease");
     assert!(code == 2 && text.contains(r#"needs a [client] of kind = "command""#), "{text}");
+}
+
+#[test]
+fn store_wide_revisions_must_increase_across_keys_and_removals() {
+    let words = "after the store had reached revision";
+    let bugs = [(1, "counts-per-key", words), (1, "reuses-removal-revision", words)];
+    assert_finds_with("capabilities.store_wide_revisions = true", "versions", &bugs);
+}
+
+#[test]
+fn open_watches_show_a_gap_and_a_missing_removal() {
+    assert_finds_with(
+        "capabilities = { open_watches = true, watch_removals = true, store_wide_revisions = true }",
+        "watch",
+        &[(1, "open-watch-skips", "and skipped the"), (1, "drops-removal", "skipped the removal")],
+    );
+}
+
+#[test]
+fn queues_show_a_forgotten_late_acknowledgement() {
+    let bugs =
+        [(1, "forgets-late-ack", "again, after its"), (1, "delivers-once", "no client acknowledged it")];
+    assert_finds_with("capabilities.late_acks = true", "queue", &bugs);
+}
+
+#[test]
+fn the_final_reads_wait_for_the_redelivery_timeout() {
+    for (keys, expected) in [("", 0), ("capabilities.redelivery_timeout_s = 5", 1)] {
+        let Some(server) = servers(1, "redelivers-after-30s", keys) else { return };
+        let (code, text) =
+            server.squall("run --workload queue --clients 4 --duration 2s --nemesis none --shrink 0s");
+        assert_eq!(code, expected, "{text}");
+    }
+}
+
+/// Runs a workload without faults, and then the same plan with large values.
+fn run_with_large_values(server: &Replicas, workload: &str) -> (i32, String) {
+    server.squall(&format!("run --workload {workload} --clients 4 --duration 2s --nemesis none --shrink 0s"));
+    let mut plan: serde_json::Value = serde_json::from_str(&server.file("plan.json")).unwrap();
+    plan["config"]["workload_settings"]["large_values"] = true.into();
+    std::fs::write(server.0.path().join("large.json"), plan.to_string()).unwrap();
+    server.squall("run --plan large.json --shrink 0s")
+}
+
+#[test]
+fn large_values_show_truncation_if_the_cluster_file_allows_them() {
+    let large = "value_bytes_max = 100_000";
+    for (workload, bug, keys, expected) in [
+        ("register", "correct", large, 0),
+        ("register", "truncates", "", 0),
+        ("register", "truncates", large, 1),
+        ("queue", "correct", large, 0),
+        ("queue", "truncates", large, 1),
+    ] {
+        let Some(server) = servers(1, bug, keys) else { return };
+        let (code, text) = run_with_large_values(&server, workload);
+        assert_eq!(code, expected, "{workload}, {bug}: {text}");
+        let history = server.file("history.jsonl");
+        assert_eq!(history.contains("corrupt-4096-bytes"), expected == 1);
+        assert!(history.lines().all(|line| line.len() < 1_000 && !line.contains("timed out")));
+    }
+}
+
+#[test]
+fn a_built_in_client_sends_values_that_exceed_the_receive_buffer() {
+    let client = "kind = 'http'\nread = { get = '/{key}' }\nwrite = { put = '/{key}', form = '{value}' }";
+    let command = format!("{SAMPLES}/blobs.py");
+    let Some(server) = Replicas::with_client(1, &command, "value_bytes_max = 300_000", client) else {
+        return;
+    };
+    let (code, text) = run_with_large_values(&server, "register");
+    assert_eq!(code, 0, "{text}");
+    assert!(!server.file("history.jsonl").contains("timed out"));
 }

@@ -29,6 +29,12 @@ pub struct WorkloadSettings {
     /// The first key slot whose keys are write-once, or `None` if all keys can be overwritten.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub write_once_from: Option<u32>,
+    /// True if some written values are large. It has no effect unless the cluster file sets `value_bytes_max`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub large_values: bool,
+    /// The redelivery timeout of a server's queues, in seconds. The final reads wait this much longer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redelivery_timeout_s: Option<u8>,
 }
 
 impl WorkloadSettings {

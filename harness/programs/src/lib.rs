@@ -24,7 +24,7 @@ use squall_engine::trial::{
     RunContext, RunOptions, RunResult, RunSpec, RuntimeOptions, Simulator, SystemMode, SystemUnderTest,
 };
 use squall_tracer::{Command, check_own_addresses, self_check};
-use squall_workloads::guarantees::Guarantee;
+use squall_workloads::guarantees::GuaranteeWorkload;
 use squall_workloads::test_commands::TestCommands;
 use squall_workloads::{
     BankWorkload, CounterWorkload, KeyValue, LogWorkload, MaelstromTest, MaelstromWorkload, SetWorkload,
@@ -385,8 +385,13 @@ impl ServerSystem {
     ) -> RunResult {
         let timeout = Duration::from_millis(plan.config.timeout_ms.max(plan.config.script_timeout_ms()));
         self.make(plan, context, |programs| {
+            let settings = &plan.config.workload_settings;
+            let workload = &workload.with_settings(settings);
+            let large_values =
+                self.cluster.large_values.filter(|_| settings.large_values && workload.allows_large_values());
             let (own, protocol) = (workload.clone(), self.cluster.protocol().clone());
-            let clients = move |_: &_| WorkloadClients::new(own.clone(), protocol.clone(), timeout);
+            let clients =
+                move |_: &_| WorkloadClients::new(own.clone(), protocol.clone(), timeout, large_values);
             self.run(programs, workload, plan, context, clients)
         })
     }
@@ -451,6 +456,6 @@ test_servers!(
     SetWorkload: run_calls,
     CounterWorkload: run_calls,
     LogWorkload: run_calls,
-    Guarantee: run_calls,
+    GuaranteeWorkload: run_calls,
     TestCommands: run_commands
 );

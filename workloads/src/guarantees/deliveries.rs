@@ -2,7 +2,7 @@
 //! confirms the acknowledgement.
 //!
 //! ```text
-//! enqueue x 7      dequeue x without an acknowledgement -> 7      (10 s)      dequeue x -> nothing       illegal: 7 is lost
+//! enqueue x 7      dequeue x without an acknowledgement -> 7      (40 s)      dequeue x -> nothing       illegal: 7 is lost
 //! ```
 //!
 //! Messages may be delivered in any order. At the end of the run, clients drain each queue.
@@ -14,10 +14,12 @@ use squall_checker::{CheckKind, Completion, Value, ViolationKind};
 use super::rules::{KeyHistory, KeyRules, Recorded, RuleViolation, broken};
 use super::{Answer, Occasion, Request};
 
-/// The deadline for a server to redeliver an unacknowledged message, in milliseconds.
+/// The time that a server gets to redeliver a message once its redelivery timeout has passed, in milliseconds.
 pub(super) const REDELIVERY_MS: u64 = 10_000;
+/// The choices for the delay of a late acknowledgement, in milliseconds. They span the usual failover times.
+pub(super) const ACK_DELAYS_MS: [u64; 6] = [250, 500, 1_000, 2_000, 4_000, 8_000];
 
-const ACKNOWLEDGING: Request = Request::Dequeue { acknowledges: true };
+pub(super) const ABANDONING: Request = Request::Dequeue { acknowledges: false };
 
 pub(super) const RULES: KeyRules = KeyRules {
     check: CheckKind::Delivery,
@@ -32,14 +34,18 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
     for ((id, dequeue), answer) in history.answered() {
         let Answer::Delivered { message, is_confirmed } = answer else { continue };
         history.check_origin((id, dequeue), message)?;
-        if let Some((earlier, _)) = confirmed.get(message).filter(|(_, earlier)| earlier.precedes(dequeue)) {
+        let is_delivery = dequeue.op.request != Request::AckDeferred;
+        if let Some((earlier, _)) =
+            confirmed.get(message).filter(|(_, earlier)| is_delivery && earlier.precedes(dequeue))
+        {
             let text = format!(
                 "{} delivered {message} again, after its acknowledgement had been confirmed",
                 history.key
             );
             return broken(ViolationKind::Redelivered, &[*earlier, id], text);
         }
-        if dequeue.op.request == ACKNOWLEDGING {
+        // A client may still hold a deferred message when the run ends, so the server need not redeliver it.
+        if dequeue.op.request != ABANDONING {
             acknowledged.insert(message);
         }
         if *is_confirmed {
@@ -59,7 +65,9 @@ fn check_losses(history: &KeyHistory<'_>, acknowledged: &BTreeSet<&Value>) -> Re
     let may_have_taken = |(_, dequeue): &&Recorded<'_>| match dequeue.completion {
         Completion::Ok(_) => false,
         Completion::Fail => matches!(dequeue.op.occasion, Occasion::Final { .. }),
-        Completion::Info => dequeue.op.request == ACKNOWLEDGING,
+        Completion::Info => {
+            matches!(dequeue.op.request, Request::Dequeue { acknowledges: true } | Request::Defer { .. })
+        }
     };
     let unknown = history.operations.iter().filter(may_have_taken).count();
     let Some((enqueue, message)) = missing.get(unknown) else { return Ok(()) };

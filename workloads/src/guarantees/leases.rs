@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use squall_checker::{CheckKind, OpId, ViolationKind};
 
-use super::rules::{KeyHistory, KeyRules, RuleViolation, broken, first_non_increase};
+use super::rules::{KeyHistory, KeyRules, Recorded, RuleViolation, broken, first_non_increase};
 use super::{Answer, Occasion, Request};
 
 /// The lease duration, which is the minimum that etcd grants.
@@ -41,10 +41,63 @@ fn judge(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
         _ => None,
     };
     let tokens: Vec<_> = history.answered().filter_map(token).collect();
-    let Some([(earlier, before), (later, token)]) = first_non_increase(&tokens) else { return Ok(()) };
-    let message =
-        format!("a new holder of {} got token {token}, after an earlier holder got {before}", history.key);
-    broken(ViolationKind::TokenFell, &[earlier, later], message)
+    check_tokens(history.key, &tokens)?;
+    check_renewals(history)
+}
+
+/// Checks that tokens increase, and that each belongs to one holder, however late it was granted.
+fn check_tokens(key: &str, tokens: &[(Recorded<'_>, i64)]) -> Result<(), RuleViolation> {
+    if let Some([(earlier, before), (later, token)]) = first_non_increase(tokens, tokens) {
+        let message =
+            format!("a new holder of {key} got token {token}, after an earlier holder got {before}");
+        return broken(ViolationKind::TokenFell, &[earlier, later], message);
+    }
+    let mut owners = BTreeMap::new();
+    for ((id, _), token) in tokens {
+        if let Some(first) = owners.insert(token, *id) {
+            let message = format!("two holders of {key} got the same token, {token}");
+            return broken(ViolationKind::DoubleGrant, &[first, *id], message);
+        }
+    }
+    Ok(())
+}
+
+/// Checks that no renewal succeeds after another holder has had the lock.
+///
+/// ```text
+/// acquire x for 7 -> true      acquire x for 8 -> true      renew x of 7 -> true       illegal, whatever the times
+/// ```
+///
+/// If the two acquisitions overlap, only their tokens show which holder came second.
+fn check_renewals(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
+    let (mut acquisitions, mut last_grants) = (BTreeMap::new(), BTreeMap::new());
+    let mut grants = Vec::new();
+    for (recorded, answer) in history.answered() {
+        let Answer::Granted { token } = *answer else { continue };
+        let (Request::Acquire { holder } | Request::Renew { holder }) = recorded.1.op.request else {
+            continue;
+        };
+        acquisitions.entry(holder).or_insert((recorded, token));
+        last_grants.insert(holder, recorded);
+        grants.push((recorded, holder, token));
+    }
+    for (holder, (renewal_id, renewal)) in last_grants {
+        let ((acquisition_id, acquisition), own_token) = acquisitions[&holder];
+        if renewal_id == acquisition_id {
+            continue;
+        }
+        for &((id, grant), other, token) in &grants {
+            let is_successor = acquisition.precedes(grant) || (own_token.is_some() && token > own_token);
+            if other != holder && is_successor && grant.precedes(renewal) {
+                let message = format!(
+                    "holder {holder} renewed the lease {}, after holder {other} had held it",
+                    history.key
+                );
+                return broken(ViolationKind::NotHeld, &[acquisition_id, id, renewal_id], message);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Checks the responses in order against the lease that a client is entitled to rely on at each point.

@@ -4,10 +4,12 @@
 //! They all share the [`Request`] and [`Answer`] types, so the code that runs them is compiled only once. Each
 //! workload's rules are in a separate file.
 
+mod capabilities;
 mod convergence;
 mod deliveries;
 mod leases;
 mod requests;
+mod revisions;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -20,11 +22,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use squall_checker::{Check, Linearizable};
 
+use crate::choice::WorkloadChoice;
 use crate::decide::Decide;
 use crate::script::{Keys, element, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
-use rules::KeyRules;
+use revisions::StoreWideRevisions;
 
+pub use capabilities::Capabilities;
 pub use requests::{Answer, GuaranteeOp, Occasion, Request};
 pub use versions::VersionedStore;
 
@@ -33,7 +37,7 @@ const KEYS: u32 = 2;
 /// Values and holder ids from this number up are reserved for operations that are not recorded in the history.
 const UNRECORDED: i64 = 1_000_000_000;
 
-/// A workload that tests one server guarantee.
+/// A server guarantee that has its own workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Guarantee {
@@ -55,12 +59,13 @@ pub struct GuaranteeStep {
 
 /// The kind of action that a step performs. The actual request also depends on what the client has seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 enum Intent {
     Put,
     Get,
     Remove,
     Watch,
+    PollWatch,
     /// Renews the client's lease, or acquires one if it has none.
     Hold,
     /// Releases the client's lease, or acquires one if it has none.
@@ -70,6 +75,8 @@ enum Intent {
     Dequeue,
     /// Dequeues a message without acknowledging it.
     Abandon,
+    Defer,
+    AckDeferred,
     Write,
     Read,
 }
@@ -108,22 +115,24 @@ impl Guarantee {
     }
 
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|guarantee| guarantee.name() == name)
-    }
-
-    /// Returns a probe write that is not recorded in the history, to test whether the servers accept writes. `nth`
-    /// makes it unique.
-    pub fn unrecorded_write(self, nth: i64) -> GuaranteeOp {
-        GuaranteeOp { request: self.write(UNRECORDED + nth), ..self.ping() }
+        Self::ALL.into_iter().find(|guarantee| guarantee.as_str() == name)
     }
 
     /// Returns the workload's step kinds with their sampling weights.
     fn mix(self) -> &'static [(u64, Intent)] {
         match self {
             Self::Versions => &[(45, Intent::Put), (45, Intent::Get), (10, Intent::Remove)],
-            Self::Watch => &[(70, Intent::Put), (30, Intent::Watch)],
+            Self::Watch => {
+                &[(70, Intent::Put), (30, Intent::Watch), (40, Intent::PollWatch), (15, Intent::Remove)]
+            }
             Self::Lease => &[(92, Intent::Hold), (8, Intent::Release)],
-            Self::Queue => &[(52, Intent::Enqueue), (43, Intent::Dequeue), (5, Intent::Abandon)],
+            Self::Queue => &[
+                (52, Intent::Enqueue),
+                (43, Intent::Dequeue),
+                (5, Intent::Abandon),
+                (10, Intent::Defer),
+                (20, Intent::AckDeferred),
+            ],
             Self::Convergence => &[(80, Intent::Write), (20, Intent::Read)],
         }
     }
@@ -157,13 +166,48 @@ impl Guarantee {
     }
 }
 
-impl Workload for Guarantee {
+/// The workload that tests a guarantee, adapted to the capabilities of a cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct GuaranteeWorkload {
+    pub guarantee: Guarantee,
+    pub capabilities: Capabilities,
+}
+
+impl GuaranteeWorkload {
+    /// Returns a probe write that is not recorded in the history, to test whether the servers accept writes. `nth`
+    /// makes it unique.
+    pub fn unrecorded_write(self, nth: i64) -> GuaranteeOp {
+        GuaranteeOp { request: self.guarantee.write(UNRECORDED + nth), ..self.ping() }
+    }
+
+    /// Returns the step kinds that the cluster's client supports, with their sampling weights.
+    fn mix(self) -> Vec<(u64, Intent)> {
+        let Capabilities { open_watches, watch_removals, late_acks, .. } = self.capabilities;
+        let is_supported = |(_, intent): &(u64, Intent)| match intent {
+            Intent::PollWatch => open_watches,
+            Intent::Remove => watch_removals || self.guarantee != Guarantee::Watch,
+            Intent::Defer | Intent::AckDeferred => late_acks,
+            _ => true,
+        };
+        self.guarantee.mix().iter().copied().filter(is_supported).collect()
+    }
+}
+
+impl Workload for GuaranteeWorkload {
     type Spec = VersionedStore;
     type Step = GuaranteeStep;
     type Memory = Seen;
 
     fn name(&self) -> &str {
-        self.as_str()
+        self.guarantee.as_str()
+    }
+
+    fn choice(&self) -> WorkloadChoice {
+        let mut choice = WorkloadChoice::named(self.name());
+        if self.guarantee == Guarantee::Queue {
+            choice.settings.redelivery_timeout_s = Some(self.capabilities.redelivery_timeout_s);
+        }
+        choice
     }
 
     fn keys(&self) -> u32 {
@@ -175,8 +219,9 @@ impl Workload for Guarantee {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<GuaranteeStep>> {
+        let mix = self.mix();
         generate_scripts(shape, decide, |draw| GuaranteeStep {
-            intent: weighted(draw, self.mix()),
+            intent: weighted(draw, &mix),
             slot: Keys::new(KEYS).slot(draw),
         })
     }
@@ -185,7 +230,7 @@ impl Workload for Guarantee {
         let intents: Vec<Intent> = self.mix().iter().map(|(_, intent)| *intent).collect();
         if !intents.contains(&step.intent) {
             return Err(format!(
-                "the {} workload supports only the steps {}",
+                "with these [capabilities], the {} workload supports only the steps {}",
                 self.name(),
                 serde_json::json!(intents)
             ));
@@ -194,17 +239,24 @@ impl Workload for Guarantee {
     }
 
     fn operation(&self, step: &ScriptedStep<GuaranteeStep>, issuer: &IssueContext<'_, Seen>) -> GuaranteeOp {
-        let key = self.key(step.step.slot, issuer.now_ms);
-        let write = self.write(element(step.id));
+        let key = self.guarantee.key(step.step.slot, issuer.now_ms);
+        let write = self.guarantee.write(element(step.id));
         let holder = issuer.seen.holders.get(&key).copied();
+        let after = issuer.seen.revisions.get(&key).copied().unwrap_or(0);
         let request = match step.step.intent {
             Intent::Put | Intent::Enqueue | Intent::Write => write,
-            Intent::Get | Intent::Dequeue | Intent::Read => self.read(),
+            Intent::Get | Intent::Dequeue | Intent::Read => self.guarantee.read(),
             Intent::Remove => Request::Remove,
-            Intent::Watch => Request::Watch { after: issuer.seen.revisions.get(&key).copied().unwrap_or(0) },
+            Intent::Watch => Request::Watch { after },
+            Intent::PollWatch => Request::PollWatch { after },
             Intent::Hold => holder.map_or(write, |holder| Request::Renew { holder }),
             Intent::Release => holder.map_or(write, |holder| Request::Release { holder }),
-            Intent::Abandon => Request::Dequeue { acknowledges: false },
+            Intent::Abandon => deliveries::ABANDONING,
+            Intent::Defer => {
+                let mut draw = Decide::new(step.id.into()).at("script.ack-delay", &[]);
+                Request::Defer { delay_ms: *draw.pick(&deliveries::ACK_DELAYS_MS) }
+            }
+            Intent::AckDeferred => Request::AckDeferred,
         };
         GuaranteeOp { key, request, occasion: Occasion::Scripted { at_ms: issuer.now_ms } }
     }
@@ -225,15 +277,15 @@ impl Workload for Guarantee {
     }
 
     fn ping(&self) -> GuaranteeOp {
-        GuaranteeOp { key: "ping".into(), request: self.read(), occasion: Occasion::Probe }
+        GuaranteeOp { key: "ping".into(), request: self.guarantee.read(), occasion: Occasion::Probe }
     }
 
     fn recovery(&self, now_ms: u64, next_id: &mut dyn FnMut() -> u32) -> Vec<GuaranteeOp> {
         // Overwriting a key that is still in use would hide the effects of the faults on it.
         let later_ms = now_ms + crate::script::KEY_LIFE_MS;
         let write = |slot| GuaranteeOp {
-            key: self.key(slot, later_ms),
-            request: self.write(element(next_id())),
+            key: self.guarantee.key(slot, later_ms),
+            request: self.guarantee.write(element(next_id())),
             occasion: Occasion::Probe,
         };
         (0..KEYS).map(write).collect()
@@ -241,27 +293,29 @@ impl Workload for Guarantee {
 
     fn next_attempt(&self, op: GuaranteeOp, next_id: &mut dyn FnMut() -> u32) -> GuaranteeOp {
         match op.occasion {
-            Occasion::Probe => GuaranteeOp { request: self.write(element(next_id())), ..op },
+            Occasion::Probe => GuaranteeOp { request: self.guarantee.write(element(next_id())), ..op },
             _ => op,
         }
     }
 
     fn convergence_ms(&self) -> u64 {
-        match self {
-            Self::Versions | Self::Lease => 0,
-            Self::Watch => watches::DELIVERY_MS,
-            Self::Queue => deliveries::REDELIVERY_MS,
-            Self::Convergence => convergence::QUIET_MS,
+        match self.guarantee {
+            Guarantee::Versions | Guarantee::Lease => 0,
+            Guarantee::Watch => watches::DELIVERY_MS,
+            Guarantee::Queue => {
+                u64::from(self.capabilities.redelivery_timeout_s) * 1_000 + deliveries::REDELIVERY_MS
+            }
+            Guarantee::Convergence => convergence::QUIET_MS,
         }
     }
 
     fn final_reads(&self, issued: &[GuaranteeOp]) -> Vec<GuaranteeOp> {
-        if *self == Self::Lease {
+        if self.guarantee == Guarantee::Lease {
             return Vec::new();
         }
         let keys: BTreeSet<_> = issued.iter().map(|op| op.key.clone()).collect();
         let occasion = Occasion::Final { further_max: 2 * issued.len() };
-        keys.into_iter().map(|key| GuaranteeOp { key, request: self.read(), occasion }).collect()
+        keys.into_iter().map(|key| GuaranteeOp { key, request: self.guarantee.read(), occasion }).collect()
     }
 
     fn next_final_read(&self, op: &GuaranteeOp, answer: &Answer) -> Option<GuaranteeOp> {
@@ -278,14 +332,19 @@ impl Workload for Guarantee {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check<VersionedStore>>> {
-        let rules: KeyRules = match self {
-            Self::Versions => return vec![Box::new(Linearizable)],
-            Self::Watch => watches::RULES,
-            Self::Lease => leases::RULES,
-            Self::Queue => deliveries::RULES,
-            Self::Convergence => convergence::RULES,
-        };
-        vec![Box::new(rules)]
+        let mut checks: Vec<Box<dyn Check<VersionedStore>>> = vec![match self.guarantee {
+            Guarantee::Versions => Box::new(Linearizable),
+            Guarantee::Watch => Box::new(watches::RULES),
+            Guarantee::Lease => Box::new(leases::RULES),
+            Guarantee::Queue => Box::new(deliveries::RULES),
+            Guarantee::Convergence => Box::new(convergence::RULES),
+        }];
+        if self.capabilities.store_wide_revisions
+            && matches!(self.guarantee, Guarantee::Versions | Guarantee::Watch)
+        {
+            checks.push(Box::new(StoreWideRevisions));
+        }
+        checks
     }
 
     fn encode(&self, op: &GuaranteeOp, answer: Option<&Answer>) -> Encoded {

@@ -31,16 +31,42 @@ pub enum Occasion {
 /// A client request and its arguments, excluding the key. Values, holder ids and messages are unique within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    Put { value: i64 },
+    Put {
+        value: i64,
+    },
     Get,
     Remove,
-    Watch { after: i64 },
-    Acquire { holder: i64 },
-    Renew { holder: i64 },
-    Release { holder: i64 },
-    Enqueue { message: i64 },
-    Dequeue { acknowledges: bool },
-    Write { value: i64 },
+    Watch {
+        after: i64,
+    },
+    /// Reads from the client process's open watch. If it has none, it opens one that starts after revision `after`.
+    PollWatch {
+        after: i64,
+    },
+    Acquire {
+        holder: i64,
+    },
+    Renew {
+        holder: i64,
+    },
+    Release {
+        holder: i64,
+    },
+    Enqueue {
+        message: i64,
+    },
+    Dequeue {
+        acknowledges: bool,
+    },
+    /// Receives a message, which the client process may acknowledge once `delay_ms` have passed.
+    Defer {
+        delay_ms: u64,
+    },
+    /// Acknowledges one of the client process's deferred messages, if one is due.
+    AckDeferred,
+    Write {
+        value: i64,
+    },
     Read,
 }
 
@@ -60,8 +86,15 @@ pub enum Answer {
     Removed {
         existed: bool,
     },
-    /// The events delivered by a watch, as (revision, value) pairs.
+    /// The key existed, and its removal created this revision.
+    RemovedAt(i64),
+    /// The events delivered by a watch, as (revision, value) pairs. The value of a removal is nil.
     Events(Vec<(i64, Value)>),
+    /// The next events of an open watch, which had reached revision `after`.
+    Polled {
+        after: i64,
+        events: Vec<(i64, Value)>,
+    },
     /// The server has compacted away the events up to this revision.
     Compacted(i64),
     /// A lease was acquired or renewed, optionally with a fencing token.
@@ -85,11 +118,14 @@ impl Request {
             Self::Get => "get",
             Self::Remove => "remove",
             Self::Watch { .. } => "watch",
+            Self::PollWatch { .. } => "poll_watch",
             Self::Acquire { .. } => "acquire",
             Self::Renew { .. } => "renew",
             Self::Release { .. } => "release",
             Self::Enqueue { .. } => "enqueue",
             Self::Dequeue { .. } => "dequeue",
+            Self::Defer { .. } => "defer",
+            Self::AckDeferred => "ack_deferred",
             Self::Write { .. } => "write",
             Self::Read => "read",
         }
@@ -99,18 +135,19 @@ impl Request {
     pub fn arguments(self) -> Json {
         match self {
             Self::Put { value } | Self::Write { value } => json!(value),
-            Self::Watch { after } => json!(after),
+            Self::Watch { after } | Self::PollWatch { after } => json!(after),
             Self::Acquire { holder } | Self::Renew { holder } => json!([holder, LEASE_SECONDS]),
             Self::Release { holder } => json!(holder),
             Self::Enqueue { message } => json!(message),
             Self::Dequeue { acknowledges } => json!(acknowledges),
-            Self::Get | Self::Remove | Self::Read => Json::Null,
+            Self::Defer { delay_ms } => json!(delay_ms),
+            Self::Get | Self::Remove | Self::AckDeferred | Self::Read => Json::Null,
         }
     }
 
     /// Returns true if the request is read-only.
     pub fn is_read(self) -> bool {
-        matches!(self, Self::Get | Self::Watch { .. } | Self::Read)
+        matches!(self, Self::Get | Self::Watch { .. } | Self::PollWatch { .. } | Self::Read)
     }
 
     /// Returns true if the request returns a value instead of just [`Answer::Done`].
@@ -119,7 +156,7 @@ impl Request {
     }
 
     /// Returns the value that the request stores.
-    pub(super) fn stored(self) -> Option<Value> {
+    pub fn stored(self) -> Option<Value> {
         match self {
             Self::Put { value } | Self::Write { value } | Self::Enqueue { message: value } => {
                 Some(value.into())
@@ -130,6 +167,27 @@ impl Request {
 }
 
 impl Answer {
+    /// Returns the revision that a put or a removal created.
+    pub(super) fn created_revision(&self) -> Option<i64> {
+        match self {
+            Self::Version(revision) | Self::RemovedAt(revision) => Some(*revision),
+            _ => None,
+        }
+    }
+
+    /// Returns the events that a watch delivered. Other responses have none.
+    pub(super) fn events(&self) -> &[(i64, Value)] {
+        match self {
+            Self::Events(events) | Self::Polled { events, .. } => events,
+            _ => &[],
+        }
+    }
+
+    /// Returns true if a removal found its key.
+    pub(super) fn has_removed(&self) -> bool {
+        matches!(self, Self::Removed { existed: true } | Self::RemovedAt(_))
+    }
+
     /// Returns the response in the JSON form that clients output, or `None` if it carries no value.
     pub fn to_json(&self) -> Option<Json> {
         Some(match self {
@@ -140,7 +198,9 @@ impl Answer {
             }
             Self::Entry { value, version } => json!([value, version]),
             Self::Removed { existed } => json!(existed),
+            Self::RemovedAt(revision) => json!([true, revision]),
             Self::Events(events) => json!(events),
+            Self::Polled { after, events } => json!([after, events]),
             Self::Granted { token: None } => json!(true),
             Self::Denied => json!(false),
             Self::Delivered { message, is_confirmed } => json!([message, is_confirmed]),

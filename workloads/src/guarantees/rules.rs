@@ -89,10 +89,13 @@ impl<'h> KeyHistory<'h> {
     }
 }
 
-/// Finds two operations whose numbers do not increase, although the first returned before the second began. `numbered`
-/// must be in invocation order.
-pub(super) fn first_non_increase(numbered: &[(Recorded<'_>, i64)]) -> Option<[(OpId, i64); 2]> {
-    let mut by_return = numbered.to_vec();
+/// Finds an operation in `numbered` whose number does not exceed that of an operation in `seen`, which returned before
+/// it began. `numbered` must be in invocation order.
+pub(super) fn first_non_increase(
+    seen: &[(Recorded<'_>, i64)],
+    numbered: &[(Recorded<'_>, i64)],
+) -> Option<[(OpId, i64); 2]> {
+    let mut by_return = seen.to_vec();
     by_return.sort_by_key(|((_, operation), _)| operation.returned);
     let mut by_return = by_return.into_iter().peekable();
     let mut highest: Option<(i64, OpId)> = None;

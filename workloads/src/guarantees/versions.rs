@@ -4,7 +4,8 @@
 //! put x 7 -> version 4      get x -> 7 at version 5       illegal: the put was applied twice
 //! ```
 //!
-//! Each put increases its key's version by an arbitrary amount. Versions may restart after a removal.
+//! Each put increases its key's version by an arbitrary amount. Versions may restart after a removal, unless
+//! they are store-wide (see `revisions`).
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -55,9 +56,7 @@ impl Spec for VersionedStore {
                 fits.then_some(Some(Entry { version: *version, is_shown: true, ..entry }))
             }
             (Request::Get, Some(_)) => state.is_none().then_some(None),
-            (Request::Remove, Some(Answer::Removed { existed })) => {
-                (*existed == state.is_some()).then_some(None)
-            }
+            (Request::Remove, Some(answer)) => (answer.has_removed() == state.is_some()).then_some(None),
             (Request::Remove, _) => Some(None),
             _ => Some(*state),
         }
@@ -107,7 +106,7 @@ impl Pruning<Self> for VersionedStore {
             if let Answer::Entry { value, .. } = answer { Some(value.clone()) } else { None }
         };
         let returned: BTreeSet<Value> = answers().filter_map(value_of).collect();
-        let removals = answers().filter(|answer| **answer == Answer::Removed { existed: true }).count();
+        let removals = answers().filter(|answer| answer.has_removed()).count();
         let mut unseen = 0;
         let marks = operations.iter().map(|operation| {
             let is_unseen = operation.returned.is_none()

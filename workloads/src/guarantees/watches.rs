@@ -1,5 +1,5 @@
-//! The `watch` workload: a watch must deliver its key's puts in order and without gaps, and must be resumable on any
-//! server.
+//! The `watch` workload: a watch must deliver its key's puts and removals in order and without gaps, whether it stays
+//! open or is resumed on any server.
 //!
 //! ```text
 //! put x 7 -> revision 4      put x 8 -> revision 6      watch x after 3 -> [6, 8]       illegal: revision 4 is left out
@@ -8,9 +8,9 @@
 //! A watch may lag arbitrarily while clients write. By the end of the run, every acknowledged put must have been
 //! delivered by some watch.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use squall_checker::{CheckKind, OpId, Value, ViolationKind};
+use squall_checker::{CheckKind, Completion, OpId, Value, ViolationKind};
 
 use super::rules::{KeyHistory, KeyRules, RuleViolation, broken, first_non_increase};
 use super::{Answer, Request};
@@ -21,7 +21,7 @@ pub(super) const DELIVERY_MS: u64 = 2_000;
 pub(super) const RULES: KeyRules = KeyRules {
     check: CheckKind::Watch,
     judge,
-    exercises_guarantee: |answer| matches!(answer, Answer::Events(events) if !events.is_empty()),
+    exercises_guarantee: |answer| !answer.events().is_empty(),
     vacuous_reason: "no watch delivered an event",
 };
 
@@ -39,38 +39,40 @@ pub(super) fn resumes_after(answer: &Answer) -> Option<i64> {
 
 fn judge(history: &KeyHistory<'_>) -> Result<(), RuleViolation> {
     let revisions = revisions(history)?;
-    let puts: Vec<_> = history
-        .answered()
-        .filter_map(
-            |(put, answer)| {
-                if let Answer::Version(revision) = answer { Some((put, *revision)) } else { None }
-            },
-        )
-        .collect();
-    if let Some([(earlier, before), (later, revision)]) = first_non_increase(&puts) {
-        let message =
-            format!("a put of {} got revision {revision}, after an earlier put got {before}", history.key);
+    check_removals(history, &revisions)?;
+    let writes: Vec<_> =
+        history.answered().filter_map(|(write, answer)| Some((write, answer.created_revision()?))).collect();
+    if let Some([(earlier, before), (later, revision)]) = first_non_increase(&writes, &writes) {
+        let message = format!(
+            "a write of {} got revision {revision}, after an earlier write got {before}",
+            history.key
+        );
         return broken(ViolationKind::RevisionFell, &[earlier, later], message);
     }
     for ((id, watch), answer) in history.answered() {
-        if let (Request::Watch { after }, Answer::Events(events)) = (watch.op.request, answer) {
-            check_events(history.key, id, after, events, &revisions)?;
+        if let (Request::Watch { after }, Answer::Events(_)) | (_, &Answer::Polled { after, .. }) =
+            (watch.op.request, answer)
+        {
+            check_events(history.key, id, after, answer.events(), &revisions)?;
         }
     }
     check_end(history, &revisions)
 }
 
-/// Collects the revisions reported by puts and watches, and checks that revisions and values map one-to-one.
+/// Collects the revisions reported by writes and watches, and checks that revisions and values map one-to-one.
 fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, RuleViolation> {
     let (key, mut revisions, mut of_values) = (history.key, Revisions::new(), BTreeMap::new());
     for ((id, operation), answer) in history.answered() {
         let events = match (operation.op.request, answer) {
             (Request::Put { value }, Answer::Version(revision)) => &[(*revision, value.into())][..],
-            (_, Answer::Events(events)) => events,
-            _ => continue,
+            (_, Answer::RemovedAt(revision)) => &[(*revision, Value::Nil)],
+            _ => answer.events(),
         };
         for (revision, value) in events {
-            history.check_origin((id, operation), value)?;
+            let is_put = *value != Value::Nil;
+            if is_put {
+                history.check_origin((id, operation), value)?;
+            }
             let (known, first) = revisions.entry(*revision).or_insert((value.clone(), id));
             if known != value {
                 return broken(
@@ -80,7 +82,7 @@ fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, RuleViolation> {
                 );
             }
             let (known, first) = of_values.entry(value.clone()).or_insert((*revision, id));
-            if known != revision {
+            if is_put && known != revision {
                 let message =
                     format!("a single put of {value} to {key} has two revisions, {known} and {revision}");
                 return broken(ViolationKind::Duplicated, &[*first, id], message);
@@ -88,6 +90,36 @@ fn revisions(history: &KeyHistory<'_>) -> Result<Revisions, RuleViolation> {
         }
     }
     Ok(revisions)
+}
+
+/// Checks that each removal event has its own request, which began before the event was delivered.
+fn check_removals(history: &KeyHistory<'_>, revisions: &Revisions) -> Result<(), RuleViolation> {
+    let operations: BTreeMap<_, _> = history.operations.iter().copied().collect();
+    let reported: BTreeSet<_> =
+        history.answered().filter_map(|(_, answer)| answer.created_revision()).collect();
+    // Some stores also emit an event for the removal of an absent key.
+    let mut requests = history.operations.iter().filter(|(_, remove)| {
+        remove.op.request == Request::Remove
+            && !matches!(remove.completion, Completion::Fail | Completion::Ok(Answer::RemovedAt(_)))
+    });
+    for (revision, (value, watch)) in revisions {
+        let needs_request = *value == Value::Nil && !reported.contains(revision);
+        if needs_request && requests.next().is_none_or(|(_, remove)| operations[watch].precedes(remove)) {
+            let message = format!(
+                "a watch of {} delivered a removal at revision {revision}, which no client had requested",
+                history.key
+            );
+            return broken(ViolationKind::Phantom, &[*watch], message);
+        }
+    }
+    Ok(())
+}
+
+fn describe_event(revision: i64, value: &Value) -> String {
+    match value {
+        Value::Nil => format!("the removal at revision {revision}"),
+        value => format!("the put of {value} at revision {revision}"),
+    }
 }
 
 /// Checks that a watch delivered exactly the revisions that follow `after`, in order.
@@ -107,8 +139,8 @@ fn check_events(
     for (last, next) in steps() {
         if let Some((skipped, (value, shown))) = revisions.range(last + 1..next).next() {
             let message = format!(
-                "a watch of {key} went from revision {last} to {next}, and skipped the put of {value} \
-                 at revision {skipped}"
+                "a watch of {key} went from revision {last} to {next}, and skipped {}",
+                describe_event(*skipped, value)
             );
             return broken(ViolationKind::MissedEvent, &[*shown, watch], message);
         }
@@ -127,7 +159,6 @@ fn check_end(history: &KeyHistory<'_>, revisions: &Revisions) -> Result<(), Rule
     else {
         return Ok(());
     };
-    let message =
-        format!("no final watch of {} delivered the put of {value} at revision {revision}", history.key);
+    let message = format!("no final watch of {} delivered {}", history.key, describe_event(*revision, value));
     broken(ViolationKind::MissedEvent, &[*shown, watch], message)
 }

@@ -14,7 +14,7 @@ use squall_engine::nemesis::Selection;
 use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings, SystemMode};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall_workloads::choice::WorkloadChoice;
-use squall_workloads::guarantees::Guarantee;
+use squall_workloads::guarantees::{Guarantee, GuaranteeWorkload};
 use squall_workloads::test_commands::{HEALTH, health};
 
 /// The number of keys that clients use at a time.
@@ -57,6 +57,7 @@ pub(super) fn experiment_of(
     };
     let commands = if name == HEALTH { Some(health()) } else { cluster.test_commands() };
     let identity = format!("{:?}", (&cluster, squall_programs::search_path()));
+    let capabilities = cluster.capabilities();
     let system = ServerSystem::new(cluster);
     let system = if is_in_real_time { system.in_real_time() } else { system };
     system.prepare()?;
@@ -79,7 +80,10 @@ pub(super) fn experiment_of(
             steps_per_client = Some(COMMANDS_PER_CLIENT);
             (RunSettings { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
         }
-        _ => usual(system, Guarantee::from_name(name).expect("only guarantee workloads remain")),
+        _ => {
+            let guarantee = Guarantee::from_name(name).expect("only guarantee workloads remain");
+            usual(system, GuaranteeWorkload { guarantee, capabilities })
+        }
     };
     let (actions, servers) = system.actions();
     let facts = SystemFacts {

@@ -30,8 +30,8 @@ pub(crate) enum Call {
     Transfer { from: Value, to: Value, amount: i64, opening_balance: i64 },
     ReadBalances { accounts: u32, opening_balance: i64 },
     Txn(TransactionOp),
-    // Only client programs implement these functions.
-    OfProgram(Arc<str>, Request),
+    // Only client programs implement these functions. `stored` is the value to send, which may be large.
+    OfProgram { key: Arc<str>, request: Request, stored: Option<Value> },
 }
 
 /// The outcome of a client call.
@@ -68,7 +68,7 @@ impl Call {
             Self::Transfer { .. } => "transfer",
             Self::ReadBalances { .. } => "read_balances",
             Self::Txn(_) => "txn",
-            Self::OfProgram(_, request) => request.function(),
+            Self::OfProgram { request, .. } => request.function(),
         }
     }
 
@@ -85,7 +85,7 @@ impl Call {
             | Self::Increment(key, _)
             | Self::ReadCounter(key)
             | Self::Send(key, _)
-            | Self::OfProgram(key, _)
+            | Self::OfProgram { key, .. }
             | Self::Poll(key, _) => Some(key),
             Self::Transfer { .. } | Self::ReadBalances { .. } | Self::Txn(_) => None,
         }
@@ -106,7 +106,8 @@ impl Call {
             Self::Poll(_, offset) => json!(offset),
             Self::Transfer { from, to, amount, .. } => json!([from, to, amount]),
             Self::Txn(steps) => steps.iter().map(step).collect(),
-            Self::OfProgram(_, request) => request.arguments(),
+            Self::OfProgram { stored: Some(value), .. } => json!(value),
+            Self::OfProgram { request, .. } => request.arguments(),
             _ => Json::Null,
         }
     }
@@ -140,7 +141,7 @@ impl Call {
             | Self::Poll(..)
             | Self::ReadBalances { .. } => true,
             Self::Txn(steps) => steps.iter().all(|step| matches!(step, MicroOp::Read { .. })),
-            Self::OfProgram(_, request) => request.is_read(),
+            Self::OfProgram { request, .. } => request.is_read(),
             _ => false,
         }
     }
@@ -154,7 +155,7 @@ impl Call {
     pub(crate) fn returns_data(&self) -> bool {
         match self {
             Self::Send(..) | Self::Txn(_) => true,
-            Self::OfProgram(_, request) => request.has_result(),
+            Self::OfProgram { request, .. } => request.has_result(),
             _ => self.is_read(),
         }
     }
@@ -172,6 +173,11 @@ pub(crate) fn register_value(json: &Json) -> Option<Value> {
         Json::String(text) if text.is_empty() || text == "null" => Some(Value::Nil),
         _ => integer(json).map(Value::Int).or_else(|| json.as_str().map(Value::text)),
     }
+}
+
+/// Formats a value for a request. A string gets no quotes.
+pub(crate) fn unquoted(value: &Value) -> String {
+    if let Value::Text(text) = value { text.to_string() } else { value.to_string() }
 }
 
 /// Truncates a response for use in an error message.

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use squall_checker::Value;
 
-use crate::clients::calls::{Call, Reply, register_value, shortened};
+use crate::clients::calls::{Call, Reply, register_value, shortened, unquoted};
 use crate::clients::http_conditions::{Conditions, Pointer, Response};
 use crate::clients::http_headers::Headers;
 use crate::clients::served_workloads::SERVED_WORKLOADS;
@@ -250,11 +250,11 @@ impl HttpRequest {
     fn bytes(&self, call: &Call, version: Option<&Json>, common: &Headers) -> Vec<u8> {
         let text_of = |place: &str| match (place, call) {
             ("key", _) => call.key().map(ToString::to_string),
-            ("value", Call::Cas { to, .. }) | ("to", Call::Transfer { to, .. }) => Some(to.to_string()),
-            ("from", Call::Cas { from, .. } | Call::Transfer { from, .. }) => Some(from.to_string()),
+            ("value", Call::Cas { to, .. }) | ("to", Call::Transfer { to, .. }) => Some(unquoted(to)),
+            ("from", Call::Cas { from, .. } | Call::Transfer { from, .. }) => Some(unquoted(from)),
             ("from", Call::Poll(_, offset)) => Some(offset.to_string()),
             ("amount", Call::Transfer { amount, .. }) => Some(amount.to_string()),
-            ("value", _) if !call.value().is_null() => Some(call.value().to_string()),
+            ("value", _) if !call.value().is_null() => Some(plain(&call.value())),
             ("value" | "from", _) => Some(String::new()),
             ("version", _) => version.map(plain),
             _ => None,

@@ -10,6 +10,7 @@ pub(crate) mod command_run;
 pub(crate) mod http_client;
 pub(crate) mod http_conditions;
 pub(crate) mod http_headers;
+pub(crate) mod large_values;
 pub(crate) mod line_client;
 pub(crate) mod redis_client;
 pub(crate) mod rust_clients;
@@ -30,6 +31,7 @@ use crate::clients::calls::{Call, Reply, shortened};
 use crate::clients::client_connections::{ClientConnection, ConnectionPool, closed};
 use crate::clients::client_protocol::ClientProtocol;
 use crate::clients::http_client::{HttpStep, keeps_connection};
+use crate::clients::large_values::LargeValues;
 use crate::servers::machine::{Machine, MachineProgram};
 
 use crate::clients::served_workloads::{OpOf, ServedWorkload};
@@ -80,6 +82,7 @@ pub(crate) trait Clients: fmt::Debug + Sized + 'static {
 #[derive(Debug)]
 pub(crate) struct WorkloadClients<W: ServedWorkload> {
     workload: W,
+    large_values: Option<LargeValues>,
     operations: BTreeMap<RequestId, OpOf<W>>,
     /// Requests that were replaced with a probe write, because the cluster has not accepted a write yet.
     trying: BTreeSet<RequestId>,
@@ -88,7 +91,12 @@ pub(crate) struct WorkloadClients<W: ServedWorkload> {
 
 impl<W: ServedWorkload> WorkloadClients<W> {
     /// Creates a server's clients. An operation that exceeds `timeout` is recorded as indeterminate.
-    pub(crate) fn new(workload: W, protocol: ClientProtocol, timeout: Duration) -> Self {
+    pub(crate) fn new(
+        workload: W,
+        protocol: ClientProtocol,
+        timeout: Duration,
+        large_values: Option<LargeValues>,
+    ) -> Self {
         let callers = Callers {
             protocol,
             timeout,
@@ -97,10 +105,13 @@ impl<W: ServedWorkload> WorkloadClients<W> {
             since: None,
             kept: ConnectionPool::default(),
         };
-        Self { workload, operations: BTreeMap::new(), trying: BTreeSet::new(), callers }
+        Self { workload, large_values, operations: BTreeMap::new(), trying: BTreeSet::new(), callers }
     }
 
-    fn result(&self, op: &OpOf<W>, reply: Reply, machine: &mut Machine) -> ResultOf<Self> {
+    fn result(&self, op: &OpOf<W>, mut reply: Reply, machine: &mut Machine) -> ResultOf<Self> {
+        if let (Some(large_values), Reply::Ok(response)) = (self.large_values, &mut reply) {
+            large_values.restore(response);
+        }
         let call = self.workload.call(op);
         let complaint = match reply {
             Reply::Ok(value) => match self.workload.decode(op, &value) {
@@ -133,7 +144,10 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
     type Spec = W::Spec;
 
     fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
-        let call = self.workload.call(&op);
+        let mut call = self.workload.call(&op);
+        if let Some(large_values) = self.large_values {
+            call = large_values.expand(call);
+        }
         // Until a write succeeds, the only operations are the reads that probe whether the run can start.
         let write = machine.readiness().probe_write(|number| self.workload.probe_write(&call, number));
         let is_trying = write.is_some();
@@ -182,7 +196,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
         else {
             return None;
         };
-        let mut survivors = Self::new(self.workload.clone(), protocol.clone(), *timeout);
+        let mut survivors = Self::new(self.workload.clone(), protocol.clone(), *timeout, self.large_values);
         requests.values_mut().for_each(|request| request.is_outlived = true);
         let busy = requests.values_mut().filter_map(|request| match &mut request.transport {
             Transport::Program(client) => Some(&mut **client),
@@ -321,7 +335,7 @@ impl Callers {
                     self.idle.extend(client.running.program.is_running().then_some(*client))
                 }
                 Transport::Connection(connection) | Transport::SecondConnection(connection) => {
-                    if may_keep && keeps_connection(&received) {
+                    if may_keep && connection.connection.pending_bytes() == 0 && keeps_connection(&received) {
                         self.kept.add(connection);
                     } else if matches!(self.protocol, ClientProtocol::Http(_)) {
                         has_acted |= self.kept.end(connection);
@@ -367,8 +381,11 @@ impl Request {
                 };
             }
         };
+        // A large request does not fit into the server's receive buffer at once.
+        let unsent = connection.pending_bytes();
+        let has_sent = unsent > 0 && connection.flush() && connection.pending_bytes() < unsent;
         let read = if machine.may_have_sent { connection.read() } else { None };
-        let Some(sent) = read else { return (None, false) };
+        let Some(sent) = read else { return (None, has_sent) };
         self.received.extend(sent.bytes);
         let has_ended = sent.has_ended || sent.is_broken;
         let step = match protocol {
@@ -376,7 +393,7 @@ impl Request {
             _ => redis_client::reply(&self.call, &self.received).map(HttpStep::Reply),
         };
         match step {
-            None => (has_ended.then(closed), false),
+            None => (has_ended.then(closed), has_sent),
             Some(HttpStep::Reply(reply)) => (Some(reply), false),
             Some(HttpStep::Request(bytes)) => {
                 self.received.clear();

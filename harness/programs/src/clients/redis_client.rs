@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use squall_checker::Value;
 use squall_workloads::transactions::MicroOp;
 
-use crate::clients::calls::{Call, Reply, shortened};
+use crate::clients::calls::{Call, Reply, shortened, unquoted};
 
 const COMPARE_AND_SET: &str =
     "if redis.call('GET',KEYS[1])==ARGV[1] then redis.call('SET',KEYS[1],ARGV[2]) return 1 end return 0";
@@ -26,10 +26,10 @@ fn commands(call: &Call) -> Vec<Vec<String>> {
     }
     let command = match call {
         Call::Read(key) | Call::ReadCounter(key) => words!["GET", key],
-        Call::Write(key, value) => words!["SET", key, value],
+        Call::Write(key, value) => words!["SET", key, unquoted(value)],
         Call::Delete(key) => words!["DEL", key],
-        Call::Cas { key, from: Value::Nil, to } => words!["SET", key, to, "NX"],
-        Call::Cas { key, from, to } => words!["EVAL", COMPARE_AND_SET, 1, key, from, to],
+        Call::Cas { key, from: Value::Nil, to } => words!["SET", key, unquoted(to), "NX"],
+        Call::Cas { key, from, to } => words!["EVAL", COMPARE_AND_SET, 1, key, unquoted(from), unquoted(to)],
         Call::Append(key, value) | Call::Send(key, value) => words!["RPUSH", key, value],
         Call::ReadList(key) => words!["LRANGE", key, 0, -1],
         Call::Poll(key, offset) => words!["LRANGE", key, offset, -1],
@@ -42,7 +42,7 @@ fn commands(call: &Call) -> Vec<Vec<String>> {
         Call::ReadBalances { accounts, .. } => {
             [words!["HMGET", "bank"], (0..*accounts).map(|account| account.to_string()).collect()].concat()
         }
-        Call::OfProgram(..) => {
+        Call::OfProgram { .. } => {
             unreachable!("no workload with this call is offered for the protocol of Redis")
         }
         Call::Txn(steps) => {

@@ -2,7 +2,8 @@
 
 use serde_json::Value as Json;
 use squall_checker::Value;
-use squall_workloads::guarantees::{Answer, Guarantee, GuaranteeOp, Request};
+use squall_workloads::choice::WorkloadSettings;
+use squall_workloads::guarantees::{Answer, Guarantee, GuaranteeOp, GuaranteeWorkload, Request};
 
 use crate::clients::calls::{Call, integer, register_value};
 use crate::clients::served_workloads::{Decoded, ServedWorkload, acknowledged};
@@ -12,12 +13,22 @@ pub(super) const OF_PROGRAMS: [&str; 4] = ["versions", "watch", "lease", "queue"
 /// The name and required functions of the convergence workload, which every client type supports.
 pub(super) const CONVERGENCE: (&str, &[&str]) = ("convergence", &["read", "write"]);
 
-impl ServedWorkload for Guarantee {
+impl ServedWorkload for GuaranteeWorkload {
+    fn with_settings(&self, settings: &WorkloadSettings) -> Self {
+        let mut workload = *self;
+        workload.capabilities.redelivery_timeout_s = settings.redelivery_timeout_s.unwrap_or(0);
+        workload
+    }
+
+    fn allows_large_values(&self) -> bool {
+        matches!(self.guarantee, Guarantee::Versions | Guarantee::Queue | Guarantee::Convergence)
+    }
+
     fn call(&self, op: &GuaranteeOp) -> Call {
         match op.request {
             Request::Read => Call::Read(op.key.clone()),
             Request::Write { value } => Call::Write(op.key.clone(), value.into()),
-            request => Call::OfProgram(op.key.clone(), request),
+            request => Call::OfProgram { key: op.key.clone(), request, stored: request.stored() },
         }
     }
 
@@ -35,7 +46,10 @@ fn answer(request: Request, json: &Json) -> Result<Answer, &'static str> {
     match (request, json) {
         (Request::Release { .. }, _) => Ok(Answer::Done),
         (Request::Enqueue { .. } | Request::Write { .. }, _) => acknowledged(json, Answer::Done),
-        (Request::Get | Request::Dequeue { .. }, Json::Null) => Ok(Answer::Nothing),
+        (
+            Request::Get | Request::Dequeue { .. } | Request::Defer { .. } | Request::AckDeferred,
+            Json::Null,
+        ) => Ok(Answer::Nothing),
         (Request::Read, _) => match register_value(json).ok_or("an integer or null")? {
             Value::Nil => Ok(Answer::Nothing),
             value => Ok(Answer::Value(value)),
@@ -45,15 +59,19 @@ fn answer(request: Request, json: &Json) -> Result<Answer, &'static str> {
             let (value, version) = pair(json, register_value, integer).ok_or("[value, version] or null")?;
             Ok(Answer::Entry { value, version })
         }
+        (Request::Remove, &Json::Bool(existed)) => Ok(Answer::Removed { existed }),
         (Request::Remove, _) => {
-            Ok(Answer::Removed { existed: json.as_bool().ok_or("true if the key existed, else false")? })
+            let (existed, revision) = pair(json, Json::as_bool, integer)
+                .ok_or("true if the key existed, else false, or a pair of that and the revision")?;
+            Ok(if existed { Answer::RemovedAt(revision) } else { Answer::Removed { existed } })
         }
+        (Request::PollWatch { .. }, _) => pair(json, integer, events)
+            .map(|(after, events)| Answer::Polled { after, events })
+            .or(integer(json).map(Answer::Compacted))
+            .ok_or("[previous revision, events], or the revision up to which events are dropped"),
         (Request::Watch { after }, _) => {
-            let events = json
-                .as_array()
-                .and_then(|all| all.iter().map(|one| pair(one, integer, register_value)).collect());
             let compacted = integer(json).filter(|revision| *revision > after).map(Answer::Compacted);
-            events
+            events(json)
                 .map(Answer::Events)
                 .or(compacted)
                 .ok_or("a list of [revision, value], or a later revision up to which events are dropped")
@@ -66,7 +84,9 @@ fn answer(request: Request, json: &Json) -> Result<Answer, &'static str> {
             Ok(Answer::Granted { token: Some(integer(json).ok_or("a token, true or false")?) })
         }
         (Request::Renew { .. }, _) => Err("true or false"),
-        (Request::Dequeue { acknowledges }, _) => {
+        (Request::Dequeue { .. } | Request::Defer { .. } | Request::AckDeferred, _) => {
+            let acknowledges =
+                matches!(request, Request::Dequeue { acknowledges: true } | Request::AckDeferred);
             let confirmation =
                 |json: &Json| json.as_bool().filter(|is_confirmed| acknowledges || !is_confirmed);
             let (message, is_confirmed) = pair(json, register_value, confirmation).ok_or(
@@ -75,6 +95,11 @@ fn answer(request: Request, json: &Json) -> Result<Answer, &'static str> {
             Ok(Answer::Delivered { message, is_confirmed })
         }
     }
+}
+
+/// Decodes a list of `[revision, value]` pairs.
+fn events(json: &Json) -> Option<Vec<(i64, Value)>> {
+    json.as_array()?.iter().map(|event| pair(event, integer, register_value)).collect()
 }
 
 /// Decodes a two-element JSON array.
@@ -98,7 +123,10 @@ mod tests {
         for (request, right, wrong) in [
             (Request::Put { value: 1 }, json!([7]), json!([null, true])),
             (Request::Get, json!([null, [7, 2], ["junk", 2]]), json!([7, [7], [7, null]])),
-            (Request::Remove, json!([true, false]), json!([null, 1])),
+            (Request::Remove, json!([true, false, [true, 4]]), json!([null, 1, [1, 4]])),
+            (Request::PollWatch { after: 3 }, json!([[1, []], [1, [[4, null]]], 2]), json!([[], [[4, 7]]])),
+            (Request::Defer { delay_ms: 1 }, json!([null, [7, false]]), json!([7, [7, true]])),
+            (Request::AckDeferred, json!([null, [7, true]]), json!([true])),
             (Request::Watch { after: 3 }, json!([[], [[4, 7]], 4]), json!([null, 3, [4, 7]])),
             (Request::Acquire { holder: 1 }, json!([0, true, false]), json!([null, "OK"])),
             (Request::Renew { holder: 1 }, json!([true, false]), json!([null, 0])),

@@ -11,6 +11,7 @@ use squall_checker::models::counter::{CounterAction, CounterOp, CounterRet};
 use squall_checker::models::set::{SetAction, SetOp, SetRet};
 use squall_checker::models::{BankAction, BankRet, LogAction, LogOp, LogRet};
 use squall_checker::{Spec, Value};
+use squall_workloads::choice::WorkloadSettings;
 use squall_workloads::transactions::{MicroOp, TransactionOp, TransactionRet};
 use squall_workloads::{
     BankWorkload, CounterWorkload, Flavour, KeyValue, LogWorkload, OpError, SetWorkload, Transactions,
@@ -39,6 +40,16 @@ pub(super) type Decoded<R> = Result<Result<R, OpError>, &'static str>;
 pub(crate) trait ServedWorkload:
     Workload<Spec: Spec<State: 'static> + 'static> + Clone + Debug + Send
 {
+    /// Returns the workload that runs a plan with these settings.
+    fn with_settings(&self, _settings: &WorkloadSettings) -> Self {
+        self.clone()
+    }
+
+    /// Returns true if the workload may write large values, which requires that a response contains at most one.
+    fn allows_large_values(&self) -> bool {
+        false
+    }
+
     /// Returns the call that carries out an operation.
     fn call(&self, op: &OpOf<Self>) -> Call;
 
@@ -64,6 +75,10 @@ pub(super) fn acknowledged<R>(value: &Json, done: R) -> Result<R, &'static str> 
 }
 
 impl ServedWorkload for KeyValue {
+    fn allows_large_values(&self) -> bool {
+        self.flavour() == Flavour::Register
+    }
+
     fn call(&self, op: &KvOp) -> Call {
         match op.clone() {
             KvOp::Get { key } if self.flavour() == Flavour::Append => Call::ReadList(key),

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use squall_engine::nemesis::{ServerNames, ToleratedCorruption};
 use squall_engine::trial::limits::WAIT_MS_MAX;
+use squall_workloads::guarantees::Capabilities;
 use squall_workloads::test_commands::{TestCommands, test_commands};
 
 use crate::clients::client_protocol::{ClientProtocol, CommandLine};
+use crate::clients::large_values::LargeValues;
 use crate::cluster::compose;
 use crate::cluster::container::TESTS;
 use crate::cluster::description::Description;
@@ -57,6 +59,9 @@ pub struct ClusterFile {
     pub(crate) limits: Limits,
     pub(crate) environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
+    capabilities: Capabilities,
+    /// The large values that the servers accept, if any.
+    pub(crate) large_values: Option<LargeValues>,
     /// The host directory that contains the test commands, and their names.
     pub(super) tests: Option<(PathBuf, Vec<String>)>,
     /// The timeout for a test command, in simulated time.
@@ -185,6 +190,8 @@ impl ClusterFile {
             signals_setup,
             is_direct: direct,
             workload: description.workload,
+            capabilities: description.capabilities,
+            large_values: description.value_bytes_max,
             disk: description.disk,
             survives: description.survives,
             rust: None,
@@ -305,6 +312,12 @@ impl ClusterFile {
         self.client.as_ref().map(ClientProtocol::workloads).unwrap_or_default()
     }
 
+    /// Returns the optional guarantees and client functions that the cluster file declares.
+    #[doc(hidden)]
+    pub fn capabilities(&self) -> Capabilities {
+        self.capabilities
+    }
+
     /// Returns the workload specified in the cluster file, if any.
     pub fn workload(&self) -> Option<&str> {
         self.workload.as_deref()
@@ -390,6 +403,7 @@ mod tests {
     fn mistakes_have_their_line_and_a_remedy() {
         let cases = [
             ("nodes = 0\ncommand = 's'", "line 1: nodes is 0; it must be between 1 and 9"),
+            ("value_bytes_max = 5", "value_bytes_max must be between 64 and 1048576"),
             ("nodes = 2", "it needs a command, which starts each node"),
             ("nodes = 2\ncommands = ['s']", "line 2: it has 1 commands for 2 nodes; give each node one"),
             (

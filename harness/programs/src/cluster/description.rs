@@ -9,8 +9,10 @@ use std::time::Duration;
 use serde::Deserialize;
 use squall_engine::nemesis::ToleratedCorruption;
 use squall_engine::trial::limits::MACHINES_MAX;
+use squall_workloads::guarantees::Capabilities;
 
 use crate::clients::client_protocol::{ClientProtocol, CommandLine};
+use crate::clients::large_values::LargeValues;
 use crate::cluster::disk_keys::{FileSystem, survived_damage};
 use crate::cluster::leader::LeaderDetection;
 use crate::cluster::lifecycle::{Lifecycle, ReadyCheck};
@@ -43,6 +45,9 @@ pub(super) struct Description {
     pub(super) environment: BTreeMap<String, String>,
     pub(super) client: Option<ClientProtocol>,
     pub(super) workload: Option<String>,
+    #[serde(default)]
+    pub(super) capabilities: Capabilities,
+    pub(super) value_bytes_max: Option<LargeValues>,
     pub(super) tests: Option<PathBuf>,
     test_machine: Option<CommandLine>,
     pub(super) command_timeout_s: Option<NonZeroU32>,

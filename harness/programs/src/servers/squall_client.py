@@ -19,13 +19,16 @@ from __future__ import annotations
 
 import json
 import sys
+import time
+from collections.abc import Iterator
 from contextlib import suppress
+from functools import cached_property
 from typing import Any
 
-_READS = ("read", "read_list", "read_set", "read_counter", "read_balances", "poll", "get", "watch")
+_READS = ("read", "read_list", "read_set", "read_counter", "read_balances", "poll", "get", "watch", "poll_watch")
 _CONDITIONAL = ("cas", "transfer", "remove", "renew")
 _WITH_SEVERAL_ARGUMENTS = ("cas", "transfer", "acquire", "renew")
-_WITH_RESULT = (*_CONDITIONAL, "send", "txn", "put", "acquire", "dequeue")
+_WITH_RESULT = (*_CONDITIONAL, "send", "txn", "put", "acquire", "dequeue", "defer", "ack_deferred")
 _MISTAKES = (AttributeError, ImportError, NameError, TypeError)
 
 
@@ -81,7 +84,8 @@ class Client:
             has_failed = is_read or is_rejected or not self._may_take_effect
             text = " ".join(f"{type(error).__name__}: {error}".split())
             return {"type": "fail" if has_failed else "info", "error": text[:200]}
-        if function in _CONDITIONAL and not isinstance(result, bool):
+        has_revision = function == "remove" and isinstance(result, (list, tuple))
+        if function in _CONDITIONAL and not has_revision and not isinstance(result, bool):
             raise TypeError(f"{function} must return True or False, not {result!r}")
         has_result = is_read or result is False or function in _WITH_RESULT
         return {"type": "ok", "value": result if has_result else None}
@@ -105,6 +109,25 @@ class Client:
         return isinstance(error, _MISTAKES) and module in (__name__, type(self).__module__)
 
 
+class WatchClient(Client):
+    """Base class for clients whose watches stay open. Subclasses implement the generator `open_watch`."""
+
+    @cached_property
+    def _open_watches(self) -> dict[str, tuple[Iterator[Any], Any]]:
+        """Each key's open watch, and the revision that it has reached."""
+        return {}
+
+    def poll_watch(self, key: str, after: int) -> Any:
+        """Returns the previous revision and the next events of an open watch. An error or a compaction ends it."""
+        client: Any = self
+        watch, reached = self._open_watches.pop(key, None) or (client.open_watch(key, after), after)
+        events = next(watch)
+        if not isinstance(events, list):
+            return events
+        self._open_watches[key] = watch, events[-1][0] if events else reached
+        return [reached, events]
+
+
 class QueueClient(Client):
     """Base class for queue clients. Subclasses implement `enqueue`, `receive` and `ack`."""
 
@@ -116,6 +139,33 @@ class QueueClient(Client):
         if delivery is None:
             return None
         message, receipt = delivery
+        return self._finish_delivery(key, message, receipt, acknowledges)
+
+    def defer(self, key: str, delay_ms: int) -> list[Any] | None:
+        """Receives a message, and keeps its receipt for `ack_deferred`."""
+        client: Any = self
+        self._may_take_effect = False
+        delivery = client.receive(key)
+        if delivery is None:
+            return None
+        self._deferred_deliveries.append((key, time.monotonic() + delay_ms / 1000, delivery))
+        return [delivery[0], False]
+
+    def ack_deferred(self, key: str) -> list[Any] | None:
+        """Acknowledges a deferred message whose delay has passed, if there is one."""
+        for index, (queue, due, (message, receipt)) in enumerate(self._deferred_deliveries):
+            if queue == key and due <= time.monotonic():
+                del self._deferred_deliveries[index]
+                return self._finish_delivery(key, message, receipt, acknowledges=True)
+        return None
+
+    @cached_property
+    def _deferred_deliveries(self) -> list[tuple[str, float, Any]]:
+        """The key, due time and delivery of each deferred message. They outlive the connection."""
+        return []
+
+    def _finish_delivery(self, key: str, message: Any, receipt: Any, acknowledges: bool) -> list[Any]:
+        client: Any = self
         try:
             if acknowledges:
                 return [message, client.ack(key, receipt) is True]
