@@ -107,9 +107,9 @@ fn the_final_reads_wait_for_the_redelivery_timeout() {
     }
 }
 
-/// Runs a workload without faults, and then the same plan with large values.
-fn run_with_large_values(server: &Replicas, workload: &str) -> (i32, String) {
-    server.squall(&format!("run --workload {workload} --clients 4 --duration 2s --nemesis none --shrink 0s"));
+/// Runs the cluster's workload without faults, and then the same plan with large values.
+fn run_with_large_values(server: &Replicas) -> (i32, String) {
+    server.squall("run --clients 4 --duration 2s --nemesis none --shrink 0s");
     let mut plan: serde_json::Value = serde_json::from_str(&server.file("plan.json")).unwrap();
     plan["config"]["workload_settings"]["large_values"] = true.into();
     std::fs::write(server.0.path().join("large.json"), plan.to_string()).unwrap();
@@ -126,8 +126,8 @@ fn large_values_show_truncation_if_the_cluster_file_allows_them() {
         ("queue", "correct", large, 0),
         ("queue", "truncates", large, 1),
     ] {
-        let Some(server) = servers(1, bug, keys) else { return };
-        let (code, text) = run_with_large_values(&server, workload);
+        let Some(server) = servers(1, bug, &format!("workload = '{workload}'\n{keys}")) else { return };
+        let (code, text) = run_with_large_values(&server);
         assert_eq!(code, expected, "{workload}, {bug}: {text}");
         let history = server.file("history.jsonl");
         assert_eq!(history.contains("corrupt-4096-bytes"), expected == 1);
@@ -142,7 +142,7 @@ fn a_built_in_client_sends_values_that_exceed_the_receive_buffer() {
     let Some(server) = Replicas::with_client(1, &command, "value_bytes_max = 300_000", client) else {
         return;
     };
-    let (code, text) = run_with_large_values(&server, "register");
+    let (code, text) = run_with_large_values(&server);
     assert_eq!(code, 0, "{text}");
     assert!(!server.file("history.jsonl").contains("timed out"));
 }
