@@ -78,8 +78,8 @@ fn crash_timing_is_not_blamed_if_any_crash_causes_the_failure() {
 fn seeds_repeat_maintenance_whose_sync_has_failed() {
     let run =
         |mode, seed| Some(Replicas::compacting(mode, "")?.squall(&format!("run --seed {seed} --shrink 0s")));
-    // These seeds use the "retry" profile.
-    for seed in [22, 2, 5, 14, 18] {
+    // The first of these seeds ends with a retried task.
+    for seed in 8..20 {
         let Some((code, text)) = run("retries-sync", seed) else { return };
         if code == 1 {
             assert_in_order(

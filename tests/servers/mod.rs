@@ -17,6 +17,7 @@ mod linux_parity;
 mod machines;
 mod maintenance;
 mod roles;
+mod search;
 mod seeds;
 mod snapshots;
 #[cfg(unix)]

@@ -32,10 +32,10 @@ pub(super) fn execute(
     let rows = [
         ("all, with snapshots", all.with_snapshots),
         ("all, without", all.without_snapshots),
-        ("light-load, with snapshots", lean.with_snapshots),
-        ("light-load, without", lean.without_snapshots),
+        ("short, with snapshots", lean.with_snapshots),
+        ("short, without", lean.without_snapshots),
     ];
-    let header = ["seed profiles", "seeds", "CPU s", "seeds per CPU min", "effective faults per CPU min"];
+    let header = ["runs", "seeds", "CPU s", "seeds per CPU min", "effective faults per CPU min"];
     console.say(table(&header, &mut rows.into_iter().filter(|(_, runs)| runs.seeds > 0).map(row)).trim_end());
     console.say(format!("{resumed} of {} seeds resumed a snapshot", all.with_snapshots.seeds));
     if output.json {

@@ -117,7 +117,11 @@ impl Experiment {
 
     /// Returns the plan that a seed generates in this experiment.
     pub fn spec(&self, seed: u64) -> RunSpec {
-        let mut plan = self.system.subject.runner().plan(&self.settings, seed);
+        let runner = self.system.subject.runner();
+        let mut plan = match self.faults {
+            Some(_) => runner.plan_for_fixed_faults(&self.settings, seed),
+            None => runner.plan(&self.settings, seed),
+        };
         if self.system.is_in_real_time {
             plan.faults.retain(|planned| planned.on.is_none() && happens_in_real_time(&planned.fault));
             plan.minima

@@ -25,6 +25,11 @@ pub trait Runner: fmt::Debug + Send + Sync {
     /// Generates the plan for `seed` with the given settings.
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec;
 
+    /// Generates a plan whose faults the caller replaces with a fixed list.
+    fn plan_for_fixed_faults(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        self.plan(settings, seed)
+    }
+
     /// Checks that the system can run a plan.
     ///
     /// # Errors

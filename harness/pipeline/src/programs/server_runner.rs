@@ -60,10 +60,8 @@ impl ServerRunner {
             self.write_once.as_ref().filter(|_| plan.config.workload_settings.write_once_from.is_some());
         &**write_once.unwrap_or(&self.usual)
     }
-}
 
-impl Runner for ServerRunner {
-    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+    fn generate(&self, settings: &SeedSettings, seed: u64, has_fixed_faults: bool) -> RunSpec {
         let calibration = Calibration {
             runner: self,
             facts: &self.facts,
@@ -78,13 +76,23 @@ impl Runner for ServerRunner {
             }
         }
         if self.write_once.is_some() && settings.swarm {
-            swarm::write_once::apply(&mut plan);
+            swarm::write_once::apply(&mut plan, has_fixed_faults);
         }
         let rules = &mut plan.config.rules;
         rules.shared_boot = (self.shares_boots && !rules.from_boot).then_some(seed / SEEDS_PER_BOOT);
         rules.runtimes = self.with_snapshots.as_ref().map(ServerSystem::runtime_options).unwrap_or_default();
         rules.lasting_clients = self.shares_boots;
         plan
+    }
+}
+
+impl Runner for ServerRunner {
+    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        self.generate(settings, seed, false)
+    }
+
+    fn plan_for_fixed_faults(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        self.generate(settings, seed, true)
     }
 
     fn give_up_snapshots(&self, reason: &str) {

@@ -29,7 +29,7 @@ pub struct SnapshotComparison {
 #[non_exhaustive]
 pub struct Throughput {
     pub all: SnapshotComparison,
-    /// Results for light-load seeds, which are shorter than the default run and have fewer clients.
+    /// Results for the seeds that are shorter than the default run.
     pub lean: SnapshotComparison,
     /// The number of seeds that resumed from a snapshot.
     pub resumed: u64,
@@ -58,9 +58,8 @@ pub fn measure_throughput(
             let began = thread_cpu_time();
             (execute(experiment, &plan), thread_cpu_us_since(began))
         });
-        let is_light_load =
-            plan.config.clients < usual.clients && plan.config.duration_ms < usual.duration_ms;
-        for yields in [&mut throughput.all].into_iter().chain(is_light_load.then_some(&mut throughput.lean)) {
+        let is_short = plan.config.duration_ms < usual.duration_ms;
+        for yields in [&mut throughput.all].into_iter().chain(is_short.then_some(&mut throughput.lean)) {
             yields.with_snapshots.add(&with);
             yields.without_snapshots.add(&without);
         }

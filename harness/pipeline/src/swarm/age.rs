@@ -36,7 +36,7 @@ pub(super) struct Age {
 }
 
 impl Age {
-    pub(super) fn new(seed: &Seed<'_>) -> Self {
+    pub(super) fn new(seed: &Seed<'_>, has_operator: bool) -> Self {
         let warm_up_ms = seed.unit_ms.clamp(*WARM_UP_MS.start(), *WARM_UP_MS.end());
         if !seed.chooses_size() {
             // A fixed number of operations may be used up early in the run.
@@ -70,7 +70,7 @@ impl Age {
             CONTENDED_BULK
         } else if seed.has(weights::HUGE_BULK_LOAD) {
             *draw.pick(&HUGE_BULK)
-        } else if seed.has(weights::BULK_LOAD) {
+        } else if seed.has(if has_operator { weights::OPERATOR_BULK_LOAD } else { weights::BULK_LOAD }) {
             log_uniform(&mut draw, BULK)
         } else {
             0
@@ -78,7 +78,8 @@ impl Age {
 
         let mut age =
             Self { faults_from_ms: warm_up_ms, bulk: operations, has_contention, ..Self::default() };
-        if operations > 0 && seed.has_spare && !has_contention && seed.has(weights::BACKLOG) {
+        if operations > 0 && seed.has_spare && !has_contention && !has_operator && seed.has(weights::BACKLOG)
+        {
             // Operations that fail at once would use up the bulk load during an election.
             age.clients_from_ms = warm_up_ms + 2 * seed.unit_ms;
             age.backlog_ms = Some(2 * seed.unit_ms + operations * OPERATION_MS);

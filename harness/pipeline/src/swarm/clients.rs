@@ -22,10 +22,12 @@ const CLIENTS_PER_ROLE: [u32; 3] = [3, 4, 5];
 const CLIENTS: RangeInclusive<u32> = 4..=30;
 /// The mean interval between the operations of all clients, in percent of the time unit.
 const INTERVALS: RangeInclusive<u64> = 6..=23;
+/// With a longer interval, idle servers would use most of the CPU time.
+const INTERVAL_MS_MAX: u64 = 70;
 /// The mean interval if the clients are busy, in milliseconds.
 const BUSY_INTERVAL_MS: u64 = 7;
-/// The number of operations that the clients issue before the first fault.
-const WARM_UP_OPERATIONS: usize = 12;
+/// The number of operations that the clients issue all at once before the first fault, which exposes races.
+const WARM_UP_OPERATIONS: usize = 18;
 /// The maximum number of operations, not counting a bulk load, and the maximum if the clients are busy.
 const OPERATIONS_MAX: u64 = 300;
 const BUSY_OPERATIONS_MAX: u64 = 1_000;
@@ -33,12 +35,11 @@ const BUSY_OPERATIONS_MAX: u64 = 1_000;
 const QUIET_UNITS: u64 = 10;
 /// The choices for the number of operations that a client issues without pauses.
 const BURST_LENGTHS: [usize; 3] = [2, 4, 8];
-/// With fewer bursts than this, most faults would go unobserved.
-const BURSTS_MIN: usize = 6;
+
 /// The choices for how often per second each key is replaced under contention.
 const KEYS_PER_SECOND: [u8; 3] = [25, 50, 75];
 /// The long timeout, in time units, and its minimum in milliseconds.
-const LONG_TIMEOUT_UNITS: u64 = 8;
+const LONG_TIMEOUT_UNITS: RangeInclusive<u64> = 2..=8;
 const LONG_TIMEOUT_MS_MIN: u64 = 2_000;
 
 /// Returns the number of clients. Each client program is a process, so there are few unless the seed needs load.
@@ -72,12 +73,13 @@ impl Pace {
         let slowdown = (quiet_ms / (QUIET_UNITS * seed.unit_ms)).max(1);
         let duration_ms = duration_ms - quiet_ms + quiet_ms / slowdown;
         let mut draw = seed.choices.draw("swarm.pace");
+
         let active_ms =
             if seed.has(weights::SILENCE) { duration_ms / draw.range(2..=4) } else { duration_ms };
         let interval_ms = if is_busy {
             BUSY_INTERVAL_MS.max(active_ms / BUSY_OPERATIONS_MAX)
         } else {
-            seed.duration_ms(INTERVALS, &mut draw).max(active_ms / OPERATIONS_MAX)
+            seed.duration_ms(INTERVALS, &mut draw).min(INTERVAL_MS_MAX).max(active_ms / OPERATIONS_MAX)
         };
         let clients = u64::from(seed.topology.clients);
         let pause_ms = interval_ms * clients;
@@ -122,7 +124,7 @@ pub(super) fn apply_age<T: Clone>(age: &Age, scripts: &mut [ClientScript<T>], is
     let warm_up_steps = WARM_UP_OPERATIONS.div_ceil(scripts.len());
     for script in scripts {
         for early in script.steps.iter_mut().take(warm_up_steps) {
-            early.pause_ms %= as_pause(age.faults_from_ms / warm_up_steps as u64).max(1);
+            early.pause_ms = 0;
         }
         for (_, scripted) in (0..bulk_steps).zip(&mut script.steps) {
             scripted.pause_ms = 0;
@@ -139,12 +141,24 @@ pub(super) fn apply_age<T: Clone>(age: &Age, scripts: &mut [ClientScript<T>], is
     }
 }
 
-/// In some seeds, groups the operations into bursts that start at about the same time on all clients.
-pub(super) fn gather_in_bursts<T>(plan: &mut RunSpec<T>) {
+/// Removes the steps that would start after `end_ms` even if no operation took any time.
+pub(super) fn stop_at<T>(end_ms: u64, scripts: &mut [ClientScript<T>]) {
+    for script in scripts {
+        let mut at_ms = 0;
+        script.steps.retain(|step| {
+            at_ms += u64::from(step.pause_ms);
+            at_ms <= end_ms
+        });
+    }
+}
+
+/// In some seeds, groups the operations into bursts that start at about the same time on all clients. Scripts
+/// that are too short for `bursts_min` bursts stay as they are.
+pub(super) fn gather_in_bursts<T>(plan: &mut RunSpec<T>, bursts_min: usize) {
     let choices = Choices { seed: plan.seed };
     let Some(mut draw) = choices.sample(weights::BURSTS) else { return };
     let length = *draw.pick(&BURST_LENGTHS);
-    if plan.script.iter().any(|script| script.steps.len() < length * BURSTS_MIN) {
+    if plan.script.iter().any(|script| script.steps.len() < length * bursts_min) {
         return;
     }
     let steps = || plan.script.iter().flat_map(|script| &script.steps);
@@ -193,13 +207,12 @@ pub(super) fn choose_rules(seed: &Seed<'_>, age: &Age, config: &mut RunSettings)
         let count = if may_all_stay { config.clients } else { config.clients / 2 };
         rules.sticky_clients = NonZeroU32::new(count);
     }
-    let has_programs = seed.facts.has_client_programs;
-    if age.bulk == 0
-        && seed.has(if has_programs { weights::PROGRAM_LONG_TIMEOUT } else { weights::LONG_TIMEOUT })
-    {
-        rules.script_timeout_ms =
-            setting((LONG_TIMEOUT_UNITS * seed.unit_ms).max(LONG_TIMEOUT_MS_MIN).max(config.timeout_ms));
-    } else if !has_programs && seed.has(weights::SHORT_TIMEOUT) {
+
+    if age.bulk == 0 && seed.has(weights::LONG_TIMEOUT) {
+        rules.script_timeout_ms = setting(
+            (draw.range(LONG_TIMEOUT_UNITS) * seed.unit_ms).max(LONG_TIMEOUT_MS_MIN).max(config.timeout_ms),
+        );
+    } else if !seed.facts.has_client_programs && seed.has(weights::SHORT_TIMEOUT) {
         rules.script_timeout_ms = setting(config.timeout_ms / log_uniform(&mut draw, 2..=7));
     }
     if age.has_contention {

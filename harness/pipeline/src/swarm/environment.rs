@@ -11,7 +11,7 @@ use super::triggers::Event;
 use super::weights;
 
 /// The choices for the maximum stall duration, in microseconds. Many servers write a checkpoint every 100 ms.
-const STALLS_US: [u64; 3] = [30_000, 200_000, 200_000];
+const STALLS_US: [u64; 4] = [30_000, 200_000, 200_000, 200_000];
 /// The maximum extra latency of messages and of fsyncs. Operations take several of each, and must not all time out.
 const NETWORK_MS_MAX: u64 = 250;
 const SYNC_MS_MAX: u64 = 50;
@@ -24,7 +24,9 @@ const OTHER_MS_MAX: u64 = 20_000;
 pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) -> bool {
     let (at_ms, for_ms) = (period.start, period.end - period.start);
     let (nodes, mut draw) = (0..seed.topology.servers, seed.choices.draw("swarm.environment"));
-    if seed.allows("delay") && nodes.len() > 1 && seed.has(weights::NETWORK_LATENCY) {
+    // A stall must catch a server in the middle of a write, and latency would leave few of those.
+    let needs_load = events.contains(&Event::SyncAfterStall);
+    if !needs_load && seed.allows("delay") && nodes.len() > 1 && seed.has(weights::NETWORK_LATENCY) {
         let max_ms = seed.duration_ms(5..=59, &mut draw).min(NETWORK_MS_MAX);
         seed.add(
             at_ms,
@@ -34,14 +36,19 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
         );
     }
     if seed.allows("slow-sync")
-        && (seed.has(weights::SYNC_LATENCY) || events.contains(&Event::ReplyDuringSync))
+        && (!needs_load && seed.has(weights::SYNC_LATENCY) || events.contains(&Event::ReplyDuringSync))
     {
         for target in nodes.clone().map(Target::Server) {
             let sync_ms = log_uniform(&mut draw, 4..=SYNC_MS_MAX);
             seed.add(at_ms, for_ms, None, DiskFault::SlowSync { target, sync_ms });
         }
     }
-    if seed.allows("slow-direction") && seed.has_spare && seed.servers() > 2 && seed.has(weights::SLOW_LINK) {
+    if !needs_load
+        && seed.allows("slow-direction")
+        && seed.has_spare
+        && seed.servers() > 2
+        && seed.has(weights::SLOW_LINK)
+    {
         let one = seed.any_server(&mut draw);
         let other = *draw.pick(&seed.peers(one));
         for (from, to) in [(one, other), (other, one)] {
@@ -65,7 +72,7 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
         }
     }
     let can_stall = seed.topology.system.traits().has_programs && seed.allows("slow");
-    let has_stalls = can_stall && (seed.has(weights::STALLS) || events.contains(&Event::SyncAfterStall));
+    let has_stalls = can_stall && (seed.has(weights::STALLS) || needs_load);
     if has_stalls {
         let cost_us = *draw.pick(&STALLS_US);
         for target in nodes.map(Target::Server) {

@@ -27,7 +27,14 @@ pub(super) struct Interruptions {
 impl Interruptions {
     /// Returns `None` if the user's selection contains no interruption.
     pub(super) fn new(seed: &Seed<'_>) -> Option<Self> {
-        let kinds = seed.choices.subset(weights::INTERRUPTION_KINDS, |name| seed.allows(name));
+        // Disk faults end in a power loss, which a seed whose crashes lose nothing avoids.
+        let keeps_files = seed.loss == DiskLoss::Nothing && seed.allows("crash");
+        let is_possible = |name| {
+            seed.kinds
+                .iter()
+                .any(|kind| kind.name == name && !(keeps_files && kind.fault.family() == Family::Disk))
+        };
+        let kinds = seed.choices.subset(weights::INTERRUPTION_KINDS, is_possible);
         let mut draw = seed.choices.draw("swarm.interruption");
         (!kinds.is_empty()).then(|| Self { kinds, corrupted: seed.any_server(&mut draw), draw })
     }
@@ -75,6 +82,14 @@ impl Interruptions {
         // A disk error lasts long enough for the server to carry on after it, if it does not stop.
         let for_ms = if fault.family() == Family::Disk { seed.duration_ms(40..=159, draw) } else { down_ms };
         (fault, for_ms)
+    }
+
+    /// Interrupts one server's first boot. The others are spared, because one may be running the cluster's setup.
+    pub(super) fn add_in_boot(&mut self, seed: &mut Seed<'_>, trigger: Option<TriggerSpec>) {
+        let kind =
+            Some(self.kinds[0]).filter(|kind| ["failed-sync", "disk-full"].contains(kind)).unwrap_or("crash");
+        let (fault, for_ms) = self.fault(seed, Event::CrashPoint, kind, Target::Actor);
+        seed.add(0, for_ms.min(DOWN_MS_MAX), trigger, fault);
     }
 
     /// Restarts a server at a given time.

@@ -40,6 +40,7 @@ use squall_workloads::Workload;
 use age::Age;
 use choices::Choices;
 use clients::Pace;
+use operator::Operator;
 use rounds::Rounds;
 use seed::Seed;
 use system_facts::{Measurements, SystemFacts, Unmeasured};
@@ -48,8 +49,8 @@ use triggers::Event;
 /// At least one in this many operations must succeed. Elections can take up most of a run, and followers may refuse
 /// every operation of the clients that stay with them.
 const STEPS_PER_SUCCESS: u64 = 20;
-/// This many successful operations are always enough.
-const SUCCESSES_ENOUGH: u64 = 10;
+/// With fewer bursts of operations than this, most faults would go unobserved.
+const BURSTS_MIN: usize = 6;
 
 /// Generates a seed's plan for a Rust system or for Maelstrom programs.
 pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> RunSpec<W::Step> {
@@ -78,30 +79,35 @@ pub(crate) fn plan_with<W: Workload>(
     }
     if settings.nemesis == Selection::None {
         let mut plan = RunSpec::generate(settings, workload, seed);
-        clients::gather_in_bursts(&mut plan);
+        clients::gather_in_bursts(&mut plan, 0);
         return plan;
     }
     let mut seed = Seed::new(Choices { seed }, settings, facts, measurements);
-    let age = Age::new(&seed);
-    let (sized, pace) = add_faults(&mut seed, &age);
+    let operator = Operator::new(&seed);
+    let age = Age::new(&seed, operator.has_jobs());
+    let mut rounds = Rounds::new(&seed, &age, operator);
+    let (sized, pace) = add_faults(&mut seed, &age, &mut rounds);
 
     let mut plan = RunSpec::generate(&sized, workload, seed.choices.seed);
     if let Some(pace) = &pace {
         pace.apply(seed.choices, &mut plan.script);
     }
-    clients::gather_in_bursts(&mut plan);
+    clients::gather_in_bursts(&mut plan, BURSTS_MIN);
     clients::assign_readers(&seed, &mut plan.script, |step| workload.is_read(step));
     clients::apply_age(&age, &mut plan.script, |step| workload.is_read(step));
 
     if let Some(pace) = &pace {
         pace.slow_down(&mut plan.script);
     }
+    if let Some(end_ms) = rounds.idle_from_ms {
+        clients::stop_at(end_ms, &mut plan.script);
+    }
 
     plan.limits.may_leave = settings.nemesis.leaves_model(&seed.topology);
     plan.faults = seed.into_faults(plan.config.duration_ms);
     let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
     if let Some(minima) = &mut plan.minima {
-        minima.ok = minima.ok.min(steps.div_ceil(STEPS_PER_SUCCESS)).min(SUCCESSES_ENOUGH);
+        minima.ok = minima.ok.min(steps.div_ceil(STEPS_PER_SUCCESS));
         minima.ok_percent = 100 / STEPS_PER_SUCCESS;
         minima.concurrent_percent = 0;
         minima.effective_faults = u64::from(!plan.faults.is_empty() && workload.needs_messages());
@@ -110,13 +116,13 @@ pub(crate) fn plan_with<W: Workload>(
 }
 
 /// Generates the faults. Returns the settings of a run that fits them, and the clients' pace if the seed chooses it.
-fn add_faults(seed: &mut Seed<'_>, age: &Age) -> (SeedSettings, Option<Pace>) {
-    let mut rounds = Rounds::new(seed, age);
+fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSettings, Option<Pace>) {
     let is_busy = rounds.events[0] == Event::SyncAfterStall;
     seed.topology.clients = clients::count(seed, is_busy || age.bulk > 0);
     let duration_ms = rounds.add_all(seed, age);
     let from_ms = (age.faults_from_ms + age.backlog_ms.unwrap_or(0)).min(duration_ms - 1);
-    let has_stalls = environment::add(seed, &(from_ms..duration_ms), &rounds.events);
+    let has_stalls =
+        environment::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), &rounds.events);
 
     let mut sized = SeedSettings { nemesis: Selection::None, ..seed.settings.clone() };
     let config = &mut sized.config;
@@ -128,6 +134,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age) -> (SeedSettings, Option<Pace>) {
     config.recovery_ms = (config.recovery_ms + extra_ms).min(WAIT_MS_MAX);
     let traits = seed.topology.system.traits();
     if traits.has_machines {
+        config.workload_settings.large_values = age.bulk == 0 && seed.has(weights::LARGE_VALUES);
         config.rules.from_boot = age.boot_ms.is_some();
         config.rules.durable_boot =
             age.boot_ms.is_none() && seed.settings.open.duration && seed.has(weights::DURABLE_BOOT);
@@ -137,7 +144,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age) -> (SeedSettings, Option<Pace>) {
     if traits.has_programs && !config.mode.traits().is_of_a_test && sized.steps_per_client.is_none() {
         clients::choose_rules(seed, age, config);
     }
-    let pace = seed.chooses_size().then(|| Pace::new(seed, duration_ms, rounds.long_outage, is_busy));
+    let pace = seed.chooses_size().then(|| Pace::new(seed, duration_ms, rounds.long_outage.clone(), is_busy));
     if let Some(pace) = &pace {
         sized.steps_per_client = Some(
             u32::try_from(age.bulk.div_ceil(seed.topology.clients.into()) + pace.steps).expect("few steps"),

@@ -1,19 +1,35 @@
 //! The operator, who runs maintenance tasks and actions such as upgrades.
 
-use squall_engine::nemesis::{Action, FaultSpec, Selection, ServerFault, Target};
+use squall_engine::nemesis::{
+    Action, DiskFault, FaultSpec, SYNC_BEGUN, Selection, ServerFault, Target, TriggerSpec,
+};
 use squall_workloads::decide::Draw;
 
 use super::seed::Seed;
 use super::survey::Occasion;
-use super::triggers::Activity;
+use super::triggers::{Activity, Event};
 use super::weights;
 
 /// The time allowed for a maintenance task, in milliseconds.
 const TASK_MS: u64 = 300;
 /// The time allowed for a membership change. Servers may refuse one until they have been healthy for several seconds.
 const MEMBERSHIP_MS: u64 = 7_000;
-/// The share of tasks that run twice, as they do when an operator retries after an error.
-const REPEATED_PPM: u32 = 400_000;
+/// The time allowed for clients to finish before a task is retried, and for each attempt, in milliseconds.
+const FINISH_MS: u64 = 1_500;
+const ATTEMPT_MS: u64 = 600;
+/// The failing fsync is one of this many first ones of its task.
+const SYNCS_MAX: u32 = 12;
+
+/// The events that a round with a job waits for. Half of them let the job finish.
+const EVENTS: [Event; 4] = [Event::CrashPoint, Event::CrashPoint, Event::OperatorDone, Event::AnyTime];
+
+/// A job that the operator has started.
+pub(super) struct StartedJob {
+    pub(super) activity: Activity,
+    pub(super) needed_ms: u64,
+    /// The events at which the round's faults may start.
+    pub(super) events: &'static [Event],
+}
 
 enum Job {
     Task(String),
@@ -47,21 +63,50 @@ impl Operator {
         !self.jobs.is_empty()
     }
 
-    /// Starts a job. Returns its activity and the time that it needs, or `None` if the operator has nothing to do.
-    pub(super) fn start(&mut self, seed: &mut Seed<'_>, at_ms: u64) -> Option<(Activity, u64)> {
+    /// Once the clients are idle, fails an fsync of a task and retries the task. Like every disk error, this ends in a
+    /// power loss. Returns the end time, or `None` if no task calls fsync.
+    pub(super) fn retry_failed_task(&mut self, seed: &mut Seed<'_>, idle_from_ms: u64) -> Option<u64> {
+        let mut syncs = Vec::new();
+        for job in &self.jobs {
+            let Job::Task(task) = job else { continue };
+            let count = seed.measurements.survey()?.syncs(&Occasion::Task(task.clone()));
+            syncs.extend((0..count.min(SYNCS_MAX)).map(|passed| (task, passed)));
+        }
+        let &(task, passed) = (!syncs.is_empty()).then(|| self.draw.pick(&syncs))?;
+        let (at_ms, target) = (idle_from_ms + FINISH_MS, seed.any_server(&mut self.draw));
+        let trigger = (passed > 0).then(|| TriggerSpec {
+            of: Some(target),
+            nth: passed,
+            ..TriggerSpec::first(SYNC_BEGUN)
+        });
+        seed.add(at_ms, 2 * ATTEMPT_MS, trigger, DiskFault::FailedSync { target });
+        for attempt_ms in [at_ms, at_ms + ATTEMPT_MS] {
+            seed.add(
+                attempt_ms,
+                1,
+                None,
+                FaultSpec::Server(ServerFault::Maintain { target, task: task.clone() }),
+            );
+        }
+        Some(at_ms + 3 * ATTEMPT_MS)
+    }
+
+    /// Starts a job. Returns `None` if the operator has nothing to do.
+    pub(super) fn start(&mut self, seed: &mut Seed<'_>, at_ms: u64) -> Option<StartedJob> {
         let index = self.has_jobs().then(|| self.draw.index(self.jobs.len()))?;
         let draw = &mut self.draw;
         let any = seed.any_server(draw);
         let action = match &self.jobs[index] {
             Job::Action(action) => *action,
             Job::Task(task) => {
-                let attempts = 1 + u64::from(draw.chance(REPEATED_PPM));
-                for attempt in 0..attempts {
-                    let maintain = ServerFault::Maintain { target: any, task: task.clone() };
-                    seed.add(at_ms + attempt * TASK_MS, 1, None, FaultSpec::Server(maintain));
-                }
+                seed.add(
+                    at_ms,
+                    1,
+                    None,
+                    FaultSpec::Server(ServerFault::Maintain { target: any, task: task.clone() }),
+                );
                 let activity = Activity { at_ms, server: Some(any), occasion: Occasion::Task(task.clone()) };
-                return Some((activity, attempts * TASK_MS));
+                return Some(StartedJob { activity, needed_ms: TASK_MS, events: &EVENTS });
             }
         };
         let target = match action {
@@ -77,6 +122,12 @@ impl Operator {
             self.jobs.remove(index);
         }
         let activity = Activity { at_ms, server: None, occasion: Occasion::Restart };
-        Some((activity, for_ms + if action == Action::Rejoin { MEMBERSHIP_MS } else { 0 }))
+        Some(match action {
+            // An earlier fault would only postpone the membership change.
+            Action::Rejoin => {
+                StartedJob { activity, needed_ms: for_ms + MEMBERSHIP_MS, events: &[Event::OperatorDone] }
+            }
+            _ => StartedJob { activity, needed_ms: for_ms, events: &EVENTS },
+        })
     }
 }

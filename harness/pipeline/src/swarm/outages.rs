@@ -61,6 +61,8 @@ impl Outage {
 
 /// The source of a seed's outages.
 pub(super) struct Outages {
+    /// True if all outages crash the servers in turn.
+    pub(super) has_rotation: bool,
     kinds: Vec<&'static str>,
     victims: Vec<Victim>,
     spacings: Vec<Spacing>,
@@ -72,15 +74,26 @@ pub(super) struct Outages {
 
 impl Outages {
     /// Returns `None` if the user's selection contains no outage.
-    pub(super) fn new(seed: &Seed<'_>) -> Option<Self> {
-        let kinds = seed.choices.subset(weights::OUTAGE_KINDS, |name| seed.allows(name));
+    pub(super) fn new(seed: &Seed<'_>, has_rotation: bool) -> Option<Self> {
+        let has_rotation = has_rotation && seed.allows("crash");
+        let (kinds, victims) = if has_rotation {
+            (vec!["crash"], vec![Victim::Next])
+        } else {
+            (
+                seed.choices.subset(weights::OUTAGE_KINDS, |name| seed.allows(name)),
+                seed.choices.subset(weights::VICTIMS, |_| true),
+            )
+        };
         let mut draw = seed.choices.draw("swarm.outage");
         (!kinds.is_empty()).then(|| Self {
             kinds,
-            victims: seed.choices.subset(weights::VICTIMS, |_| true),
-            spacings: seed
-                .choices
-                .subset(weights::SPACINGS, |spacing| seed.has_spare || matches!(spacing, Spacing::Apart)),
+            victims,
+            has_rotation,
+            spacings: seed.choices.subset(weights::SPACINGS, |spacing| match spacing {
+                Spacing::Overlapping | Spacing::Adjacent => seed.has_spare,
+                Spacing::Close => seed.has_spare && !has_rotation,
+                Spacing::Apart => !seed.has_spare || !has_rotation,
+            }),
             lengths: draw.pick(&LENGTHS).clone(),
             server: below(seed.servers(), &mut draw),
             draw,
@@ -113,7 +126,9 @@ impl Outages {
     /// Returns an outage of a given duration, which cuts one server off for the whole time if the selection allows that.
     pub(super) fn lasting(&mut self, seed: &Seed<'_>, for_ms: u64) -> Outage {
         let usual = self.next(seed);
-        let kinds = seed.choices.subset(weights::LASTING_OUTAGE_KINDS, |name| seed.allows(name));
+        let kinds = seed
+            .choices
+            .subset(weights::LASTING_OUTAGE_KINDS, |name| seed.allows(name) && !self.has_rotation);
         Outage { kind: kinds.first().unwrap_or(&usual.kind), for_ms, is_inverted: false, ..usual }
     }
 

@@ -20,7 +20,8 @@ use super::weights;
 
 /// The number of rounds in a run whose duration the seed chooses. No more than the minimum start after `ROUNDS_MS`.
 const ROUNDS: RangeInclusive<u64> = 5..=18;
-const ROUNDS_MS: u64 = 15_000;
+const ROUNDS_MS: u64 = 8_000;
+
 /// The duration of a long and of a very long outage, in milliseconds.
 const LONG_MS: RangeInclusive<u64> = 10_000..=20_000;
 const VERY_LONG_MS: RangeInclusive<u64> = 60_000..=150_000;
@@ -31,20 +32,22 @@ const STALL_CRASH_MS: u64 = 300;
 const STALL_CRASHES_MAX: u64 = 6;
 /// The choices for the share of rounds in which an enabled ingredient is used.
 const INTENSITIES_PPM: [u32; 3] = [400_000, 700_000, 1_000_000];
-/// The events that a round with an operator's job waits for. Only a crash point keeps the job from finishing.
-const JOB_EVENTS: [Event; 4] = [Event::CrashPoint, Event::CrashPoint, Event::OperatorDone, Event::AnyTime];
 
 /// The ingredients of a seed's rounds, and the state that one round passes to the next.
 pub(super) struct Rounds {
     pub(super) events: Vec<Event>,
     /// The period of the long outage, if there is one.
     pub(super) long_outage: Range<u64>,
+    /// The time from which the ending needs the clients to be idle, if it does.
+    pub(super) idle_from_ms: Option<u64>,
     outages: Option<Outages>,
     interruptions: Option<Interruptions>,
     operator: Operator,
     /// The shares of rounds whose event starts an interruption, and the next outage.
     interruption_ppm: u32,
     early_outage_ppm: u32,
+    /// True if every other round interrupts a recovering server, and takes down the server that it recovers from.
+    alternates: bool,
     draw: Draw,
     now_ms: u64,
     /// The next round's outage, if this round's event has already started it.
@@ -54,19 +57,28 @@ pub(super) struct Rounds {
 }
 
 impl Rounds {
-    pub(super) fn new(seed: &Seed<'_>, age: &Age) -> Self {
-        let mut events = seed.choices.subset(weights::EVENTS, |event| event.is_possible(seed));
-        // Storage events always lead to restarts, which would crowd out the elections of too many seeds.
+    pub(super) fn new(seed: &Seed<'_>, age: &Age, operator: Operator) -> Self {
+        let mut events = Event::choose(seed);
         let main = events[0];
-        events.retain(|event| *event == main || !event.is_about_storage());
-        let (operator, interruptions) = (Operator::new(seed), Interruptions::new(seed));
-        let are_costly = !seed.has_spare || main == Event::SyncAfterStall || operator.has_jobs();
+        let interruptions = Interruptions::new(seed);
+        let are_costly = !seed.has_spare || operator.has_jobs();
         let has_outages = seed.has(if are_costly { weights::COSTLY_OUTAGES } else { weights::OUTAGES })
+            && main != Event::SyncAfterStall
             || events.contains(&Event::Election) && !operator.has_jobs()
             || interruptions.is_none()
             || age.backlog_ms.is_some()
             || seed.has(weights::LONG_OUTAGE);
-        let outages = Outages::new(seed).filter(|_| has_outages);
+        let tests_recovery = main == Event::CrashPoint || age.backlog_ms.is_some();
+        let has_rotation =
+            seed.has(if tests_recovery { weights::RECOVERY_ROTATION } else { weights::ROTATION });
+        let outages = Outages::new(seed, has_rotation).filter(|_| has_outages);
+        let alternates = main == Event::CrashPoint
+            && seed.has_spare
+            && !operator.has_jobs()
+            && outages.as_ref().is_some_and(|outages| outages.has_rotation);
+        if alternates {
+            events.truncate(1);
+        }
         let mut draw = seed.choices.draw("swarm.rounds");
         let mut intensity = |is_enabled| if is_enabled { *draw.pick(&INTENSITIES_PPM) } else { 0 };
         Self {
@@ -74,6 +86,8 @@ impl Rounds {
             early_outage_ppm: intensity(seed.has_spare && seed.has(weights::TRIGGERED_OUTAGES)),
             now_ms: age.faults_from_ms,
             early_outage: None,
+            idle_from_ms: None,
+            alternates,
             long_outage: 0..0,
             restart: None,
             events,
@@ -118,6 +132,19 @@ impl Rounds {
         {
             interruptions.add(seed, end_ms * 3 / 4, Event::AnyTime, None);
         }
+        self.add_ending(seed, end_ms)
+    }
+
+    /// Adds what follows the rounds. Returns the run's duration in milliseconds.
+    fn add_ending(&mut self, seed: &mut Seed<'_>, end_ms: u64) -> u64 {
+        if seed.chooses_size()
+            && seed.allows("failed-sync")
+            && seed.has(weights::FINAL_RETRY)
+            && let Some(later_ms) = self.operator.retry_failed_task(seed, end_ms)
+        {
+            self.idle_from_ms = Some(end_ms);
+            return later_ms.min(DURATION_MS_MAX);
+        }
         if seed.allows("crash-all") && seed.has(weights::FINAL_RESTART) {
             let restart = ProcessFault::CrashAll { loss: seed.loss };
             // The moment after a reply is the one at which the fewest servers have stored the write.
@@ -151,17 +178,23 @@ impl Rounds {
     /// Adds one round. `outage_ms` overrides the duration of its outage, which no event then disturbs.
     fn add_round(&mut self, seed: &mut Seed<'_>, outage_ms: Option<u64>) {
         let (start_ms, restart) = (self.now_ms, self.restart.take());
+        // A crash during recovery does harm only if the server has missed writes, and the next majority forms undisturbed.
+        let is_calm = self.alternates && (self.early_outage.is_some() || restart.is_none());
         let interval_ms = self.start_outage(seed, outage_ms);
         let job = self.operator.start(seed, start_ms);
         let calm_ms = self.draw.range(ROUND_MS).min(2 * seed.unit_ms);
-        let job_ms = job.as_ref().map_or(0, |(_, needed_ms)| needed_ms + calm_ms);
+        let job_ms = job.as_ref().map_or(0, |job| job.needed_ms + calm_ms);
         self.now_ms += interval_ms.unwrap_or(calm_ms).max(job_ms);
-        if outage_ms.is_some() && interval_ms.is_some() {
+        // Without a spare server, clients can write nothing until the round's restart is complete.
+        if !seed.has_spare && self.interruptions.is_some() {
+            self.now_ms += seed.measurements.survey().map_or(0, |survey| survey.restart_ms);
+        }
+        if is_calm || outage_ms.is_some() && interval_ms.is_some() {
             return;
         }
 
-        let event = *self.draw.pick(if job.is_some() { &JOB_EVENTS } else { &self.events[..] });
-        let mut activity = job.map(|(activity, _)| activity).or(restart);
+        let event = *self.draw.pick(job.as_ref().map_or(&self.events[..], |job| job.events));
+        let mut activity = job.map(|job| job.activity).or(restart);
         if event == Event::CrashPoint && activity.is_none() {
             activity = self.restart_server(seed, start_ms);
         }
@@ -176,13 +209,14 @@ impl Rounds {
         {
             interruptions.add(seed, at_ms, event, trigger.as_ref());
             if event == Event::SyncAfterStall && seed.has_spare {
-                for nth in 1..((self.now_ms - at_ms) / STALL_CRASH_MS).min(STALL_CRASHES_MAX) {
+                for nth in 1..(self.now_ms - at_ms).div_ceil(STALL_CRASH_MS).min(STALL_CRASHES_MAX) {
                     let trigger = event.trigger(seed, None, &mut self.draw);
                     interruptions.add(seed, at_ms + nth * STALL_CRASH_MS, event, trigger.as_ref());
                 }
             }
         }
-        if let Some(trigger) = trigger.filter(|_| self.draw.chance(self.early_outage_ppm)) {
+        if let Some(trigger) = trigger.filter(|_| self.alternates || self.draw.chance(self.early_outage_ppm))
+        {
             self.start_outage_early(seed, at_ms, event, &trigger);
         }
     }
@@ -210,7 +244,7 @@ impl Rounds {
     fn start_outage_early(&mut self, seed: &mut Seed<'_>, at_ms: u64, event: Event, trigger: &TriggerSpec) {
         let Some(outages) = &mut self.outages else { return };
         let mut outage = outages.next(seed);
-        if event == Event::Election {
+        if event == Event::Election && !outages.has_rotation {
             outage.target = Target::Leader;
         }
         let mut longer = outage;
@@ -232,7 +266,7 @@ impl Rounds {
         let server = Target::Server(targets.start + below(targets.end - targets.start, &mut self.draw));
         let boot = Activity { at_ms: 0, server: Some(server), occasion: Occasion::Boot };
         let trigger = Event::CrashPoint.trigger(seed, Some(&boot), &mut self.draw);
-        interruptions.add(seed, 0, Event::CrashPoint, trigger.as_ref());
+        interruptions.add_in_boot(seed, trigger);
     }
 
     /// Gives a server time to catch up on its backlog, and may crash it at each step.

@@ -14,6 +14,8 @@ use squall_workloads::decide::Draw;
 /// The sampling weight of a crash point that was seen once. Renames and removals count triple, because they are
 /// irreversible.
 const WEIGHT: u64 = 8;
+/// A kind of system call stops being a crash point once it has been seen this often.
+const FREQUENT: u32 = 8;
 
 /// The server activity during which a crash point was observed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,6 +34,8 @@ pub(crate) enum Occasion {
 pub(crate) struct Survey {
     /// How long the cluster took to form, in milliseconds.
     pub(super) boot_ms: u64,
+    /// How long the restarted server took to serve a client again, in milliseconds.
+    pub(super) restart_ms: u64,
     /// The crash points of each activity, by kind. Empty if the cluster never formed.
     calls: BTreeMap<Occasion, BTreeMap<String, Seen>>,
 }
@@ -49,7 +53,8 @@ impl Survey {
         let Some((_, formed_us)) = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos) else {
             return Self::default();
         };
-        let mut survey = Self { boot_ms: formed_us / 1_000, calls: BTreeMap::new() };
+        let restart_ms = restart_ms(outcome, server).unwrap_or(0);
+        let mut survey = Self { boot_ms: formed_us / 1_000, restart_ms, calls: BTreeMap::new() };
         for event in outcome.node_events.iter().filter(|event| event.server == server as usize) {
             let ServerEventKind::CrashPoint(call) = &event.what else { continue };
             let occasion = occasions.iter().rfind(|(at_ms, _)| formed_us + at_ms * 1_000 <= event.time_us);
@@ -61,6 +66,22 @@ impl Survey {
                 u32::from(!call.has_returned);
         }
         survey
+    }
+
+    /// Returns how many of an activity's crash points are fsyncs.
+    pub(super) fn syncs(&self, occasion: &Occasion) -> u32 {
+        let kinds = self.calls.get(occasion).into_iter().flat_map(BTreeMap::values);
+        kinds.filter(|seen| seen.act == FileOperation::Sync).map(|seen| seen.count).sum()
+    }
+
+    /// Returns true if the server keeps syncing several files, as one does that writes checkpoints besides its log.
+    pub(super) fn has_checkpoints(&self) -> bool {
+        let mut syncs: BTreeMap<&str, u32> = BTreeMap::new();
+        for (kind, seen) in self.calls.values().flatten().filter(|(_, seen)| seen.act == FileOperation::Sync)
+        {
+            *syncs.entry(kind).or_default() += seen.count;
+        }
+        syncs.values().filter(|count| **count >= FREQUENT).count() > 1
     }
 
     /// Returns a trigger for a random crash point of an activity, favoring rarer ones. The server and trigger phase are
@@ -82,4 +103,12 @@ impl Survey {
         let nth = u32::try_from(draw.range(1..=seen.count.max(1).into())).expect("few calls are rare");
         Some(TriggerSpec { event, nth, ..any.clone() })
     }
+}
+
+/// Returns the time from the end of the last fault to the server's next successful operation, in milliseconds.
+fn restart_ms(outcome: &RunResult, server: u32) -> Option<u64> {
+    let started_us = outcome.faults.iter().rfind(|fault| fault.withheld.is_none())?.end_us?;
+    let name = outcome.nodes.get(server as usize);
+    let successes = outcome.lines.iter().filter(|line| line.kind == "ok" && line.node.as_ref() == name);
+    successes.map(|line| line.time / 1_000).find_map(|at_us| Some(at_us.checked_sub(started_us)? / 1_000))
 }

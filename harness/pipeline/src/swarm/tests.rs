@@ -1,1 +1,168 @@
-//! Tests.
+//! Properties of generated plans. `tests/servers/search.rs` checks that the plans find planted bugs.
+
+use std::collections::BTreeSet;
+
+use squall_engine::nemesis::{Action, PlannedFaultSpec, Target, read_plan};
+use squall_engine::trial::{OpenSizes, RunSettings, SystemMode};
+use squall_workloads::append;
+
+use super::survey::Survey;
+use super::system_facts::Failover;
+use super::*;
+
+const OPEN: OpenSizes = OpenSizes { clients: true, duration: true };
+
+struct Known(Failover, Survey);
+
+impl Measurements for Known {
+    fn failover(&self) -> Failover {
+        self.0
+    }
+
+    fn survey(&self) -> Option<&Survey> {
+        Some(&self.1)
+    }
+}
+
+fn settings(nodes: u32, selection: &str) -> SeedSettings {
+    let config =
+        RunSettings { mode: SystemMode::Servers, nodes, recovery_ms: 10_000, ..RunSettings::default() };
+    SeedSettings {
+        config,
+        nemesis: selection.parse().unwrap(),
+        steps_per_client: None,
+        swarm: true,
+        open: OPEN,
+    }
+}
+
+/// Generates the plans of the first seeds, and asserts that each can run.
+fn plans(settings: &SeedSettings, failover: Failover, seeds: u64) -> Vec<RunSpec> {
+    let facts = SystemFacts {
+        reports_leader: true,
+        tasks: vec!["compact".into()],
+        actions: Action::ALL.into(),
+        boot_targets: 0..1,
+        ..SystemFacts::default()
+    };
+    let known = Known(failover, Survey::default());
+    let generate = |seed| plan_with(&facts, &known, settings, &append(3), seed).with_json_steps();
+    (0..seeds).map(generate).inspect(|plan| assert_eq!(plan.check(), Ok(()), "{settings:?}")).collect()
+}
+
+fn count(plans: &[RunSpec], has: impl Fn(&PlannedFaultSpec) -> bool) -> usize {
+    plans.iter().filter(|plan| plan.faults.iter().any(&has)).count()
+}
+
+#[test]
+fn every_block_of_seeds_has_its_exact_share_of_an_ingredient() {
+    for block in 0..50 {
+        let seeds = block * 20..(block + 1) * 20;
+        assert_eq!(seeds.filter(|seed| Choices { seed: *seed }.has(choices::percent(15, "test"))).count(), 3);
+    }
+}
+
+#[test]
+fn plans_can_run_at_every_size_and_failover_time() {
+    for nodes in [1, 2, 3, 5, 64] {
+        for failover in [Failover::Unknown, Failover::Never, Failover::AfterMs(50), Failover::AfterMs(90_000)]
+        {
+            let all = plans(&settings(nodes, "all"), failover, 60);
+            assert_eq!(count(&all, |planned| planned.on.is_none()), all.len());
+        }
+    }
+}
+
+#[test]
+fn sizes_that_the_user_has_set_are_kept() {
+    for duration_ms in [1, 2, 7, 100, 3_000, 600_000] {
+        let mut fixed =
+            SeedSettings { open: OpenSizes::default(), steps_per_client: Some(3), ..settings(3, "all") };
+        fixed.config.duration_ms = duration_ms;
+        for plan in plans(&fixed, Failover::AfterMs(300), 40) {
+            assert_eq!(
+                (plan.config.duration_ms, plan.config.clients, plan.script[0].steps.len()),
+                (duration_ms, 10, 3)
+            );
+        }
+    }
+}
+
+#[test]
+fn each_fault_can_be_selected_alone() {
+    let topology = settings(5, "all").config.topology();
+    let kinds = squall_engine::nemesis::catalogue::KINDS.iter().filter(|kind| kind.fits(&topology));
+    let of_operator = ["maintain", "stop", "rejoin"].map(|name| (name, name));
+    for (selection, name) in kinds.map(|kind| (kind.name, kind.fault.name())).chain(of_operator) {
+        let all = plans(&settings(5, selection), Failover::AfterMs(300), 20);
+        assert_eq!(count(&all, |planned| planned.fault.name() != name), 0, "{selection}");
+        assert_eq!(count(&all, |planned| planned.on.is_none()), 20, "{selection}");
+    }
+}
+
+#[test]
+fn default_seeds_use_every_tolerated_fault_and_every_event() {
+    let settings = settings(5, "all");
+    let all = plans(&settings, Failover::AfterMs(300), 400);
+    for kind in settings.nemesis.kinds(&settings.config.topology()) {
+        assert!(count(&all, |planned| planned.fault.name() == kind.fault.name()) > 0, "{}", kind.name);
+    }
+    let faults = all.iter().flat_map(|plan| &plan.faults);
+    let events: BTreeSet<_> = faults.filter_map(|planned| planned.on.as_ref()?.event.name()).collect();
+    assert_eq!(events.len(), 10, "{events:?}");
+    assert!(count(&all, |planned| planned.for_ms >= 60_000) > 0);
+    assert!(
+        all.iter()
+            .all(|plan| plan.faults.iter().filter(|planned| planned.fault.name() == "rejoin").count() < 2)
+    );
+}
+
+#[test]
+fn a_first_boot_is_interrupted_only_on_a_server_that_allows_it() {
+    let mut all = plans(&settings(3, "all"), Failover::AfterMs(300), 400);
+    all.retain(|plan| plan.config.rules.from_boot);
+    assert!(all.len() > 5);
+    for first in all.iter().map(|plan| &plan.faults[0]) {
+        assert_eq!(
+            (first.on.as_ref().unwrap().of, first.fault.targets()),
+            (Some(Target::Server(0)), vec![Target::Actor])
+        );
+    }
+}
+
+#[test]
+fn some_outages_outlast_the_slowest_failover() {
+    let all = plans(&settings(3, "isolate"), Failover::AfterMs(90_000), 20);
+    assert!(count(&all, |planned| planned.for_ms > 130_000) > 2);
+}
+
+#[test]
+fn faults_survive_the_text_format_and_the_released_type() {
+    for plan in plans(&settings(3, "all"), Failover::AfterMs(300), 40) {
+        let text: String = plan.faults.iter().map(|planned| format!("{planned}\n")).collect();
+        assert_eq!(read_plan(&text).unwrap().faults, plan.faults);
+        for trigger in plan.faults.into_iter().filter_map(|planned| planned.on) {
+            assert_eq!(trigger, squall_engine::nemesis::Trigger::from(trigger.clone()).into());
+        }
+    }
+}
+
+#[test]
+fn rust_systems_and_maelstrom_programs_get_readers_and_only_what_they_support() {
+    for mode in [SystemMode::Hosted, SystemMode::SansIo, SystemMode::Maelstrom] {
+        let mut settings = SeedSettings { open: OpenSizes::default(), ..settings(3, "all") };
+        settings.config.mode = mode.clone();
+        let all: Vec<_> = (0..40).map(|seed| plan(&settings, &append(3), seed).with_json_steps()).collect();
+        assert!(all.iter().all(|plan| plan.check().is_ok()));
+        let has_reader =
+            |plan: &&RunSpec| plan.script[0].steps.iter().all(|scripted| scripted.step["f"] == "read");
+        assert!(all.iter().filter(has_reader).count() > 10);
+        assert_eq!(count(&all, |planned| planned.on.is_some()) > 0, mode == SystemMode::SansIo);
+        if mode == SystemMode::Maelstrom {
+            assert_eq!(count(&all, |planned| planned.fault.targets().contains(&Target::Leader)), 0);
+            assert_eq!(count(&all, |planned| planned.fault.name().starts_with("crash")), 0);
+        } else {
+            assert!(all.iter().all(|plan| plan.config.rules.is_usual()));
+        }
+    }
+}

@@ -3,16 +3,19 @@
 //! An election or a compaction takes milliseconds, so a fault at a random time would seldom fall within one.
 
 use squall_engine::nemesis::{
-    AFTER_CRASH_POINT, BEFORE_CRASH_POINT, OPERATOR_DONE, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL,
-    SYNC_BEGUN, Target, TriggerSpec, WRITE_ACKNOWLEDGED,
+    AFTER_CRASH_POINT, BEFORE_CRASH_POINT, DiskLoss, OPERATOR_DONE, RENAMED, REPLY_DURING_SYNC,
+    SYNC_AFTER_STALL, SYNC_BEGUN, Target, TriggerSpec, WRITE_ACKNOWLEDGED,
 };
 use squall_workloads::decide::Draw;
 
 use super::seed::{Seed, below};
-use super::survey::Occasion;
+use super::survey::{Occasion, Survey};
+use super::weights;
 
 /// The share of crash point triggers that wait for a kind from the survey. The rest can hit kinds that it missed.
 const SURVEYED_PPM: u32 = 700_000;
+/// The share of crash point triggers that fire before the system call.
+const BEFORE_PPM: u32 = 600_000;
 /// The choices for how many of the next crash points a fault may wait for. A compaction has about ten.
 const CRASH_POINTS_MAX: [u32; 3] = [3, 6, 12];
 /// The share of triggers that start their fault a little after the event, if the event is not a disk event.
@@ -45,6 +48,22 @@ pub(super) struct Activity {
 }
 
 impl Event {
+    /// Returns the events that a seed's faults wait for. The first is its main event.
+    pub(super) fn choose(seed: &Seed<'_>) -> Vec<Self> {
+        let has_checkpoints = || seed.measurements.survey().is_none_or(Survey::has_checkpoints);
+        if Self::SyncAfterStall.is_possible(seed)
+            && (seed.has(weights::STALL_CRASHES)
+                || seed.has(weights::CHECKPOINT_STALL_CRASHES) && has_checkpoints())
+        {
+            return vec![Self::SyncAfterStall];
+        }
+        let mut events = seed.choices.subset(weights::EVENTS, |event| event.is_possible(seed));
+        // Storage events always lead to restarts, which would crowd out the elections of too many seeds.
+        let main = events[0];
+        events.retain(|event| *event == main || !event.is_about_storage());
+        events
+    }
+
     /// Returns true if the system reports the event, and the selected faults can make use of it.
     pub(super) fn is_possible(self, seed: &Seed<'_>) -> bool {
         let traits = seed.topology.system.traits();
@@ -100,10 +119,12 @@ impl Event {
 }
 
 fn crash_point(seed: &Seed<'_>, activity: Option<&Activity>, draw: &mut Draw) -> TriggerSpec {
+    // Only a disk error needs to come before the system call, and seeds whose crashes lose nothing have none.
+    let is_before = seed.loss != DiskLoss::Nothing && draw.chance(BEFORE_PPM);
     let any = TriggerSpec {
         of: activity.and_then(|activity| activity.server),
         nth: 1 + below(*draw.pick(&CRASH_POINTS_MAX), draw),
-        ..TriggerSpec::first(draw.pick::<&str>(&[BEFORE_CRASH_POINT, AFTER_CRASH_POINT]))
+        ..TriggerSpec::first(if is_before { BEFORE_CRASH_POINT } else { AFTER_CRASH_POINT })
     };
     let surveyed = activity.filter(|_| draw.chance(SURVEYED_PPM));
     surveyed

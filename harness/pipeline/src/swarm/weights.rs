@@ -16,7 +16,7 @@ pub(super) const WITHOUT_MACHINES: Weight = percent(50, "swarm.dense");
 
 /// Most protocol bugs need several leader changes in a row.
 pub(super) const OUTAGES: Weight = percent(88, "swarm.outages");
-/// Used instead if an outage stops the service, or the seed's events need a steady flow of writes.
+/// Used instead if an outage stops the service, or would keep the operator's jobs from finishing.
 pub(super) const COSTLY_OUTAGES: Weight = percent(30, "swarm.outages");
 /// An isolated or paused leader keeps its memory and can act on it. A crashed one tests what it has stored.
 pub(super) const OUTAGE_KINDS: Menu<&str> = menu(
@@ -28,7 +28,7 @@ pub(super) const OUTAGE_KINDS: Menu<&str> = menu(
         (6, "mute"),
         (6, "deaf"),
         (6, "bridge"),
-        (6, "slow-sync"),
+        (9, "slow-sync"),
         (18, "slow-direction"),
         (4, "majority-minority"),
         (2, "ring"),
@@ -43,19 +43,23 @@ pub(super) const OUTAGE_KINDS: Menu<&str> = menu(
 );
 /// The kinds for a long outage or a backlog. Others would let the server hear from its peers now and then.
 pub(super) const LASTING_OUTAGE_KINDS: Menu<&str> =
-    menu("swarm.lasting-kinds", &[(5, "isolate"), (3, "crash"), (1, "pause"), (1, "slow-sync")]);
-/// Only the loss of a leader causes an election. Rotation makes each quorum depend on a server that has just returned.
+    menu("swarm.lasting-kinds", &[(5, "isolate"), (3, "crash"), (1, "pause"), (2, "slow-sync")]);
+/// Only the loss of a leader causes an election.
 pub(super) const VICTIMS: Menu<Victim> = menu(
     "swarm.victims",
     &[
         (16, Victim::Leader),
-        (5, Victim::Next),
+        (3, Victim::Next),
         (3, Victim::AllFollowers),
         (1, Victim::Any),
         (1, Victim::Follower),
         (1, Victim::Same),
     ],
 );
+/// The servers crash in turn, so that each majority depends on what a server has only just recovered.
+pub(super) const ROTATION: Weight = percent(5, "swarm.rotation");
+/// Used instead if the seed has a backlog or waits for crash points.
+pub(super) const RECOVERY_ROTATION: Weight = percent(65, "swarm.rotation");
 /// A server that has time to catch up no longer differs from the others.
 pub(super) const SPACINGS: Menu<Spacing> = menu(
     "swarm.spacings",
@@ -80,10 +84,13 @@ pub(super) const EVENTS: Menu<Event> = menu(
         (4, Event::AnyTime),
         (3, Event::Sync),
         (3, Event::ReplyDuringSync),
-        (3, Event::SyncAfterStall),
         (1, Event::Rename),
     ],
 );
+/// Instead of these events, busy servers crash after stalls, when a checkpoint may hold half of an update.
+pub(super) const STALL_CRASHES: Weight = percent(3, "swarm.stall-crashes");
+/// Used instead if the servers were seen writing checkpoints.
+pub(super) const CHECKPOINT_STALL_CRASHES: Weight = percent(20, "swarm.stall-crashes");
 /// Outages may start at events, so that a new leader has no time to finish its work.
 pub(super) const TRIGGERED_OUTAGES: Weight = percent(65, "swarm.triggered-outages");
 /// Brief faults start at events. The other seeds show the bugs that a missing fsync would mask.
@@ -94,8 +101,8 @@ pub(super) const INTERRUPTION_KINDS: Menu<&str> = menu(
     &[
         (20, "crash"),
         (10, "crash-all"),
-        (6, "failed-sync"),
-        (3, "disk-full"),
+        (10, "failed-sync"),
+        (4, "disk-full"),
         (1, "lose-unsynced"),
         (1, "torn-write"),
         (10, "bit-flip"),
@@ -106,7 +113,7 @@ pub(super) const INTERRUPTION_KINDS: Menu<&str> = menu(
 );
 /// All crashes of a seed lose the same, so that a server that never calls fsync still passes some seeds.
 pub(super) const LOSSES: Menu<DiskLoss> =
-    menu("swarm.losses", &[(4, DiskLoss::Nothing), (5, DiskLoss::Unsynced), (1, DiskLoss::Torn)]);
+    menu("swarm.losses", &[(9, DiskLoss::Nothing), (9, DiskLoss::Unsynced), (2, DiskLoss::Torn)]);
 
 // The environment lasts for most of a run.
 
@@ -139,6 +146,8 @@ pub(super) const DURABLE_BOOT: Weight = percent(50, "swarm.durable-boot");
 pub(super) const AGED: Weight = percent(3, "swarm.aged");
 /// Hundreds of operations cross the thresholds for batching and snapshots, at the cost of several other seeds.
 pub(super) const BULK_LOAD: Weight = percent(10, "swarm.bulk");
+/// Used instead if an operator is active, whose work is trivial in a nearly empty store.
+pub(super) const OPERATOR_BULK_LOAD: Weight = percent(35, "swarm.bulk");
 /// Thousands of operations cost as much as twenty other seeds.
 pub(super) const HUGE_BULK_LOAD: Weight = percent(1, "swarm.huge-bulk");
 /// The first outage lasts through the bulk load, so that a server falls far behind.
@@ -160,18 +169,25 @@ pub(super) const ALL_CLIENTS_STICKY: Weight = percent(70, "swarm.all-sticky");
 pub(super) const TARGETED_READS: Weight = percent(95, "swarm.latest");
 /// A patient client receives the reply that a deposed leader sends after the outage.
 pub(super) const LONG_TIMEOUT: Weight = percent(45, "swarm.long-timeout");
-/// Used instead for client programs, because each timeout starts another process.
-pub(super) const PROGRAM_LONG_TIMEOUT: Weight = percent(85, "swarm.long-timeout");
-/// In the other seeds, an impatient client leaves many uncommitted writes behind.
+
+/// In the other seeds, an impatient client leaves many uncommitted writes behind. Client programs are exempt,
+/// because each timeout starts another process.
 pub(super) const SHORT_TIMEOUT: Weight = percent(40, "swarm.short-timeout");
 /// Races need overlapping operations.
 pub(super) const BURSTS: Weight = percent(25, "servers.bursts");
+/// Large values span several packets and disk blocks. The cluster file must allow them.
+pub(super) const LARGE_VALUES: Weight = percent(15, "swarm.large-values");
 /// Clients stop early, because later writes can repair corrupt state by accident.
 pub(super) const SILENCE: Weight = percent(5, "swarm.silence");
+
 /// Each write has its own key, so that a later write cannot mask its loss. This multiplies the final reads.
 pub(super) const WRITE_ONCE: Weight = percent(20, "servers.write-once");
-/// Used instead if crashes wait for fsyncs, because such a crash loses a single write.
-pub(super) const TARGETED_WRITE_ONCE: Weight = percent(85, "servers.write-once");
+/// Used instead if crashes wait for fsyncs or the user wrote the faults, because these may lose only a single write.
+pub(super) const TARGETED_WRITE_ONCE: Weight = percent(80, "servers.write-once");
 
+// Endings.
+
+/// In a seed with maintenance, a last task hits a disk error and is retried. The retry may succeed on corrupt files.
+pub(super) const FINAL_RETRY: Weight = percent(50, "swarm.final-retry");
 /// Every server restarts before the final reads, which then show what is stored instead of what is cached.
 pub(super) const FINAL_RESTART: Weight = percent(30, "swarm.final-restart");

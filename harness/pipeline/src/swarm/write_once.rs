@@ -13,11 +13,12 @@ pub(crate) const KEYS: u32 = 64;
 const STEPS_MAX: usize = 1_100;
 
 /// In some seeds, gives each write its own key. Compare-and-sets and reads stay on a few shared keys.
-pub(crate) fn apply(plan: &mut RunSpec) {
+pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
     let mut triggers = plan.faults.iter().flat_map(|planned| &planned.on);
     let is_targeted =
         triggers.any(|on| matches!(on.event.name(), Some(REPLY_DURING_SYNC | SYNC_AFTER_STALL)));
-    let weight = if is_targeted { weights::TARGETED_WRITE_ONCE } else { weights::WRITE_ONCE };
+    let weight =
+        if is_targeted || has_fixed_faults { weights::TARGETED_WRITE_ONCE } else { weights::WRITE_ONCE };
     let steps: usize = plan.script.iter().map(|script| script.steps.len()).sum();
     let is_enabled = Choices { seed: plan.seed }.sample(weight).is_some();
     if !is_enabled || steps > STEPS_MAX || plan.config.rules.keys_per_second.is_some() {

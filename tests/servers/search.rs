@@ -1,0 +1,95 @@
+//! Generated plans find protocol bugs, and the client rules and triggers that they rely on work.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::common::replicas::{Replicas, SAMPLES};
+
+fn standby(mode: &str) -> Option<Replicas> {
+    let client = "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}', failed = 503 }";
+    Replicas::with_client(2, &format!("{SAMPLES}/standby.py {mode} {{name}}"), "leader = 'I lead'", client)
+}
+
+/// Returns the latest run's history.
+fn history(servers: &Replicas) -> Vec<Value> {
+    servers.file("history.jsonl").lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+}
+
+/// Runs the latest plan again with other rules.
+fn run_with_rules(servers: &Replicas, rules: Value) -> (i32, String) {
+    let mut plan: Value = serde_json::from_str(&servers.file("plan.json")).expect("a plan");
+    (plan["config"]["rules"], plan["minima"]) = (rules, Value::Null);
+    fs::write(servers.0.path().join("plan.json"), plan.to_string()).expect("a file");
+    servers.squall("run --plan plan.json --shrink 0s")
+}
+
+#[test]
+fn partitions_expose_a_deposed_primary() {
+    for (mode, seeds, code) in
+        [("stale-reads", 10, 1), ("late-reply", 10, 1), ("gives-up", 40, 1), ("correct", 6, 0)]
+    {
+        let Some(servers) = standby(mode) else { return };
+        let (own, text) =
+            servers.squall(&format!("soak --nemesis partition --seeds 0..{seeds} --fail-fast --shrink 0s"));
+        assert_eq!((own, text.contains("not linearizable")), (code, code == 1), "{mode}: {text}");
+    }
+}
+
+#[test]
+fn only_a_patient_client_receives_the_reply_of_a_deposed_primary() {
+    let Some(servers) = standby("late-reply") else { return };
+    servers.run("at 200ms: isolate n1, clients reach all for 1300ms", "");
+    assert_eq!(run_with_rules(&servers, json!({"script_timeout_ms": 300})).0, 0);
+    assert_eq!(run_with_rules(&servers, json!({"script_timeout_ms": 3000})).0, 1);
+}
+
+#[test]
+fn a_sticky_client_stays_with_a_server_that_refuses_it_until_the_faults_end() {
+    let Some(servers) = standby("correct") else { return };
+    servers.run("at 0ms: delay 1ms between servers for 1s", "");
+    let refusals =
+        || history(&servers).iter().filter(|line| line["type"] == "fail" && line["node"] == "n2").count();
+    assert!((1..5).contains(&refusals()));
+    assert_eq!(run_with_rules(&servers, json!({"sticky_clients": 2})).0, 0);
+    assert!(refusals() > 9);
+}
+
+#[test]
+fn targeted_reads_find_the_written_keys_among_many() {
+    let Some(servers) = standby("correct") else { return };
+    servers.run("at 0ms: delay 1ms between servers for 1s", "");
+    let empty_reads = |is_targeted| {
+        assert_eq!(run_with_rules(&servers, json!({"key_life_ms": 1, "targeted_reads": is_targeted})).0, 0);
+        history(&servers).iter().filter(|line| line["type"] == "ok" && line["value"].is_null()).count()
+    };
+    assert!(3 * empty_reads(true) < 2 * empty_reads(false));
+}
+
+#[test]
+fn a_fault_can_start_some_time_after_a_write_or_an_operators_step() {
+    let Some(server) = Replicas::new(1, "correct", "operator.stop = 'SIGTERM'") else { return };
+    let start_ms = |trigger: &str| {
+        server.run(&format!("at 1s: stop n1 for 10ms\non {trigger}: pause it for 5ms"), "");
+        let is_pause = |line: &Value| line["f"] == "begin" && line["value"] == "pause n1";
+        history(&server).into_iter().find(is_pause).expect(trigger)["time"].as_u64().unwrap() / 1_000_000
+    };
+    let after_write_ms = start_ms("write-acknowledged nth 3");
+    let writes = history(&server).into_iter().filter(|line| line["type"] == "ok" && line["f"] == "append");
+    let third_ms = writes.map(|line| line["time"].as_u64().unwrap() / 1_000_000).nth(2).unwrap();
+    assert!(third_ms.abs_diff(after_write_ms) < 10);
+    assert_eq!(start_ms("write-acknowledged nth 3 plus 70ms"), after_write_ms + 70);
+    assert!(start_ms("operator-done") > 1_000);
+}
+
+#[test]
+fn a_soak_says_how_many_operator_actions_succeeded() {
+    for (mode, words) in
+        [("correct", "1 of 1 operator action succeeded"), ("stubborn", "0 of 1 operator action succeeded")]
+    {
+        let Some(server) = Replicas::new(1, mode, "operator.stop = 'SIGTERM'") else { return };
+        fs::write(server.0.path().join("faults"), "at 100ms: stop n1 for 10ms").unwrap();
+        let (_, text) = server.squall("soak --seed 0 --plan faults --duration 6s --clients 2 --ops 20");
+        assert!(text.contains(words), "{text}");
+    }
+}
