@@ -85,24 +85,12 @@ pub(super) fn experiment_of(
             usual(system, GuaranteeWorkload { guarantee, capabilities })
         }
     };
-    let (actions, servers) = system.actions();
-    let facts = SystemFacts {
-        monitors: config.nodes - servers,
-        reports_leader: system.reports_leader(),
-        actions,
-        tasks: system.maintenance(),
-        boot_targets: system.boot_targets(),
-        has_client_programs: system.has_client_programs(),
-        needs_clocks: Guarantee::from_name(name) == Some(Guarantee::Lease),
-        keeps_keys: Guarantee::from_name(name).is_some(),
-        has_transactions: ["transactions", "bank"].contains(&name),
-    };
     let plans = ServerRunner {
         usual: runner,
         write_once: (name == "register")
             .then(|| usual(system, judged(register(write_once::KEYS).recovering(KEYS))).1),
         lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
-        facts,
+        facts: facts(system, name),
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
         // Each test command is a new process, and even the first commands depend on the plan.
         shares_boots: system.can_have_snapshots() && steps_per_client.is_none(),
@@ -113,6 +101,23 @@ pub(super) fn experiment_of(
     let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client, swarm: true, open };
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
+}
+
+/// Describes the servers and their workload to the plan generator.
+fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
+    let (actions, servers) = system.actions();
+    SystemFacts {
+        monitors: ServerSystem::nodes(system) - servers,
+        reports_leader: system.reports_leader(),
+        actions,
+        allows_rules: true,
+        tasks: system.maintenance(),
+        boot_targets: system.boot_targets(),
+        has_client_programs: system.has_client_programs(),
+        needs_clocks: Guarantee::from_name(workload) == Some(Guarantee::Lease),
+        keeps_keys: Guarantee::from_name(workload).is_some(),
+        has_transactions: ["transactions", "bank"].contains(&workload),
+    }
 }
 
 /// Returns the selected workload and its consistency level, defaulting to the first workload that the clients support.

@@ -56,11 +56,15 @@ const BURSTS_MIN: usize = 6;
 pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> RunSpec<W::Step> {
     // The built-in cluster has fault patterns of its own, and turmoil supports too few faults.
     let is_supported = !matches!(settings.config.mode.kind(), SystemKind::BuiltIn | SystemKind::Own);
-    if is_supported
-        && settings.nemesis != Selection::None
-        && (Choices { seed }).has(weights::WITHOUT_MACHINES)
-    {
-        plan_with(&SystemFacts::default(), &Unmeasured, settings, workload, seed)
+    // The engine's plans have no faults at disk events, so Rust nodes that run as processes always get rounds.
+    let has_rounds =
+        settings.config.mode.nodes().has_machines || Choices { seed }.has(weights::WITHOUT_MACHINES);
+    if is_supported && settings.nemesis != Selection::None && has_rounds {
+        let facts = SystemFacts {
+            allows_rules: settings.config.mode.kind() == SystemKind::Program,
+            ..SystemFacts::default()
+        };
+        plan_with(&facts, &Unmeasured, settings, workload, seed)
     } else {
         RunSpec::generate(settings, workload, seed)
     }
@@ -132,16 +136,14 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
     // A cluster that must bootstrap again gets the longest timeout, and a slow one gets time for another failover.
     let extra_ms = if age.boot_ms.is_some() { WAIT_MS_MAX } else { aftermath_ms + seed.failover_ms };
     config.recovery_ms = (config.recovery_ms + extra_ms).min(WAIT_MS_MAX);
-    let traits = seed.topology.system.traits();
-    if traits.has_machines {
+    if seed.facts.allows_rules && seed.topology.system.traits().has_machines {
         config.workload_settings.large_values = age.bulk == 0 && seed.has(weights::LARGE_VALUES);
         config.rules.from_boot = age.boot_ms.is_some();
         config.rules.durable_boot =
             age.boot_ms.is_none() && seed.settings.open.duration && seed.has(weights::DURABLE_BOOT);
         config.rules.stalls_anywhere = has_stalls && seed.has(weights::STALLS_ANYWHERE);
     }
-    // The released `Plan` type, through which Rust tests can run a seed, has no place for these rules.
-    if traits.has_programs && !config.mode.traits().is_of_a_test && sized.steps_per_client.is_none() {
+    if seed.facts.allows_rules && sized.steps_per_client.is_none() {
         clients::choose_rules(seed, age, config);
     }
     let pace = seed.chooses_size().then(|| Pace::new(seed, duration_ms, rounds.long_outage.clone(), is_busy));

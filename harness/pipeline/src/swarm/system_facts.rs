@@ -20,6 +20,9 @@ pub(crate) enum Failover {
 /// The properties of a system and its workload that the run's settings do not contain. The default assumes nothing.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SystemFacts {
+    /// True if a seed may set the plan's rules. Rust tests can run a seed through the released `Plan` type, which has
+    /// no place for them.
+    pub(crate) allows_rules: bool,
     /// The number of nodes at the end of the node list that serve no clients.
     pub(crate) monitors: u32,
     /// True if servers report when they become the leader.

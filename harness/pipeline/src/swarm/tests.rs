@@ -40,6 +40,7 @@ fn settings(nodes: u32, selection: &str) -> SeedSettings {
 fn plans(settings: &SeedSettings, failover: Failover, seeds: u64) -> Vec<RunSpec> {
     let facts = SystemFacts {
         reports_leader: true,
+        allows_rules: true,
         tasks: vec!["compact".into()],
         actions: Action::ALL.into(),
         boot_targets: 0..1,
@@ -149,7 +150,7 @@ fn faults_survive_the_text_format_and_the_released_type() {
 
 #[test]
 fn rust_systems_and_maelstrom_programs_get_readers_and_only_what_they_support() {
-    for mode in [SystemMode::Hosted, SystemMode::SansIo, SystemMode::Maelstrom] {
+    for mode in [SystemMode::Hosted, SystemMode::SansIo, SystemMode::Servers, SystemMode::Maelstrom] {
         let mut settings = SeedSettings { open: OpenSizes::default(), ..settings(3, "all") };
         settings.config.mode = mode.clone();
         let all: Vec<_> = (0..40).map(|seed| plan(&settings, &append(3), seed).with_json_steps()).collect();
@@ -157,7 +158,10 @@ fn rust_systems_and_maelstrom_programs_get_readers_and_only_what_they_support() 
         let has_reader =
             |plan: &&RunSpec| plan.script[0].steps.iter().all(|scripted| scripted.step["f"] == "read");
         assert!(all.iter().filter(has_reader).count() > 10);
-        assert_eq!(count(&all, |planned| planned.on.is_some()) > 0, mode == SystemMode::SansIo);
+        assert_eq!(
+            count(&all, |planned| planned.on.is_some()) > 0,
+            matches!(mode, SystemMode::SansIo | SystemMode::Servers)
+        );
         if mode == SystemMode::Maelstrom {
             assert_eq!(count(&all, |planned| planned.fault.targets().contains(&Target::Leader)), 0);
             assert_eq!(count(&all, |planned| planned.fault.name().starts_with("crash")), 0);
