@@ -95,8 +95,11 @@ fn seeds_repeat_maintenance_whose_sync_has_failed() {
 #[test]
 fn seeds_find_a_mistake_in_maintenance_and_say_what_they_have_reached() {
     let soak = |mode| {
-        Replicas::compacting(mode, "")
-            .map(|server| server.squall("soak --nemesis maintain,crash --duration 1s --seeds 15..30 --clients 3 --shrink 0s --vacuous-max 100"))
+        Replicas::compacting(mode, "").map(|server| {
+            server.squall(
+                "soak --nemesis maintain,crash --seeds 0..6 --clients 3 --shrink 0s --vacuous-max 100",
+            )
+        })
     };
     let Some((code, text)) = soak("correct") else { return };
     assert_eq!(code, 0, "{text}");

@@ -198,6 +198,10 @@ pub(super) fn assign_readers<T: Clone>(
 
 /// Chooses which clients stay with their server, how long they wait, and which keys they use.
 pub(super) fn choose_rules(seed: &Seed<'_>, age: &Age, config: &mut RunSettings) {
+    // A holder that waits for an unavailable server loses its lease, and then has nothing to observe.
+    if seed.facts.needs_clocks {
+        return;
+    }
     let (rules, mut draw) = (&mut config.rules, seed.choices.draw("swarm.client-rules"));
     let setting = |time_ms: u64| NonZeroU32::new(as_pause(time_ms.min(WAIT_MS_MAX)));
     if seed.has(weights::STICKY_CLIENTS) {

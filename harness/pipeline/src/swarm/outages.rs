@@ -13,6 +13,7 @@ use super::weights;
 
 /// The ranges that a seed chooses from for the duration of its outages, in percent of the time unit.
 const LENGTHS: [RangeInclusive<u64>; 3] = [50..=399, 120..=239, 130..=519];
+const LEASE_LENGTHS: RangeInclusive<u64> = 180..=359;
 /// The maximum time for which an fsync hangs or a message is held back, in milliseconds.
 const HANG_MS_MAX: u64 = WAIT_MS_MAX / 2;
 
@@ -97,6 +98,19 @@ impl Outages {
             lengths: draw.pick(&LENGTHS).clone(),
             server: below(seed.servers(), &mut draw),
             draw,
+        })
+    }
+
+    /// Returns outages that outlast leases, or `None` if the seed does not use such outages.
+    pub(super) fn for_leases(seed: &Seed<'_>) -> Option<Self> {
+        let usual =
+            Self::new(seed, false).filter(|_| seed.facts.needs_clocks && seed.has(weights::LEASE_OUTAGES))?;
+        let kinds = seed.choices.subset(weights::LEASE_OUTAGE_KINDS, |name| seed.allows(name));
+        (!kinds.is_empty()).then(|| Self {
+            kinds,
+            spacings: vec![Spacing::Apart],
+            lengths: LEASE_LENGTHS,
+            ..usual
         })
     }
 

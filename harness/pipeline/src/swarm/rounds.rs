@@ -27,6 +27,8 @@ const LONG_MS: RangeInclusive<u64> = 10_000..=20_000;
 const VERY_LONG_MS: RangeInclusive<u64> = 60_000..=150_000;
 /// The minimum duration of a round without an outage, in milliseconds.
 const ROUND_MS: RangeInclusive<u64> = 400..=900;
+/// Jobs get less time than they need, if a run of fixed duration would otherwise have room for fewer than this.
+const JOBS_PER_FIXED_RUN: u64 = 7;
 /// The interval between crashes after stalls, and their maximum per round. Few of them hit a half-finished update.
 const STALL_CRASH_MS: u64 = 300;
 const STALL_CRASHES_MAX: u64 = 6;
@@ -71,7 +73,8 @@ impl Rounds {
         let tests_recovery = main == Event::CrashPoint || age.backlog_ms.is_some();
         let has_rotation =
             seed.has(if tests_recovery { weights::RECOVERY_ROTATION } else { weights::ROTATION });
-        let outages = Outages::new(seed, has_rotation).filter(|_| has_outages);
+        let outages =
+            Outages::for_leases(seed).or_else(|| Outages::new(seed, has_rotation).filter(|_| has_outages));
         let alternates = main == Event::CrashPoint
             && seed.has_spare
             && !operator.has_jobs()
@@ -83,7 +86,9 @@ impl Rounds {
         let mut intensity = |is_enabled| if is_enabled { *draw.pick(&INTENSITIES_PPM) } else { 0 };
         Self {
             interruption_ppm: intensity(seed.has(weights::INTERRUPTIONS)),
-            early_outage_ppm: intensity(seed.has_spare && seed.has(weights::TRIGGERED_OUTAGES)),
+            early_outage_ppm: intensity(
+                seed.has_spare && !seed.facts.needs_clocks && seed.has(weights::TRIGGERED_OUTAGES),
+            ),
             now_ms: age.faults_from_ms,
             early_outage: None,
             idle_from_ms: None,
@@ -183,8 +188,14 @@ impl Rounds {
         let interval_ms = self.start_outage(seed, outage_ms);
         let job = self.operator.start(seed, start_ms);
         let calm_ms = self.draw.range(ROUND_MS).min(2 * seed.unit_ms);
-        let job_ms = job.as_ref().map_or(0, |job| job.needed_ms + calm_ms);
-        self.now_ms += interval_ms.unwrap_or(calm_ms).max(job_ms);
+        let work_ms = match &job {
+            Some(job) if seed.settings.open.duration => Some(job.needed_ms + calm_ms),
+            Some(job) => {
+                Some((job.needed_ms + calm_ms).min(seed.topology.horizon_ms.div_ceil(JOBS_PER_FIXED_RUN)))
+            }
+            None => None,
+        };
+        self.now_ms += interval_ms.max(work_ms).unwrap_or(calm_ms);
         // Without a spare server, clients can write nothing until the round's restart is complete.
         if !seed.has_spare && self.interruptions.is_some() {
             self.now_ms += seed.measurements.survey().map_or(0, |survey| survey.restart_ms);

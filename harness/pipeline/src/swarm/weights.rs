@@ -44,6 +44,11 @@ pub(super) const OUTAGE_KINDS: Menu<&str> = menu(
 /// The kinds for a long outage or a backlog. Others would let the server hear from its peers now and then.
 pub(super) const LASTING_OUTAGE_KINDS: Menu<&str> =
     menu("swarm.lasting-kinds", &[(5, "isolate"), (3, "crash"), (1, "pause"), (2, "slow-sync")]);
+/// If the workload has leases, servers keep their memory through long outages that are well apart. They return with
+/// timers that have expired, while holders have kept renewing elsewhere.
+pub(super) const LEASE_OUTAGES: Weight = percent(60, "swarm.lease-outages");
+pub(super) const LEASE_OUTAGE_KINDS: Menu<&str> =
+    menu("swarm.outage-kinds", &[(3, "slow-sync"), (1, "pause"), (1, "isolate")]);
 /// Only the loss of a leader causes an election.
 pub(super) const VICTIMS: Menu<Victim> = menu(
     "swarm.victims",
