@@ -109,6 +109,9 @@ impl Rounds {
             self.interrupt_boot(seed);
         }
         let first_ms = age.backlog_ms.or_else(|| self.long_outage_ms(seed));
+        if first_ms.is_none() && seed.chooses_size() && seed.has_slow_failover() {
+            self.add_plain_failover(seed);
+        }
         self.add_round(seed, first_ms);
         if age.backlog_ms.is_some() {
             self.interrupt_catching_up(seed);
@@ -138,6 +141,15 @@ impl Rounds {
             interruptions.add(seed, end_ms * 3 / 4, Event::AnyTime, None);
         }
         self.add_ending(seed, end_ms)
+    }
+
+    /// Adds an outage of one server that no other fault disturbs. A cluster that recovers slowly may serve nobody during
+    /// the rounds, so this is when its majority accepts writes that one server misses.
+    fn add_plain_failover(&mut self, seed: &mut Seed<'_>) {
+        let Some(mut outages) = Outages::new(seed, false) else { return };
+        let outage = outages.lasting(seed, 2 * seed.failover_ms);
+        outages.add(seed, self.now_ms, None, outage);
+        self.now_ms += outage.for_ms;
     }
 
     /// Adds the final faults, which follow the last round. Returns the run's duration in milliseconds.

@@ -79,6 +79,11 @@ impl<'a> Seed<'a> {
         self.settings.open.duration && self.settings.steps_per_client.is_none()
     }
 
+    /// Returns true if a failover takes so long that some seeds do not wait for it.
+    pub(super) fn has_slow_failover(&self) -> bool {
+        self.failover_ms > QUICK_UNIT_MS
+    }
+
     /// Returns true if the user's selection allows the fault kind with this name.
     pub(super) fn allows(&self, name: &str) -> bool {
         self.kinds.iter().any(|kind| kind.name == name)

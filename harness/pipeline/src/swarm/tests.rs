@@ -199,6 +199,14 @@ fn some_outages_outlast_the_slowest_failover() {
 }
 
 #[test]
+fn a_slow_cluster_completes_one_failover_before_the_next_fault() {
+    for plan in plans(&settings(3, "isolate,crash,crash-all"), Failover::AfterMs(3_000), 60) {
+        let [first, second, ..] = &plan.faults[..] else { panic!("seed {} has too few faults", plan.seed) };
+        assert!(second.at_ms > first.at_ms + 3_000, "seed {}: {first}, then {second}", plan.seed);
+    }
+}
+
+#[test]
 fn lease_holders_are_active_several_times_per_lease() {
     let facts = SystemFacts { lease_ms: Some(2_000), has_client_programs: true, ..SystemFacts::default() };
     let known = Known(Failover::AfterMs(3_000), Survey::default());
