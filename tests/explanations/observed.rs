@@ -11,6 +11,8 @@ use crate::common::command::{squall, stderr};
 use crate::common::page::embedded;
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
+const ELECTED: &str = "leader-elected";
+
 /// Runs `machines/elected.py`, whose first leader acknowledges writes while it is partitioned.
 pub(super) fn failover(mode: &str, keys: &str) -> Option<Replicas> {
     let cluster = Replicas::of_command(3, &format!("{SAMPLES}/elected.py {{name}} {mode}"), keys)?;
@@ -19,11 +21,12 @@ pub(super) fn failover(mode: &str, keys: &str) -> Option<Replicas> {
     Some(cluster)
 }
 
-/// Returns the role changes of two Maelstrom programs that log these lines.
+/// Returns the role changes of two Maelstrom programs that log these lines. `ELECTED` stands for a reported election.
 fn changes(lines: &[(usize, &str)]) -> Vec<String> {
     let mut result = RunResult::empty(vec!["n1".into(), "n2".into()]);
     for (time_us, &(server, line)) in (0..).zip(lines) {
-        let what = ServerEventKind::Reported { kind: "log".into(), detail: line.into() };
+        let kind = if line == ELECTED { ELECTED } else { "log" };
+        let what = ServerEventKind::Reported { kind: kind.into(), detail: line.into() };
         result.node_events.push(ServerEvent { time_us, server, trace_position: 0, what });
     }
     role_changes(&result)
@@ -54,6 +57,13 @@ fn usual_log_phrases_announce_roles() {
         changes(&lines.map(|line| (0, line))),
         ["n1 starts an election", "n1 becomes leader", "n1 steps down"]
     );
+}
+
+#[test]
+fn the_log_adds_a_reported_leaders_reelection_but_no_other_leader() {
+    let lines =
+        [(0, ELECTED), (0, "stepping down"), (1, "became leader in term 2"), (0, "became leader in term 3")];
+    assert_eq!(changes(&lines), ["n1 becomes leader", "n1 steps down", "n1 becomes leader in term 3"]);
 }
 
 #[test]

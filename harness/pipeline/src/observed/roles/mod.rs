@@ -113,11 +113,18 @@ pub(crate) fn are_programs(result: &RunResult) -> bool {
         || result.node_events.iter().any(|event| matches!(event.what, ServerEventKind::Output { .. }))
 }
 
-/// Combines both sources. If the system reports its leaders, the log adds only their terms and the other roles.
+/// Combines both sources. If the system reports its leaders, the log adds only their terms, their re-elections
+/// and the other roles.
 fn combine(mut reported: Vec<RoleChange>, logged: Vec<RoleChange>) -> Vec<RoleChange> {
     if !reported.iter().any(|claim| claim.role == Role::Leader) {
         return logged;
     }
+    // A report marks a change of leader, so there is none if the same server wins again.
+    let winners: Vec<RoleChange> =
+        reported.iter().filter(|report| report.role == Role::Leader).cloned().collect();
+    let is_reelection = |claim: &RoleChange| {
+        winners.iter().rfind(|report| report.at_us < claim.at_us).is_some_and(|last| last.node == claim.node)
+    };
     let mut claims: Vec<RoleChange> = Vec::new();
     for claim in logged {
         let first = reported.partition_point(|report| report.at_us < claim.at_us);
@@ -129,7 +136,7 @@ fn combine(mut reported: Vec<RoleChange>, logged: Vec<RoleChange>) -> Vec<RoleCh
         if let Some(offset) = same {
             let report = reported.remove(first + offset);
             claims.push(RoleChange { at_us: claim.at_us, term: report.term.or(claim.term), ..report });
-        } else if claim.role != Role::Leader {
+        } else if claim.role != Role::Leader || is_reelection(&claim) {
             claims.push(claim);
         }
     }
