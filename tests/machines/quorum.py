@@ -5,6 +5,7 @@ n1 leads first. n2 takes over after 300 ms of silence, without asking anybody fo
 local-reads   the leader answers reads without waiting; it refuses some requests, so that clients visit both leaders
 acknowledges  a deposed leader acknowledges its pending writes
 rejects       a deposed leader reports its pending writes as failed
+stalls        followers refuse every request after the twentieth
 """
 
 import contextlib
@@ -61,7 +62,7 @@ class Server:
         self.pending.clear()
 
     def on_peer(self, message: dict[str, Any], sender: tuple[str, int]) -> None:
-        if message["term"] < self.term:
+        if message["term"] < self.term or message["type"] == "busy":
             return
         if message["type"] == "ok":
             if message["id"] in self.pending:
@@ -74,7 +75,8 @@ class Server:
         self.deadline = time.monotonic() + 0.3
         if message["type"] == "request":
             self.apply(message["key"], message["value"])
-            self.peers.sendto(json.dumps({"type": "ok", "term": self.term, "id": message["id"]}).encode(), sender)
+            reply = "busy" if BUG == "stalls" and message["id"] > 20 else "ok"
+            self.peers.sendto(json.dumps({"type": reply, "term": self.term, "id": message["id"]}).encode(), sender)
 
     def on_client(self, client: socket.socket) -> None:
         words = client.recv(9999).decode().split()

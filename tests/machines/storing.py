@@ -4,6 +4,7 @@ buffers    writes records to its file only in batches
 unsynced   never fsyncs
 skips      ignores the second half of its file after a restart
 truncates  removes that half from its file
+reverses   replays its file backwards
 drops      stores its tenth write only in its request log
 early      answers reads from an empty table for 15 ms after a restart
 
@@ -30,6 +31,8 @@ if BUG in ("skips", "truncates"):
     records = records[: len(records) // 2]
 if BUG == "truncates":
     os.ftruncate(wal, sum(map(len, records)))
+if BUG == "reverses":
+    records.reverse()
 for record in records:
     name, number = RECORD.unpack(base64.b64decode(record))
     lists.setdefault(name.rstrip(b"\0").decode(), []).append(number)

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use crate::common::command::{directory, done, stderr};
+use crate::common::needs::{can_simulate_programs, has_program};
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
 const CLIENT: &str = "kind = 'http'\nread_list = { get = '/{key}', failed = 503 }\n\
@@ -97,6 +99,44 @@ fn a_leader_that_lacks_a_replicated_write_is_blamed() {
     let Some(cluster) = quorum("none") else { return };
     let text = first_failure(&cluster, "at 500ms: isolate n2 for 200ms\nat 700ms: isolate n1 for 400ms");
     assert_in_order(&text, &["lost-write:", "n2 became leader without having received", "n3 receives 900"]);
+}
+
+#[test]
+fn a_write_that_a_later_one_overtakes_is_traced() {
+    let Some(server) = store("reverses") else { return };
+    assert_in_order(
+        &first_failure(&server, KILL),
+        &["n1 showed append", "after a later write", "to wal", "n1 restarts with 900"],
+    );
+}
+
+#[test]
+fn a_hang_names_the_leader_and_shows_how_far_a_write_got() {
+    let Some(cluster) = quorum("stalls") else { return };
+    let text = first_failure(&cluster, "at 10ms: pause n3 for 10ms");
+    assert_in_order(
+        &text,
+        &[
+            "The last server to become leader was n1",
+            "to n1, and it does not succeed",
+            "receives 900",
+            "n1 next receives",
+            "busy",
+        ],
+    );
+}
+
+#[test]
+fn a_write_of_a_maelstrom_program_is_traced_to_its_dropped_message() {
+    if !can_simulate_programs() || !has_program("python3") {
+        return;
+    }
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/programs/first_attempt.py");
+    let directory = directory();
+    fs::write(directory.path().join("faults"), "at 100ms: mute n1, clients reach all for 800ms").unwrap();
+    let options = "--workload broadcast --seed 0 --plan faults --duration 1s --shrink 0s";
+    let output = done(directory.path(), &format!("run {options} -- python3 {program} broadcast"));
+    assert_in_order(&stderr(&output), &["still lacks add 900", "n1 sends 900", "the message is dropped"]);
 }
 
 #[test]

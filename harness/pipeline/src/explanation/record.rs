@@ -12,6 +12,8 @@ use squall_engine::trial::{Actor, HistoryLine, RunPhase};
 
 use super::words::{Access, accesses, call, result, written};
 
+/// A crash happens at the end of a simulation step, and its fault is recorded this much later, in microseconds.
+pub(super) const STEP_US: u64 = 1_000;
 /// The names of the operations that change data, other than transactions.
 const WRITES: [&str; 10] =
     ["write", "append", "add", "cas", "put", "delete", "enqueue", "send", "transfer", "broadcast"];
@@ -79,13 +81,16 @@ pub(super) struct RecordedRun<'a> {
     executions: BTreeMap<TransactionId, Vec<(&'a str, u64)>>,
     /// The requests whose responses were accepted by their clients.
     answered: BTreeSet<TransactionId>,
+    /// The trace index of the first event that violated an internal invariant.
+    breach: Option<usize>,
 }
 
 impl<'a> RecordedRun<'a> {
     pub(super) fn new(outcome: &'a RunResult, clients: u64) -> Self {
         let operations = operations(&outcome.lines, clients.max(1));
         let (owners, executions, answered) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        let mut run = Self { outcome, clients, operations, owners, executions, answered };
+        let breach = outcome.trace.iter().position(|entry| entry.what == TraceStep::Breach);
+        let mut run = Self { outcome, clients, operations, owners, executions, answered, breach };
         run.add_requests();
         run.add_answers();
         for entry in outcome.trace.iter().filter(|entry| is_execution(entry)) {
@@ -188,7 +193,7 @@ impl<'a> RecordedRun<'a> {
 
     /// Returns the first event that violated an internal invariant, with its trace index.
     pub(super) fn breach(&self) -> Option<(usize, &'a TraceEvent)> {
-        self.outcome.trace.iter().enumerate().find(|(_, entry)| entry.what == TraceStep::Breach)
+        self.breach.map(|position| (position, &self.outcome.trace[position]))
     }
 
     /// Returns the operation that first sent a request.

@@ -11,6 +11,7 @@ use squall_engine::trial::{Counterfactual, Explanation, ExplanationStep, FaultEp
 use super::Failure;
 use super::events::{events, name};
 use crate::explanation::cause::Cause;
+use crate::explanation::record::STEP_US;
 use crate::explanation::words::duration;
 use crate::explanation::{fault_in_words, logs};
 
@@ -24,8 +25,6 @@ const OUTAGES_MAX: usize = 4;
 pub(super) const HANGING_US: u64 = 500_000;
 /// The maximum number of syscalls shown before a crash.
 const CALLS_MAX: usize = 2;
-/// The delay between a crash and the recorded start of the fault that caused it, in microseconds.
-pub(super) const STEP_US: u64 = 1_000;
 
 /// Returns the server's crashes and disk errors that are relevant to a failure: those since the affected writes, or
 /// else the latest one.

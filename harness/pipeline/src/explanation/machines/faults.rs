@@ -4,11 +4,11 @@ use squall_engine::facts::{ServerEvent, ServerEventKind};
 use squall_engine::nemesis::{DiskFault, Fault, FaultSpec, TriggerEvent};
 use squall_engine::trial::{Counterfactual, FaultEpisode};
 
-use super::crashes::{HANGING_US, STEP_US};
+use super::crashes::HANGING_US;
 use super::events::{events, name, spans};
 use super::{Failure, Suspect};
 use crate::explanation::cause::Cause;
-use crate::explanation::record::Ending;
+use crate::explanation::record::{Ending, STEP_US};
 use crate::explanation::words::duration;
 
 /// How long a counterfactual run delays a crash past its crash point, in milliseconds. Most maintenance and recovery

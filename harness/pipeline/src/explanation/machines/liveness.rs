@@ -14,7 +14,8 @@ use super::Failure;
 use crate::explanation::cause::Cause;
 use crate::explanation::fault_in_words;
 use crate::explanation::record::{Ending, RecordedOperation, RecordedRun};
-use crate::observed::roles::role_changes;
+use crate::explanation::writes::stuck_write;
+use crate::observed::roles::{Role, RoleSource, role_changes};
 
 /// The number of times that a message must be sent after all faults have ended to count as repeated.
 const REPETITIONS_MIN: usize = 10;
@@ -44,18 +45,37 @@ pub(super) fn observation(failure: &Failure<'_>) -> Option<Cause> {
         Some(cause) => cause,
         None => outage.as_ref()?.summary(run),
     };
+    let mut stuck = Vec::new();
     if let Some(outage) = outage {
-        cause = outage.shown_in(cause, run);
-        // These show whether the cluster has no leader, changes leaders all the time, or has one that is stuck.
-        for change in role_changes(run.outcome).iter().rev().take(ROLE_CHANGES_MAX).rev() {
-            cause = cause.shown_by(change.at_us, change.to_string());
-        }
+        cause = with_roles(outage.shown_in(cause, run), run);
+        stuck = stuck_write(run, healed_us(run).max(outage.from_us));
     }
-    if let Some(waiting) = run.unanswered().filter(|one| one.invoked_us >= healed_us(run)) {
+    if let Some(waiting) = run.unanswered().filter(|one| stuck.is_empty() && one.invoked_us >= healed_us(run))
+    {
         let text = format!("client {} begins {}, which does not succeed", waiting.client, waiting.call);
         cause = cause.shown_by(waiting.invoked_us, text);
     }
+    cause.evidence.extend(stuck);
     Some(with_waiting_threads(cause, run))
+}
+
+/// Adds the last role changes, which show whether the cluster has no leader, keeps changing it, or has one that is stuck.
+fn with_roles(mut cause: Cause, run: &RecordedRun<'_>) -> Cause {
+    let changes = role_changes(run.outcome);
+    for change in changes.iter().rev().take(ROLE_CHANGES_MAX).rev() {
+        cause = cause.shown_by(change.at_us, change.to_string());
+    }
+    if let Some(last) =
+        changes.iter().rfind(|change| change.role == Role::Leader && change.source != RoleSource::Traffic)
+    {
+        cause.text = format!(
+            "{}. The last server to become leader was {}, at {} ms",
+            cause.text,
+            last.node,
+            last.at_us / 1_000
+        );
+    }
+    cause
 }
 
 /// The period at the end of a run in which writes, or all operations, no longer succeed.

@@ -19,6 +19,8 @@ pub(super) enum Anomaly {
     Duplicated,
     /// The write took effect, although it was reported as failed.
     Rejected,
+    /// A list has the write after one that began later.
+    Overtaken,
 }
 
 /// The fate of a write that one response missed, according to later reads.
@@ -62,23 +64,25 @@ impl<'a> Disputed<'a> {
         let values = Values::new(run);
         let named: Vec<_> =
             named_operations(run, violation).into_iter().map(|id| &run.operations[id]).collect();
-        let (value, witness, reader, anomaly) =
-            if let Some((value, reader, anomaly)) = values.unexpected(violation, &named) {
-                (value, values.writers[&value], reader, anomaly)
+        let (value, witness, reader, anomaly) = if let Some((value, reader, anomaly)) =
+            values.unexpected(violation, &named).or_else(|| values.overtaken(violation, &named))
+        {
+            (value, values.writers[&value], reader, anomaly)
+        } else {
+            let (value, witness, reader) = values.missing(violation, &named)?;
+            let fate = if violation.is_from(CheckKind::Convergence) {
+                Fate::Unconverged
             } else {
-                let (value, witness, reader) = values.missing(violation, &named)?;
-                let fate = if violation.is_from(CheckKind::Convergence) {
-                    Fate::Unconverged
-                } else {
-                    values.fate(value, reader)
-                };
-                (value, witness, reader, Anomaly::Missing(fate))
+                values.fate(value, reader)
             };
+            (value, witness, reader, Anomaly::Missing(fate))
+        };
         let write = values.writers[&value];
         let is_before =
             |one: &&RecordedOperation| one.ended_us.is_some_and(|ended_us| ended_us <= reader.invoked_us);
         let witness = if write.success.is_some() && is_before(&write) { write } else { witness };
         let last_seen = run.operations.iter().filter(is_before).rfind(|one| values.copies(one, value) == 1);
+        let last_seen = last_seen.filter(|_| anomaly != Anomaly::Overtaken);
         let acknowledged = values
             .writers
             .iter()
@@ -149,6 +153,25 @@ impl<'a> Values<'a> {
                     (write.success.is_none() && write.ending != Ending::Unknown).then_some(Anomaly::Rejected)
                 };
                 Some((value, *reader, anomaly?))
+            })
+        })
+    }
+
+    /// Finds an acknowledged value that a read shows after the value of a later write.
+    fn overtaken(
+        &self,
+        violation: &Violation,
+        named: &[&'a RecordedOperation],
+    ) -> Option<(u32, &'a RecordedOperation, Anomaly)> {
+        let MissedWrite { write, reader: later } = MissedWrite::from_violation(violation)?;
+        let (write, later) = (self.run.operations.get(write)?, self.run.operations.get(later)?);
+        named.iter().find_map(|reader| {
+            self.run.reads(reader).into_iter().find_map(|(_, list)| {
+                let is_from = |value: &u32, operation| {
+                    self.writers.get(value).is_some_and(|own| std::ptr::eq(*own, operation))
+                };
+                let mut rest = traceable_values(list).into_iter().skip_while(|value| !is_from(value, later));
+                Some((rest.find(|value| is_from(value, write))?, *reader, Anomaly::Overtaken))
             })
         })
     }

@@ -9,17 +9,15 @@ use super::{Observation, REACTION_US_MAX, Suspects, WriteTrace, after, listed, s
 use crate::explanation::cause_names::{BEFORE_REPLICATION, BY_OLD_LEADER, LOST_WRITE, MISSED_WRITE};
 
 impl<'a> WriteTrace<'a> {
-    pub(super) fn lost_write(&self, fate: Fate) -> Observation {
+    /// Returns the first point in the write's life at which something went wrong, if one stands out.
+    pub(super) fn loss(&self) -> Option<Observation> {
         let dropped = || {
             [self.removal(), self.leader_without_write()]
                 .into_iter()
                 .flatten()
                 .min_by_key(|one| one.cause.at_us)
         };
-        self.unsafe_acknowledgement()
-            .or_else(|| self.loss_in_crash())
-            .or_else(dropped)
-            .unwrap_or_else(|| self.absence(fate))
+        self.unsafe_acknowledgement().or_else(|| self.loss_in_crash()).or_else(dropped)
     }
 
     pub(super) fn unsafe_acknowledgement(&self) -> Option<Observation> {
@@ -213,7 +211,7 @@ impl<'a> WriteTrace<'a> {
     }
 
     /// Detects a leader that was elected without the write, and did not get it from its voters either.
-    fn leader_without_write(&self) -> Option<Observation> {
+    pub(super) fn leader_without_write(&self) -> Option<Observation> {
         let to_us = self.read.answered_us;
         let mut elections = self.elections(self.last_seen_us(), to_us).filter(|_| self.path.shows_messages);
         let election = elections.find(|election| {
@@ -252,7 +250,7 @@ impl<'a> WriteTrace<'a> {
     }
 
     /// Describes the server that answered without the write, if nothing earlier stands out.
-    fn absence(&self, fate: Fate) -> Observation {
+    pub(super) fn absence(&self, fate: Fate) -> Observation {
         let (node, at_us) = (self.read.node, self.read.answered_us);
         let mut text =
             format!("{node} answered {} without {}", self.disputed.reader.call, self.disputed.write.call);

@@ -11,6 +11,7 @@ mod path;
 mod stale;
 mod steps;
 mod storage;
+mod stuck;
 mod table;
 mod traffic;
 mod unexpected;
@@ -20,7 +21,7 @@ use squall_engine::facts::{ServerEvent, TraceStep};
 use squall_engine::nemesis::Family;
 
 use super::cause::Cause;
-use super::record::{RecordedOperation, RecordedRun};
+use super::record::{RecordedOperation, RecordedRun, STEP_US};
 use super::words::{duration, sentence_about};
 use crate::observed::roles::{Role, RoleChange, RoleSource, role_changes};
 use disputed::{Anomaly, Disputed};
@@ -29,10 +30,9 @@ use path::{Path, Stage};
 use traffic::Traffic;
 
 pub(crate) use disputed::traceable_values;
+pub(super) use stuck::stuck_write;
 pub(crate) use table::{WritePath, write_path};
 
-/// A crash happens at the end of a simulation step, and its fault is recorded this much later, in microseconds.
-const STEP_US: u64 = 1_000;
 /// How long before an action a received message is still shown as its possible reason, in microseconds.
 const REACTION_US_MAX: u64 = 100_000;
 
@@ -108,7 +108,10 @@ impl<'a> WriteTrace<'a> {
         let mut observation = match self.disputed.anomaly {
             Anomaly::Duplicated => self.duplicate(),
             Anomaly::Rejected => self.rejection(),
-            Anomaly::Missing(fate) => self.stale_read(fate).unwrap_or_else(|| self.lost_write(fate)),
+            Anomaly::Overtaken => self.loss().unwrap_or_else(|| self.wrong_order()),
+            Anomaly::Missing(fate) => {
+                self.stale_read(fate).or_else(|| self.loss()).unwrap_or_else(|| self.absence(fate))
+            }
         };
         let cause = &mut observation.cause;
         cause.evidence = self.steps(cause);

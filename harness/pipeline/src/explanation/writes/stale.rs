@@ -22,8 +22,9 @@ impl WriteTrace<'_> {
             Fate::Unconverged => return Some(self.divergence()),
             // The reads through a proxy do not show the state of one server.
             Fate::Diverged if self.read.proxy.is_none() => {
-                let removal = || self.removal().filter(|removal| removal.cause.party == node);
-                return self.unsafe_acknowledgement().or_else(removal).or_else(|| Some(self.divergence()));
+                let losses = [self.removal(), self.leader_without_write()];
+                let own_loss = losses.into_iter().flatten().find(|loss| loss.cause.party == node);
+                return self.unsafe_acknowledgement().or(own_loss).or_else(|| Some(self.divergence()));
             }
             Fate::Diverged | Fate::Lost | Fate::Unknown => return None,
         }

@@ -1,4 +1,4 @@
-//! Observations about a write that took effect twice, or although it had failed.
+//! Observations about a write that took effect twice, too late, or although it had failed.
 
 use super::path::Stage;
 use super::traffic::quote;
@@ -43,6 +43,17 @@ impl WriteTrace<'_> {
             .cause
             .shown_by(second.time, format!("{node} receives it again from {sender}: {}", quote(second)));
         Some(observation)
+    }
+
+    /// Describes a write that a later one overtook, if nothing earlier stands out.
+    pub(super) fn wrong_order(&self) -> Observation {
+        let (node, at_us) = (self.read.node, self.read.answered_us);
+        let text = format!(
+            "{node} showed {} after a later write; {} had acknowledged it",
+            self.disputed.write.call, self.outcome.node
+        );
+        // The violation's own name says more than any observation could.
+        Observation { is_inconclusive: true, ..Observation::new("", (node, at_us), text, Suspects::All) }
     }
 
     pub(super) fn rejection(&self) -> Observation {
