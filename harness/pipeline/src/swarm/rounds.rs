@@ -143,7 +143,7 @@ impl Rounds {
         self.add_ending(seed, end_ms)
     }
 
-    /// Adds an outage of one server that no other fault disturbs. A cluster that recovers slowly may serve nobody during
+    /// Adds an outage of one server that no other fault disturbs. A cluster that recovers slowly may serve no client during
     /// the rounds, so this is when its majority accepts writes that one server misses.
     fn add_plain_failover(&mut self, seed: &mut Seed<'_>) {
         let Some(mut outages) = Outages::new(seed, false) else { return };
