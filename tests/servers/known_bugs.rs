@@ -203,6 +203,17 @@ fn known_bug_zookeeper_stores_its_epoch_before_its_log() {
     assert_found("servers/zookeeper.toml", "gallery", 150, "Truncating log", None);
 }
 
+/// The server that crashes is not the one that answers without the write.
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_zookeeper_is_traced_to_the_crash_of_another_server() {
+    let Some(server) = Server::new("gallery", "servers/zookeeper.toml") else { return };
+    let plan = root().join("examples/known-bugs/zookeeper-truncation.plan");
+    let command = format!("run --plan {} --seed 0 --clients 3 --duration 9s --shrink 0s", plan.display());
+    let text = server.run(directory().path(), &command);
+    assert!(text.contains("rename version-2/currentEpoch.tmp. The same plan passes"), "{text}");
+}
+
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_postgres_retries_a_failed_sync() {

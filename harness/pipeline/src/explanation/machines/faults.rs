@@ -28,8 +28,11 @@ pub(super) fn suspects(failure: &Failure<'_>) -> Vec<Suspect> {
     let from_us = failure.writes.iter().map(|write| write.invoked_us).min().unwrap_or(0);
     // Test the latest crash first, because delaying a crash also delays those after it.
     let from_fault_events = events(failure.run, (from_us, failure.at_us())).rev().filter_map(|event| {
-        let server = failure.server().filter(|server| *server == name(failure.run, event))?;
-        if event.what.is_crash() {
+        let server = name(failure.run, event);
+        // A server that recovers without a write can make the others discard it, so any crash may have lost it.
+        if failure.trace.is_none() && failure.server() != Some(server) {
+            None
+        } else if event.what.is_crash() {
             crash_at_call(failure, server, event)
         } else {
             fatal_error(failure, server, event)
@@ -37,6 +40,7 @@ pub(super) fn suspects(failure: &Failure<'_>) -> Vec<Suspect> {
     });
     let mut all: Vec<_> = from_fault_events.collect();
     all.dedup_by(|one, other| one.counterfactual == other.counterfactual);
+    all.sort_by_key(|one| failure.server() != Some(&one.cause.party));
     all.truncate(FAULT_EVENTS_MAX);
     all.extend(hanging_sync(failure));
     all
@@ -83,7 +87,7 @@ fn fatal_error(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent) -
     Some(Suspect::left_out(fault, fault_event.time_us, Cause::new(server.into(), text, fault_event.time_us)))
 }
 
-/// Suspects the timing of a crash if the failing server crashed at a crash point.
+/// Suspects the timing of a crash if the server crashed at a crash point.
 fn crash_at_call(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent) -> Option<Suspect> {
     let fault = faults_of(failure, server, fault_event.time_us + STEP_US).next()?;
     let is_at_call = fault.start_us >= fault_event.time_us
