@@ -108,7 +108,7 @@ impl<'a> WriteTrace<'a> {
         let mut observation = match self.disputed.anomaly {
             Anomaly::Duplicated => self.duplicate(),
             Anomaly::Rejected => self.rejection(),
-            Anomaly::Overtaken => self.loss().unwrap_or_else(|| self.wrong_order()),
+            Anomaly::Overtaken => self.wrong_order(),
             Anomaly::Missing(fate) => {
                 self.stale_read(fate).or_else(|| self.loss()).unwrap_or_else(|| self.absence(fate))
             }

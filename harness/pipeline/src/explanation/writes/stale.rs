@@ -73,12 +73,9 @@ impl WriteTrace<'_> {
         if !facts.is_empty() {
             text = format!("{text}. When it first answered without it, it {}", facts.join(", and "));
         }
-        if self.disputed.write.success.is_none() {
+        if !self.disputed.witness.is_write {
             // The server that has the write may be the one that is wrong.
-            text = format!(
-                "{text}. The write was never acknowledged, but {} returned its value to a reader",
-                self.outcome.node
-            );
+            text = format!("{text}. Earlier, {} had returned the value to a reader", self.outcome.node);
         }
         Observation::new(DIVERGED, (node, at_us), text, Suspects::All)
     }

@@ -1,4 +1,4 @@
-//! Shows how far a write got in a cluster that no longer responds.
+//! Shows how far a write got in an unresponsive cluster.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

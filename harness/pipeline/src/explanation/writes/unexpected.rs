@@ -45,14 +45,17 @@ impl WriteTrace<'_> {
         Some(observation)
     }
 
-    /// Describes a write that a later one overtook, if nothing earlier stands out.
+    /// Describes a write that a later one overtook. The failure keeps its violation's name, which `--known` files list.
     pub(super) fn wrong_order(&self) -> Observation {
+        if let Some(mut loss) = self.loss() {
+            loss.cause.name = "".into();
+            return loss;
+        }
         let (node, at_us) = (self.read.node, self.read.answered_us);
         let text = format!(
             "{node} showed {} after a later write; {} had acknowledged it",
             self.disputed.write.call, self.outcome.node
         );
-        // The violation's own name says more than any observation could.
         Observation { is_inconclusive: true, ..Observation::new("", (node, at_us), text, Suspects::All) }
     }
 
