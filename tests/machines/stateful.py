@@ -114,6 +114,23 @@ def connections():
 
 
 @kind
+def multipath_listener():
+    # Like Go, fall back to TCP on a kernel without Multipath TCP (protocol 262).
+    try:
+        listener = socket.socket(proto=262)
+    except OSError:
+        listener = socket.socket()
+    listener.bind(("127.0.0.1", 98))
+    listener.listen()
+    pairs = [(socket.create_connection(listener.getsockname()), listener.accept()[0])]
+    yield
+    pairs.append((socket.create_connection(listener.getsockname()), listener.accept()[0]))
+    for one, _ in pairs:
+        one.send(b"new")
+    yield [other.recv(3) for _, other in pairs], listener.getsockopt(socket.SOL_SOCKET, socket.SO_PROTOCOL)
+
+
+@kind
 def events():
     epoll, counters, (reader, writer) = select.epoll(), [os.eventfd(0) for _ in range(4)], os.pipe()
     for counter in counters:

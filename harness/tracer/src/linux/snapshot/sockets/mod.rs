@@ -38,7 +38,10 @@ struct Socket {
 enum State {
     /// A UDP socket, or a TCP socket that is neither listening nor connected.
     Plain,
-    Listening,
+    /// A TCP or Multipath TCP listener. Go uses the latter by default, and its connections fall back to TCP.
+    Listening {
+        protocol: c_int,
+    },
     Connection(tcp::Connection),
     Unix(unix::Socket),
 }
@@ -58,7 +61,11 @@ impl Sockets {
         let (options, local) = (Options::read(file), addresses::query(libc::getsockname, file));
         let state = match (family, property(libc::SO_PROTOCOL)?) {
             (libc::AF_UNIX, _) => State::Unix(nic.enter(|| unix::Socket::read(found, &local, is_listening))?),
-            (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_TCP) if is_listening => State::Listening,
+            (libc::AF_INET | libc::AF_INET6, protocol @ (libc::IPPROTO_TCP | libc::IPPROTO_MPTCP))
+                if is_listening =>
+            {
+                State::Listening { protocol }
+            }
             (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_TCP) => {
                 tcp::Connection::read(file)?.map_or(State::Plain, State::Connection)
             }
@@ -116,6 +123,7 @@ impl Socket {
         let kind = self.kind | libc::SOCK_NONBLOCK;
         let socket = match &self.state {
             State::Unix(own) => own.create(kind, &self.local, pairs)?,
+            State::Listening { protocol } => open_socket(self.family, kind, *protocol)?,
             _ => open_socket(self.family, kind, 0)?,
         };
         self.options.apply(&socket)?;
@@ -128,7 +136,7 @@ impl Socket {
                     connect(&socket, &self.peer)?;
                 }
             }
-            State::Listening => {
+            State::Listening { .. } => {
                 bind(&socket, &self.local)?;
                 succeeded("listen", addresses::listen(&socket))?;
             }
