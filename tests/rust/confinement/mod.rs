@@ -10,6 +10,7 @@ mod processes;
 mod races;
 mod storage;
 mod threads;
+mod traced_writes;
 
 use std::error::Error;
 use std::rc::Rc;
