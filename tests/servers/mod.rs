@@ -1,10 +1,12 @@
 //! Unmodified servers. The small servers that these tests run are in `tests/machines`.
 
 #[cfg(unix)]
+mod applications;
 mod basics;
 #[cfg(unix)]
 mod behaviors;
 mod clients;
+mod determinism;
 mod disks;
 mod explanations;
 mod faults;
@@ -19,6 +21,7 @@ mod linux_parity;
 mod machines;
 mod maintenance;
 mod roles;
+mod runtimes;
 mod search;
 mod seeds;
 mod snapshots;

@@ -5,6 +5,9 @@
 //! and shrunk. Values known only at run time, such as the expected value of a compare-and-set, are placeholders that
 //! are filled in when the step is issued. This crate knows nothing about nodes, faults or simulated networks.
 
+#[cfg(feature = "promises")]
+#[doc(hidden)]
+pub mod application;
 pub mod bank;
 #[doc(hidden)]
 pub mod choice;

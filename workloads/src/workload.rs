@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use squall_checker::{Check, ProcessId, Spec, Violation};
+use squall_checker::{Check, Event, ProcessId, Spec, Violation};
 
 use crate::choice::WorkloadChoice;
 use crate::decide::Decide;
@@ -194,6 +194,16 @@ pub trait Workload: Sync + 'static {
         op
     }
 
+    /// Returns how long a client waits before it issues a recovery operation or a final read, in milliseconds.
+    #[doc(hidden)]
+    fn delay_ms(&self, _op: &<Self::Spec as Spec>::Op) -> u64 {
+        0
+    }
+
+    /// Receives each event of the run's history as it is recorded, with the simulated time.
+    #[doc(hidden)]
+    fn observe(&self, _event: &Event<<Self::Spec as Spec>::Op, <Self::Spec as Spec>::Ret>, _now_ms: u64) {}
+
     /// Returns true while the system is known to be working on this process's operation, or on any operation if the
     /// process is `None`. The run's timeouts do not fire in the meantime, so the workload must enforce its own.
     #[doc(hidden)]
@@ -219,6 +229,8 @@ pub struct RunRules {
     pub is_one_operation_enough: bool,
     /// True if the last server is exempt from faults, and all clients connect to it.
     pub spares_last_server: bool,
+    /// If set, clients connect only to these servers. Bit 0 stands for the first server.
+    pub server_mask: Option<u64>,
     /// True if the workload has no side-effect-free operation to probe with. The system then gets a fixed startup time.
     pub has_no_ping: bool,
     /// True if the workload runs no clients.
@@ -227,6 +239,8 @@ pub struct RunRules {
     pub start_extra_ms: u64,
     /// Extra time allowed for the final reads, on top of the default.
     pub final_reads_extra_ms: u64,
+    /// The minimum timeout for the probes at the start of a run, and for its final reads.
+    pub probe_timeout_ms: u64,
 }
 
 /// An operation or its result, as written to `history.jsonl`.

@@ -13,6 +13,8 @@ pub(super) struct RecordedCall {
     pub(super) returned: Option<u64>,
     /// The completion status, derived from the record's status, error and flags.
     pub(super) ending: Ending,
+    /// False if the program is never asked about the operation, which then counts as failed.
+    pub(super) is_modeled: bool,
     pub(super) input: String,
     /// The output, or `None` if no completion was recorded.
     pub(super) output: Option<String>,

@@ -134,7 +134,7 @@ pub fn check_key_value(
     bounds: &Bounds<'_>,
     ask: Ask,
 ) -> Result<CheckOutcome, ModelProgramError> {
-    let call = |operation: &Operation<KvOp, KvRet>| {
+    check_calls(history, bounds, ask, |operation| {
         let (function, value) = match &operation.op {
             KvOp::Get { .. } => ("read", json!(null)),
             KvOp::Put { value, .. } => ("write", json!(value)),
@@ -147,12 +147,32 @@ pub fn check_key_value(
             KvRet::Done => json!({ "value": value }).to_string(),
             KvRet::Mismatch(_) => json!({ "mismatch": true, "value": value }).to_string(),
         });
-        let input = json!({ "f": function, "key": operation.op.key(), "value": value }).to_string();
+        Some((json!({ "f": function, "key": operation.op.key(), "value": value }).to_string(), output))
+    })
+}
+
+/// Checks any history against a model program. `encode` returns an operation's input and output as JSON, or `None` if
+/// the operation has no effect and the model does not know it.
+///
+/// # Errors
+/// Returns an error if the program fails before [`Bounds::should_stop`] returns true.
+#[doc(hidden)]
+pub fn check_calls<O, R>(
+    history: &History<O, R>,
+    bounds: &Bounds<'_>,
+    ask: Ask,
+    encode: impl Fn(&Operation<O, R>) -> Option<(String, Option<String>)>,
+) -> Result<CheckOutcome, ModelProgramError> {
+    let call = |operation: &Operation<O, R>| {
+        let encoded = encode(operation);
+        let is_modeled = encoded.is_some();
+        let (input, output) = encoded.unwrap_or_else(|| ("null".into(), None));
         RecordedCall {
             process: operation.process,
             invoked: operation.invoked,
-            returned: operation.returned,
-            ending: Ending::from(&operation.completion),
+            returned: if is_modeled { operation.returned } else { Some(operation.invoked) },
+            ending: if is_modeled { Ending::from(&operation.completion) } else { Ending::Fail },
+            is_modeled,
             input,
             output,
             recorded_process: operation.process.to_string(),

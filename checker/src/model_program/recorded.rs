@@ -80,6 +80,7 @@ pub(super) fn call(recording: &Recording<'_>, raw: &RawOperation) -> Result<Reco
         output,
         recorded_process: invocation.process.clone().unwrap_or_else(|| raw.process.to_string()),
         times: times.filter_map(|(name, time)| Some((name, time?))).collect(),
+        is_modeled: true,
         further_fields: (!further.0.is_empty()).then(|| further.text()),
     })
 }

@@ -83,7 +83,9 @@ impl ProgramHistory {
         for call in calls {
             let (index, _) = dialog.calls.insert_full(call.question(&init_response));
             kinds.resize(dialog.calls.len(), None);
-            let kind = kinds[index].get_or_insert_with(|| dialog.kind(number(index)).unwrap_or_default());
+            let kind = kinds[index].get_or_insert_with(|| {
+                call.is_modeled.then(|| dialog.kind(number(index))).flatten().unwrap_or_default()
+            });
             let completion = call.completion(&init_response, kind);
             let op = ProgramCall {
                 number: number(index),

@@ -38,6 +38,7 @@ named_enum! {
     CheckKind {
         // Checks of a history.
         Agreement "agreement",
+        Application "application",
         Bank "bank",
         Commands "commands",
         CommittedOffsets "committed-offsets",

@@ -138,9 +138,18 @@ fn program_workloads() -> Vec<(&'static str, String)> {
         "health",
         "for roles and Compose files: no operations; nothing crashes, and health checks pass".to_owned(),
     );
+    let application = (
+        "application",
+        "for a cluster file: the client's own operations; its invariants and final checks hold".to_owned(),
+    );
     let promises = Guarantee::ALL
         .map(|promise| (promise.as_str(), format!("for a cluster file: {}", promise.summary())));
-    MaelstromWorkload::ALL.into_iter().map(of_maelstrom).chain([commands, health]).chain(promises).collect()
+    MaelstromWorkload::ALL
+        .into_iter()
+        .map(of_maelstrom)
+        .chain([application, commands, health])
+        .chain(promises)
+        .collect()
 }
 
 /// A planted bug in the JSON output. Keys are serialized in field order.

@@ -24,6 +24,7 @@ use squall_engine::trial::{
     RunContext, RunOptions, RunResult, RunSpec, RuntimeOptions, Simulator, SystemMode, SystemUnderTest,
 };
 use squall_tracer::{Command, check_own_addresses, self_check};
+use squall_workloads::application::Application;
 use squall_workloads::guarantees::GuaranteeWorkload;
 use squall_workloads::test_commands::TestCommands;
 use squall_workloads::{
@@ -65,6 +66,7 @@ use squall_engine::released_run_functions;
 #[doc(hidden)]
 pub use squall_images::cache_directory;
 
+use crate::network::keepalive::TickCounts;
 use crate::servers::class_archive::ClassArchive;
 use crate::snapshots::cache::SnapshotCache;
 use crate::snapshots::session::Session;
@@ -196,6 +198,18 @@ impl ServerSystem {
         self.cluster.recovery_ms
     }
 
+    /// Returns the longest `start_period` of a health check, in milliseconds.
+    #[doc(hidden)]
+    pub fn start_period_ms(&self) -> u64 {
+        self.cluster.longest_of_checks_ms(|check| check.start_period)
+    }
+
+    /// Returns the longest time for which a health check may fail after a start, in milliseconds.
+    #[doc(hidden)]
+    pub fn health_grace_ms(&self) -> u64 {
+        self.cluster.longest_of_checks_ms(|check| check.startup_grace)
+    }
+
     /// Returns the client operation timeout in milliseconds, if configured.
     #[doc(hidden)]
     pub fn timeout_ms(&self) -> Option<u64> {
@@ -291,7 +305,7 @@ impl ServerSystem {
         context: &RunContext,
         attempt: impl Fn(&Arc<ProgramRun>) -> RunResult,
     ) -> RunResult {
-        let new = || Session::new(&self.cache, plan, context.snapshots, self.cluster.servers);
+        let new = || Session::new(&self.cache, plan, context, self.cluster.servers);
         let session =
             self.can_have_snapshots().then(new).flatten().map(|session| Arc::new(Mutex::new(session)));
         let mut outcome = ProgramRun::make_with(session.as_ref(), self.is_in_real_time, context, attempt);
@@ -359,6 +373,7 @@ impl ServerSystem {
             ports,
             readiness: Arc::clone(&readiness),
             elections: 0.into(),
+            tick_counts: TickCounts::default(),
             directory: data.as_ref().map(|data| data.path().to_owned()),
             hardware: Arc::clone(&hardware),
         });
@@ -458,5 +473,6 @@ test_servers!(
     CounterWorkload: run_calls,
     LogWorkload: run_calls,
     GuaranteeWorkload: run_calls,
+    Application: run_application,
     TestCommands: run_commands
 );

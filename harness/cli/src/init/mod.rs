@@ -15,9 +15,40 @@ const COMPOSE_FILES: [&str; 5] =
 /// The port to put in the cluster file if no Compose service publishes one.
 const PORT: u16 = 8080;
 
+/// The parts of the starter files that depend on the kind of system.
+struct Starter {
+    workload: &'static str,
+    client_table: &'static str,
+    client: &'static str,
+}
+
+const STORE: Starter = Starter {
+    workload: r#"# EDIT: the workload that clients run. client.py lists the workloads and their methods.
+# To test your own operations and invariants instead, start again with `squall init --application`.
+workload = "append""#,
+    client_table: r#"command = "python3 client.py {host} {client-port}"
+# cas = false    # for the register workload, if the server does not support compare-and-set
+
+# An HTTP server does not need client.py. For the register workload, you can use this instead:
+#   kind = "http"
+#   read = { get = "/{key}", missing = 404 }
+#   write = { put = "/{key}", json = "{value}" }"#,
+    client: include_str!("first_client.py"),
+};
+
+const APPLICATION: Starter = Starter {
+    workload: "# client.py declares the operations and the rules.\nworkload = \"application\"",
+    client_table: r#"command = "python3 client.py {host}:{client-port}""#,
+    client: include_str!("application_client.py"),
+};
+
 /// Create a starter cluster.toml and client.py for your server or Compose file
 #[derive(Args, Debug)]
-pub(super) struct InitCommand {}
+pub(super) struct InitCommand {
+    /// Write a client with your own operations and invariants, instead of one for a data store
+    #[arg(long)]
+    application: bool,
+}
 
 impl InitCommand {
     pub(super) fn execute(self) -> anyhow::Result<Exit> {
@@ -25,7 +56,10 @@ impl InitCommand {
             Some(name) => cluster_of_compose(name)?,
             None => include_str!("cluster.toml").into(),
         };
-        let files = [("cluster.toml", cluster.as_str()), ("client.py", include_str!("first_client.py"))];
+        let starter = if self.application { APPLICATION } else { STORE };
+        let cluster =
+            cluster.replace("@WORKLOAD@", starter.workload).replace("@CLIENT@", starter.client_table);
+        let files = [("cluster.toml", cluster.as_str()), ("client.py", starter.client)];
         for (name, _) in files {
             let is_free = Path::new(name).symlink_metadata().is_err();
             anyhow::ensure!(

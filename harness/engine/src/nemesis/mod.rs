@@ -59,7 +59,7 @@ pub use {
     fault_spec::{FaultSpec, PlannedFaultSpec},
     faults::server::{Action, ServerFault},
     generate::generate_fault_plan,
-    model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT},
+    model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT, VALUE_RECEIVED},
     model::{OPERATOR_DONE, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN, WRITE_ACKNOWLEDGED},
     read::{WrittenPlan, read_named_plan, read_plan},
     server_names::ServerNames,

@@ -105,12 +105,16 @@ pub const AFTER_NEW_CRASH_POINT: &str = "after-new-crash-point";
 /// Emitted when a server has acknowledged a client's write.
 #[doc(hidden)]
 pub const WRITE_ACKNOWLEDGED: &str = "write-acknowledged";
+/// Emitted when a message from another server contains a written value or a unique argument.
+#[doc(hidden)]
+pub const VALUE_RECEIVED: &str = "value-received";
 /// Emitted when a maintenance task or a step of an operator action has succeeded.
 #[doc(hidden)]
 pub const OPERATOR_DONE: &str = "operator-done";
 /// The events observed on a server's machine. They do not support `before sync` or `before send`.
-pub(super) const MACHINE_EVENTS: [&str; 9] = [
+pub(super) const MACHINE_EVENTS: [&str; 10] = [
     WRITE_ACKNOWLEDGED,
+    VALUE_RECEIVED,
     OPERATOR_DONE,
     SYNC_BEGUN,
     REPLY_DURING_SYNC,

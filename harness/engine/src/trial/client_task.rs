@@ -189,12 +189,14 @@ impl ClientTask {
     /// Sends a request and waits for its result. The timeout is extended while the request is known to be in progress.
     async fn invoke(&self, op: &AnyOp, session: &mut Session) -> Result<AnyRet, OpError> {
         let SharedState { clock, phase, .. } = &self.shared;
+        let probe_timeout = Duration::from_millis(self.rules.probe_timeout_ms);
         let (timeout, extra) = match phase.current() {
-            RunPhase::Start => (self.boot_timeout, Duration::ZERO),
+            RunPhase::Start => (self.boot_timeout.max(probe_timeout), Duration::ZERO),
             RunPhase::Chaos => {
                 (self.script_timeout.min(self.timeout), self.script_timeout.saturating_sub(self.timeout))
             }
-            RunPhase::Liveness | RunPhase::Quiet | RunPhase::Done => (self.timeout, Duration::ZERO),
+            RunPhase::Liveness => (self.timeout, Duration::ZERO),
+            RunPhase::Quiet | RunPhase::Done => (self.timeout.max(probe_timeout), Duration::ZERO),
         };
         let mut request = session.connection.invoke(op);
         // The extra wait ends with the faults, so that it does not use up the time that the system has to recover.
@@ -311,6 +313,10 @@ impl ClientTask {
     async fn repeat(&self, mut op: AnyOp, phase: RunPhase, session: &mut Session) -> bool {
         self.shared.progress.borrow_mut().repeated += 1;
         loop {
+            let delay_ms = self.operations.borrow().delay_ms(&op);
+            if delay_ms > 0 {
+                self.shared.clock.sleep(Duration::from_millis(delay_ms)).await;
+            }
             match self.issue(&op, session, None).await {
                 Attempt::Answered => {
                     self.shared.progress.borrow_mut().repeated -= 1;

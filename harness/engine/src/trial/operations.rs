@@ -114,6 +114,9 @@ pub(super) trait Operations {
     /// Returns the operation to retry with after `op` got no response.
     fn next_attempt(&mut self, op: &AnyOp) -> AnyOp;
 
+    /// See [`Workload::delay_ms`].
+    fn delay_ms(&self, op: &AnyOp) -> u64;
+
     fn record_invocation(&mut self, origin: EventOrigin<'_>, op: &AnyOp);
 
     /// Records the completion of an operation, and lets its client act on it.
@@ -245,6 +248,10 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
             self.final_reads[end.client].push_front(next);
         }
         self.recorder.complete(origin, op, completion, end.error);
+    }
+
+    fn delay_ms(&self, op: &AnyOp) -> u64 {
+        self.workload.delay_ms(typed_op::<W>(op))
     }
 
     fn issued(&self) -> usize {

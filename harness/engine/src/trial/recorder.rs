@@ -143,7 +143,7 @@ impl<W: Workload> Recorder<W> {
         let EventOrigin { time, process, node } = origin;
         let encoded = self.workload.encode(&op, None);
         self.line(time, Actor::Process(process.0), "invoke", encoded, Some(node.into()), None);
-        self.event(process, EventKind::Invoke(op));
+        self.event(time, process, EventKind::Invoke(op));
     }
 
     /// Records the completion of an operation. `error` is the reason for a failure or an unknown outcome.
@@ -167,7 +167,7 @@ impl<W: Workload> Recorder<W> {
             Completion::Info => ("info", error),
         };
         self.line(time, Actor::Process(process.0), kind, encoded, Some(node.into()), error);
-        self.event(process, EventKind::Complete(completion));
+        self.event(time, process, EventKind::Complete(completion));
     }
 
     /// Records a fault event. `what` is `begin`, `end` or `withheld`.
@@ -195,8 +195,10 @@ impl<W: Workload> Recorder<W> {
     }
 
     /// Adds the checker event that corresponds to the most recent history line.
-    fn event(&mut self, process: ProcessId, kind: EventKind<OpOf<W>, RetOf<W>>) {
-        self.events.push(Event { process, kind, place: self.lines.len() as u64 - 1 });
+    fn event(&mut self, time: Micros, process: ProcessId, kind: EventKind<OpOf<W>, RetOf<W>>) {
+        let event = Event { process, kind, place: self.lines.len() as u64 - 1 };
+        self.workload.observe(&event, time.0 / 1_000);
+        self.events.push(event);
     }
 
     /// Returns the history as lines, and as operations for the checker.

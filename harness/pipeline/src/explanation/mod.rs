@@ -100,6 +100,9 @@ fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
         return vec![write, reader];
     }
     let mut ids = named_operations(run, violation);
+    if let Some(assertion) = writes::FailedAssertion::new(run, violation) {
+        return assertion.operations.into_iter().take(OPERATIONS_MAX - 1).chain(ids).collect();
+    }
     // A wrong total references only the read. In a short run, also show the updates that started before the read
     // completed.
     if let [read] = ids[..]
@@ -279,6 +282,7 @@ fn headline(run: &RecordedRun<'_>, violation: &Violation, missed: Option<MissedW
                 "{call} by client {client} returned \"{result}\", which no order of the operations explains"
             ))
         }
+        None if violation.is_from(CheckKind::Application) => capitalized(&violation.message),
         None => capitalized(&with_clients(&violation.message, run.clients)),
     }
 }

@@ -25,7 +25,7 @@ pub(super) fn call(line: &HistoryLine) -> String {
         (Value::Array(pair), "cas") if pair.len() == 2 => {
             Some(format!("{} -> {}", value(&pair[0]), value(&pair[1])))
         }
-        (fields @ Value::Object(_), "transfer") => {
+        (Value::Object(fields), "transfer") if fields.keys().eq(["amount", "from", "to"]) => {
             Some(format!("{} from {} to {}", fields["amount"], fields["from"], fields["to"]))
         }
         (other, _) => Some(value(other)),

@@ -59,7 +59,7 @@ pub(super) struct Calibration<'a> {
 
 impl Measurements for Calibration<'_> {
     fn failover(&self) -> Failover {
-        if self.servers() < 2 {
+        if self.servers() < 2 || self.facts.is_application && !self.facts.reports_leader {
             return Failover::Never;
         }
         // Test commands do not reveal which server accepts writes.

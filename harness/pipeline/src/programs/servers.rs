@@ -13,6 +13,7 @@ use crate::swarm::{system_facts::SystemFacts, write_once};
 use squall_engine::nemesis::Selection;
 use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings, SystemMode};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
+use squall_workloads::application::APPLICATION;
 use squall_workloads::choice::WorkloadChoice;
 use squall_workloads::guarantees::{Guarantee, GuaranteeWorkload, LEASE_SECONDS};
 use squall_workloads::test_commands::{HEALTH, health};
@@ -32,6 +33,11 @@ const COMMAND_MS: u64 = 60_000;
 /// process.
 const COMMAND_CLIENTS: u32 = 4;
 const COMMANDS_PER_CLIENT: u32 = 8;
+
+/// The services of an application restart and reconnect one after another, which takes longer than an election.
+const APPLICATION_RECOVERY_MS: u64 = 60_000;
+/// Each client of an application is a process, and a few suffice for races.
+const APPLICATION_CLIENTS: u32 = 4;
 
 /// Creates the experiment for a cluster. `workload` defaults to the one in the cluster file, or else to the first that
 /// the clients support. If `model` is given, it checks the runs.
@@ -73,10 +79,11 @@ pub(super) fn experiment_of(
         "set" => usual(system, set(KEYS)),
         "counter" => usual(system, counter(KEYS)),
         "log" => usual(system, log(KEYS)),
+        APPLICATION => application(system)?,
         "commands" | HEALTH => {
             let (config, runner) =
                 usual(system, commands.expect("the workload is offered only with test commands"));
-            let recovery_ms = system.recovery_ms().unwrap_or(COMMAND_MS);
+            let recovery_ms = system.recovery_ms().unwrap_or(COMMAND_MS.max(system.health_grace_ms()));
             steps_per_client = Some(COMMANDS_PER_CLIENT);
             (RunSettings { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
         }
@@ -103,19 +110,28 @@ pub(super) fn experiment_of(
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
 }
 
+fn application(system: &ServerSystem) -> Result<(RunSettings, Arc<dyn WorkloadRunner>), ProgramError> {
+    let (config, runner) = usual(system, system.application()?);
+    let recovery_ms = system.recovery_ms().unwrap_or(APPLICATION_RECOVERY_MS);
+    Ok((RunSettings { recovery_ms, clients: APPLICATION_CLIENTS, ..config }, runner))
+}
+
 /// Describes the servers and their workload to the plan generator.
 fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
     let (actions, servers) = system.actions();
+    let is_application = workload == APPLICATION;
     SystemFacts {
+        is_application,
         monitors: ServerSystem::nodes(system) - servers,
         reports_leader: system.reports_leader(),
         actions,
         allows_rules: true,
         tasks: system.maintenance(),
-        boot_targets: system.boot_targets(),
+        // An application's setup function must finish before the first fault.
+        boot_targets: if is_application { 0..0 } else { system.boot_targets() },
         has_client_programs: system.has_client_programs(),
         lease_ms: (Guarantee::from_name(workload) == Some(Guarantee::Lease)).then_some(LEASE_SECONDS * 1_000),
-        keeps_keys: Guarantee::from_name(workload).is_some(),
+        keeps_keys: is_application || Guarantee::from_name(workload).is_some(),
         has_transactions: ["transactions", "bank"].contains(&workload),
     }
 }
@@ -136,7 +152,7 @@ fn choose(
         return Err(UnknownName::new("level", level, &known).into());
     }
     let Some((name, lacking)) = all.iter().find(|(name, _)| *name == asked) else {
-        if Guarantee::from_name(asked).is_some() {
+        if asked == APPLICATION || Guarantee::from_name(asked).is_some() {
             let reason = format!("the workload {asked} needs a [client] of kind = \"command\"");
             return Err(cluster.error(reason).into());
         }
@@ -159,7 +175,7 @@ where
     ServerSystem: SystemUnderTest<W>,
 {
     let config = config(SystemMode::Servers, ServerSystem::nodes(system), &workload);
-    let recovery_ms = system.recovery_ms().unwrap_or(config.recovery_ms);
+    let recovery_ms = system.recovery_ms().unwrap_or(config.recovery_ms.max(system.start_period_ms()));
     let timeout_ms = system.timeout_ms().unwrap_or(config.timeout_ms);
     let (config, system) = (
         RunSettings { recovery_ms, timeout_ms, names: system.names(), survives: system.survives(), ..config },

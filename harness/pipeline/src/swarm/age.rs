@@ -69,6 +69,9 @@ impl Age {
         let has_contention = !seed.facts.keeps_keys && seed.has(contention);
         let operations = if has_contention {
             CONTENDED_BULK
+        } else if seed.facts.is_application {
+            // Workers would still be busy with a bulk load when the final checks give up.
+            0
         } else if seed.has(weights::HUGE_BULK_LOAD) {
             *draw.pick(&HUGE_BULK)
         } else if seed.has(if has_operator { weights::OPERATOR_BULK_LOAD } else { weights::BULK_LOAD }) {

@@ -49,10 +49,10 @@ impl Interruptions {
     ) {
         let (kind, follower) = (*self.draw.pick(&self.kinds), seed.any_follower(&mut self.draw));
         let targets = match trigger {
-            None => vec![seed.any_server(&mut self.draw)],
-            Some(_) if event.is_about_storage() => vec![Target::Actor],
+            None => vec![seed.any_participant(&mut self.draw)],
+            Some(_) if event.is_about_storage() || event == Event::Value => vec![Target::Actor],
             // The plan cannot know which followers have voted or acknowledged.
-            Some(_) if kind == "crash" && seed.servers() > 1 && self.draw.chance(ALL_FOLLOWERS_PPM) => {
+            Some(_) if kind == "crash" && seed.has_followers() && self.draw.chance(ALL_FOLLOWERS_PPM) => {
                 seed.peers(Target::Leader)
             }
             Some(_) => vec![*self.draw.pick(&[Target::Actor, follower])],
@@ -73,7 +73,7 @@ impl Interruptions {
                 ProcessFault::CrashAll { loss: DiskLoss::Unsynced }.into()
             }
             (Event::ReplyDuringSync, _) => ProcessFault::Crash { target, loss: DiskLoss::Unsynced }.into(),
-            (Event::SyncAfterStall, _) => seed.fault("crash", target, draw),
+            (Event::SyncAfterStall | Event::Value, _) => seed.fault("crash", target, draw),
             (_, kind) => seed.fault(kind, target, draw),
         };
         if fault.needs_replication() {

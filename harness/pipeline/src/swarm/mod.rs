@@ -146,7 +146,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
         seed.faults.iter().map(|planned| outages::aftermath_ms(&planned.fault)).max().unwrap_or(0);
     // A cluster that must bootstrap again gets the longest timeout, and a slow one gets time for another failover.
     let extra_ms = if age.boot_ms.is_some() { WAIT_MS_MAX } else { aftermath_ms + seed.failover_ms };
-    config.recovery_ms = (config.recovery_ms + extra_ms).min(WAIT_MS_MAX);
+    config.recovery_ms = (config.recovery_ms + extra_ms).min(WAIT_MS_MAX.max(config.recovery_ms));
     if seed.facts.allows_rules && seed.topology.system.traits().has_machines {
         config.workload_settings.large_values = age.bulk == 0 && seed.has(weights::LARGE_VALUES);
         config.rules.from_boot = age.boot_ms.is_some();

@@ -96,7 +96,7 @@ impl Outages {
                 Spacing::Apart => !seed.has_spare || !has_rotation,
             }),
             lengths: draw.pick(&LENGTHS).clone(),
-            server: below(seed.servers(), &mut draw),
+            server: below(seed.participants(), &mut draw),
             draw,
         })
     }
@@ -118,13 +118,13 @@ impl Outages {
         let draw = &mut self.draw;
         let victim = *draw.pick(&self.victims);
         let target = match victim {
-            Victim::Leader | Victim::AllFollowers if seed.servers() > 1 => Target::Leader,
+            Victim::Leader | Victim::AllFollowers if seed.has_followers() => Target::Leader,
             Victim::Follower => seed.any_follower(draw),
             Victim::Leader | Victim::AllFollowers | Victim::Any => {
                 Target::Server(below(seed.topology.servers, draw))
             }
             Victim::Next => {
-                self.server = (self.server + 1) % seed.servers();
+                self.server = (self.server + 1) % seed.participants();
                 Target::Server(self.server)
             }
             Victim::Same => Target::Server(self.server),

@@ -63,13 +63,13 @@ impl Rounds {
         let mut events = Event::choose(seed);
         let main = events[0];
         let interruptions = Interruptions::new(seed);
-        let are_costly = !seed.has_spare || operator.has_jobs();
+        let are_costly = !seed.has_spare && !seed.facts.is_application || operator.has_jobs();
         let has_outages = seed.has(if are_costly { weights::COSTLY_OUTAGES } else { weights::OUTAGES })
-            && main != Event::SyncAfterStall
+            && !matches!(main, Event::SyncAfterStall | Event::Value)
             || events.contains(&Event::Election) && !operator.has_jobs()
             || interruptions.is_none()
             || age.backlog_ms.is_some()
-            || seed.has(weights::LONG_OUTAGE);
+            || has_long_outage(seed);
         let tests_recovery = main == Event::CrashPoint || age.backlog_ms.is_some();
         let has_rotation =
             seed.has(if tests_recovery { weights::RECOVERY_ROTATION } else { weights::ROTATION });
@@ -182,7 +182,7 @@ impl Rounds {
         let range = if seed.has(weights::VERY_LONG_OUTAGE) {
             VERY_LONG_MS
         } else {
-            seed.has(weights::LONG_OUTAGE).then_some(LONG_MS)?
+            has_long_outage(seed).then_some(LONG_MS)?
         };
         let length_ms = self.draw.range(range).max(4 * seed.unit_ms).min(*VERY_LONG_MS.end());
         Some(if seed.settings.open.duration {
@@ -228,7 +228,10 @@ impl Rounds {
             _ => start_ms,
         };
         if let Some(interruptions) = &mut self.interruptions
-            && (self.outages.is_none() || event.is_about_storage() || self.draw.chance(self.interruption_ppm))
+            && (self.outages.is_none()
+                || event.is_about_storage()
+                || event == Event::Value
+                || self.draw.chance(self.interruption_ppm))
         {
             interruptions.add(seed, at_ms, event, trigger.as_ref());
             if event == Event::SyncAfterStall && seed.has_spare {
@@ -247,6 +250,13 @@ impl Rounds {
     /// Starts the round's outage, unless it has already started. Returns the time until the next one.
     fn start_outage(&mut self, seed: &mut Seed<'_>, for_ms: Option<u64>) -> Option<u64> {
         let outages = self.outages.as_mut()?;
+        // A service that stops in the middle of a job outlasts its lease, and then completes the job.
+        if let Some(for_ms) = for_ms.filter(|_| self.events[0] == Event::Value && seed.allows("pause")) {
+            let trigger = Event::Value.trigger(seed, None, &mut self.draw);
+            let pause = seed.fault("pause", Target::Actor, &mut self.draw);
+            seed.add(self.now_ms, for_ms, trigger, pause);
+            return Some(outages.interval_ms(seed, for_ms));
+        }
         let outage = self.early_outage.take().unwrap_or_else(|| {
             let outage = match for_ms {
                 Some(for_ms) => outages.lasting(seed, for_ms),
@@ -278,7 +288,7 @@ impl Rounds {
 
     /// Restarts a random server, so that it passes the crash points of its recovery.
     fn restart_server(&mut self, seed: &mut Seed<'_>, at_ms: u64) -> Option<Activity> {
-        let server = seed.any_server(&mut self.draw);
+        let server = seed.any_participant(&mut self.draw);
         self.interruptions.as_mut()?.restart(seed, at_ms, server);
         Some(Activity { at_ms, server: Some(server), occasion: Occasion::Restart })
     }
@@ -303,4 +313,8 @@ impl Rounds {
             self.now_ms += 3 * seed.unit_ms;
         }
     }
+}
+
+fn has_long_outage(seed: &Seed<'_>) -> bool {
+    seed.has(if seed.facts.is_application { weights::APPLICATION_LONG_OUTAGE } else { weights::LONG_OUTAGE })
 }

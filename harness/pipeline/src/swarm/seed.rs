@@ -98,9 +98,29 @@ impl<'a> Seed<'a> {
         Target::Server(below(self.servers(), draw))
     }
 
-    /// Returns a random follower, or the only server.
+    /// Returns the number of nodes that hold or process the clients' data. They come first in the node list.
+    pub(super) fn participants(&self) -> u32 {
+        if self.facts.is_application { self.topology.servers } else { self.servers() }
+    }
+
+    pub(super) fn any_participant(&self, draw: &mut Draw) -> Target {
+        Target::Server(below(self.participants(), draw))
+    }
+
+    /// Returns true if faults should distinguish a leader from its followers.
+    pub(super) fn has_followers(&self) -> bool {
+        self.servers() > 1 && (!self.facts.is_application || self.facts.reports_leader)
+    }
+
+    /// Returns a random follower, or any participant if there are no followers.
     pub(super) fn any_follower(&self, draw: &mut Draw) -> Target {
-        if self.servers() > 1 { Target::Follower(below(self.servers() - 1, draw)) } else { Target::Server(0) }
+        if self.has_followers() {
+            Target::Follower(below(self.servers() - 1, draw))
+        } else if self.participants() > 1 {
+            self.any_participant(draw)
+        } else {
+            Target::Server(0)
+        }
     }
 
     /// Returns the other servers, as seen from the leader or from a server that is given by index.

@@ -38,6 +38,8 @@ pub(crate) struct SystemFacts {
     pub(crate) lease_ms: Option<u64>,
     /// True if the workload uses keys across operations, so their lifetime must not change.
     pub(crate) keeps_keys: bool,
+    /// True if every service takes part in the operations, including those that clients do not connect to.
+    pub(crate) is_application: bool,
     /// True if operations are multi-statement transactions.
     pub(crate) has_transactions: bool,
 }

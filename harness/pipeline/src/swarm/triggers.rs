@@ -4,7 +4,7 @@
 
 use squall_engine::nemesis::{
     AFTER_CRASH_POINT, BEFORE_CRASH_POINT, DiskLoss, OPERATOR_DONE, RENAMED, REPLY_DURING_SYNC,
-    SYNC_AFTER_STALL, SYNC_BEGUN, Target, TriggerSpec, WRITE_ACKNOWLEDGED,
+    SYNC_AFTER_STALL, SYNC_BEGUN, Target, TriggerSpec, VALUE_RECEIVED, WRITE_ACKNOWLEDGED, log_uniform,
 };
 use squall_workloads::decide::Draw;
 
@@ -20,6 +20,8 @@ const BEFORE_PPM: u32 = 600_000;
 const CRASH_POINTS_MAX: [u32; 3] = [3, 6, 12];
 /// The share of triggers that start their fault a little after the event, if the event is not a disk event.
 const DELAYED_PPM: u32 = 500_000;
+/// The time in which a service typically completes a few requests to other services, in milliseconds.
+const WORK_MS_MAX: u64 = 32;
 
 /// An event that starts a fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub(super) enum Event {
     /// A reply to a client, which acknowledges a write if the system can tell. The first one after an outage also
     /// reveals an election that servers do not report.
     Reply,
+    /// A service receives a unique argument of an operation from another service.
+    Value,
     Sync,
     Rename,
     ReplyDuringSync,
@@ -50,6 +54,9 @@ pub(super) struct Activity {
 impl Event {
     /// Returns the events that a seed's faults wait for. The first is its main event.
     pub(super) fn choose(seed: &Seed<'_>) -> Vec<Self> {
+        if Self::Value.is_possible(seed) && seed.has(weights::UNFINISHED_WORK) {
+            return vec![Self::Value, Self::Value, Self::Reply];
+        }
         let has_checkpoints = || seed.measurements.survey().is_none_or(Survey::has_checkpoints);
         if Self::SyncAfterStall.is_possible(seed)
             && (seed.has(weights::STALL_CRASHES)
@@ -69,6 +76,7 @@ impl Event {
         let traits = seed.topology.system.traits();
         match self {
             Self::AnyTime => true,
+            Self::Value => seed.facts.is_application && seed.participants() > 1 && seed.allows("crash"),
             Self::Election => seed.has_spare && (seed.facts.reports_leader || traits.names_own_events),
             Self::Reply => {
                 traits.has_machines && seed.settings.steps_per_client.is_none() || traits.names_own_events
@@ -103,6 +111,7 @@ impl Event {
             Self::Election => ("leader-elected", 1),
             Self::Reply if has_machines => (WRITE_ACKNOWLEDGED, 2),
             Self::Reply => ("reply-sent", 8),
+            Self::Value => (VALUE_RECEIVED, 3),
             Self::Sync => (SYNC_BEGUN, 8),
             Self::Rename => (RENAMED, 2),
             Self::ReplyDuringSync => (REPLY_DURING_SYNC, 3),
@@ -112,6 +121,10 @@ impl Event {
         let mut trigger = TriggerSpec { nth: 1 + below(nth_max, draw), ..TriggerSpec::first(name) };
         if matches!(self, Self::Election | Self::Reply | Self::OperatorDone) && draw.chance(DELAYED_PPM) {
             trigger.delay_ms = seed.duration_ms(1..=31, draw);
+        }
+        if self == Self::Value {
+            trigger.of = Some(seed.any_participant(draw));
+            trigger.delay_ms = log_uniform(draw, 1..=WORK_MS_MAX) - 1;
         }
         // A crash of a follower leaves the cluster available for the next attempt.
         if self == Self::SyncAfterStall {

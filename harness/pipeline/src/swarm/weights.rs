@@ -72,6 +72,8 @@ pub(super) const SPACINGS: Menu<Spacing> = menu(
 );
 /// One outage lasts 10 to 20 s, which outlasts most session timeouts and leases.
 pub(super) const LONG_OUTAGE: Weight = percent(10, "swarm.long");
+/// Used instead for an application, whose timeouts are not measured and are seldom short.
+pub(super) const APPLICATION_LONG_OUTAGE: Weight = percent(25, "swarm.long");
 /// One outage lasts for minutes. Even idle servers cost CPU time, so few seeds can afford this.
 pub(super) const VERY_LONG_OUTAGE: Weight = percent(1, "swarm.very-long");
 /// Durations ignore a slow failover. Servers often notice a crash much sooner than the partition that was measured.
@@ -92,6 +94,8 @@ pub(super) const EVENTS: Menu<Event> = menu(
         (1, Event::Rename),
     ],
 );
+/// Instead of these events, a service of an application fails while it is working on an operation.
+pub(super) const UNFINISHED_WORK: Weight = percent(45, "swarm.unfinished-work");
 /// Instead of these events, busy servers crash after stalls, when a checkpoint may hold half of an update.
 pub(super) const STALL_CRASHES: Weight = percent(3, "swarm.stall-crashes");
 /// Used instead if the servers were seen writing checkpoints.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 use squall_checker::Value;
+use squall_workloads::application::{ApplicationOp, FunctionKind};
 use squall_workloads::guarantees::Request;
 use squall_workloads::transactions::{MicroOp, TransactionOp};
 
@@ -32,6 +33,8 @@ pub(crate) enum Call {
     Txn(TransactionOp),
     // Only client programs implement these functions. `stored` is the value to send, which may be large.
     OfProgram { key: Arc<str>, request: Request, stored: Option<Value> },
+    // A function that the client program has declared. A ping has no kind, and only a final check has a history.
+    Declared { op: ApplicationOp, kind: Option<FunctionKind>, is_read: bool, history: Option<Json> },
 }
 
 /// The outcome of a client call.
@@ -51,7 +54,7 @@ pub(crate) enum Reply {
 
 impl Call {
     /// Returns the name of the client function that this call invokes.
-    pub(crate) fn function(&self) -> &'static str {
+    pub(crate) fn function(&self) -> &str {
         match self {
             Self::Read(_) => "read",
             Self::Write(..) => "write",
@@ -69,6 +72,7 @@ impl Call {
             Self::ReadBalances { .. } => "read_balances",
             Self::Txn(_) => "txn",
             Self::OfProgram { request, .. } => request.function(),
+            Self::Declared { op, .. } => &op.function,
         }
     }
 
@@ -87,7 +91,7 @@ impl Call {
             | Self::Send(key, _)
             | Self::OfProgram { key, .. }
             | Self::Poll(key, _) => Some(key),
-            Self::Transfer { .. } | Self::ReadBalances { .. } | Self::Txn(_) => None,
+            Self::Transfer { .. } | Self::ReadBalances { .. } | Self::Txn(_) | Self::Declared { .. } => None,
         }
     }
 
@@ -142,6 +146,7 @@ impl Call {
             | Self::ReadBalances { .. } => true,
             Self::Txn(steps) => steps.iter().all(|step| matches!(step, MicroOp::Read { .. })),
             Self::OfProgram { request, .. } => request.is_read(),
+            Self::Declared { is_read, .. } => *is_read,
             _ => false,
         }
     }

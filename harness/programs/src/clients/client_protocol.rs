@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use squall_workloads::application::APPLICATION;
 
 use crate::clients::http_client::HttpProtocol;
 use crate::clients::served_guarantees::{CONVERGENCE, OF_PROGRAMS};
@@ -154,6 +155,7 @@ impl ClientProtocol {
             .collect();
         if matches!(self, Self::Command { .. }) {
             all.extend(OF_PROGRAMS.map(|name| (name, Vec::new())));
+            all.push((APPLICATION, Vec::new()));
         }
         all
     }

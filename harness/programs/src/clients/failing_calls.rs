@@ -13,7 +13,7 @@ const ERRORS_MIN: u32 = 8;
 
 /// The replies to each client function during one run.
 #[derive(Debug, Default)]
-pub(crate) struct FailingCalls(BTreeMap<&'static str, Replies>);
+pub(crate) struct FailingCalls(BTreeMap<String, Replies>);
 
 #[derive(Debug, Default)]
 struct Replies {
@@ -27,10 +27,11 @@ impl FailingCalls {
     /// Records the reply to a call.
     pub(crate) fn note(&mut self, call: &Call, reply: &Reply) {
         // This is a different request, such as `SET … NX`, which a server without compare-and-set may take for a write.
-        if matches!(call, Call::Cas { from: Value::Nil, .. }) {
+        // An application's functions have a stricter check of their own.
+        if matches!(call, Call::Cas { from: Value::Nil, .. } | Call::Declared { .. }) {
             return;
         }
-        let replies = self.0.entry(call.function()).or_default();
+        let replies = self.0.entry(call.function().into()).or_default();
         if matches!(reply, Reply::Fail(_) | Reply::Info(_)) {
             replies.has_new_error = true;
             return;
@@ -47,7 +48,7 @@ impl FailingCalls {
     pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
         let failing =
             self.0.iter().filter(|(_, replies)| !replies.has_succeeded && replies.errors >= ERRORS_MIN);
-        failing.map(|(function, _)| match *function {
+        failing.map(|(function, _)| match function.as_str() {
             "cas" => "every cas of an existing value returned an error; if the servers do not support \
                       compare-and-set, write cas = false in [client]"
                 .into(),

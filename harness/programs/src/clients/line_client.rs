@@ -5,9 +5,15 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
+use squall_workloads::application::{ApplicationRet, FunctionKind};
 
 use crate::clients::calls::{Call, Reply, shortened};
 use crate::running::assertions::is_library_output;
+
+/// The maximum size of a response, in bytes.
+pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// The maximum length of a failed assertion's description, in characters.
+const VIOLATION_CHARS_MAX: usize = 2_000;
 
 /// A response line from a client program.
 #[derive(Deserialize)]
@@ -26,11 +32,27 @@ enum AnswerKind {
     Fail,
     Info,
     Unsupported,
+    /// The client has found a mistake in its own code.
+    Mistake,
+    /// The application responded, and declined to carry out the operation.
+    Rejected,
+    /// An assertion about the application has failed.
+    Violation,
 }
 
 /// Encodes a call as a JSON line.
 pub(crate) fn request(call: &Call) -> Vec<u8> {
-    let line = json!({"type": "invoke", "f": call.function(), "key": call.key(), "value": call.value()});
+    let line = match call {
+        Call::Declared { kind: None, .. } => json!({"type": "ping"}),
+        Call::Declared { op, history, .. } => {
+            let mut line = json!({"type": "invoke", "f": op.function, "args": op.args});
+            if let Some(history) = history {
+                line["history"] = history.clone();
+            }
+            line
+        }
+        _ => json!({"type": "invoke", "f": call.function(), "key": call.key(), "value": call.value()}),
+    };
     format!("{line}\n").into()
 }
 
@@ -41,7 +63,7 @@ fn output_lines(received: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
 }
 
 /// Strips leading lines of a client's output that were printed by a library rather than by the client itself.
-fn remove_library_output(received: &mut Vec<u8>) {
+pub(crate) fn remove_library_output(received: &mut Vec<u8>) {
     while let Some(end) = received.iter().position(|byte| *byte == b'\n') {
         let line = String::from_utf8_lossy(received[..end].trim_ascii());
         if !line.is_empty() && !is_library_output(&line) {
@@ -81,7 +103,21 @@ impl AnswerLine {
         if differs("f", json!(function)) | differs("key", json!(call.key())) {
             return unusable("with another \"f\" or \"key\" than that of the request");
         }
+        let declared = if let Call::Declared { kind, .. } = call { Some(*kind) } else { None };
         match (self.kind, self.fields.remove("value")) {
+            (AnswerKind::Mistake, _) => Reply::Unusable(format!("has a mistake: {error}")),
+            (kind @ (AnswerKind::Rejected | AnswerKind::Violation), _) => match (kind, declared) {
+                (_, None) => unusable("with a type that only the application workload has"),
+                // Until the setup has succeeded, the application is merely not ready.
+                (_, Some(None | Some(FunctionKind::Setup))) => Reply::Fail(error),
+                (AnswerKind::Violation, _) => {
+                    let printable =
+                        error.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
+                    Reply::Ok(json!(ApplicationRet::Violation(printable.take(VIOLATION_CHARS_MAX).collect())))
+                }
+                (_, Some(Some(FunctionKind::Operation))) => Reply::Declined(error),
+                _ => Reply::Fail(error),
+            },
             (AnswerKind::Fail, _) => Reply::Fail(error),
             (AnswerKind::Info, _) => Reply::Info(error),
             (AnswerKind::Unsupported, _) if function == "cas" => Reply::Unusable(
@@ -91,6 +127,12 @@ impl AnswerLine {
                 "has no function {function}; add it to the client, or choose another --workload"
             )),
             (AnswerKind::Ok, _) if !error.is_empty() => unusable("with \"ok\" and an error"),
+            (AnswerKind::Ok, value) if declared.is_some() => {
+                if value.is_none() && !self.fields.is_empty() {
+                    return unusable("without a \"value\"");
+                }
+                Reply::Ok(json!(ApplicationRet::Value(value.unwrap_or_default())))
+            }
             (AnswerKind::Ok, Some(value)) => Reply::Ok(value),
             // Only a register read may omit the value, meaning absent. An unknown field may be a misnamed value.
             (AnswerKind::Ok, None)

@@ -2,17 +2,22 @@
 //!
 //! A client is either a built-in protocol connection, or a user's program that receives operations as JSON lines.
 
+mod application_run;
 pub(crate) mod calls;
 pub(crate) mod client_connections;
 pub(crate) mod client_protocol;
 pub(crate) mod command_clients;
 pub(crate) mod command_run;
 pub(crate) mod failing_calls;
+mod health_client;
+mod health_run;
 pub(crate) mod http_client;
 pub(crate) mod http_conditions;
 pub(crate) mod http_headers;
 pub(crate) mod large_values;
 pub(crate) mod line_client;
+mod lone_client;
+mod pages;
 pub(crate) mod redis_client;
 pub(crate) mod rust_clients;
 mod served_guarantees;
@@ -27,12 +32,14 @@ use squall_engine::facts::GapCause;
 use squall_engine::nemesis::WRITE_ACKNOWLEDGED;
 use squall_engine::sans_io::{Blame, RequestId};
 use squall_workloads::OpError;
+use squall_workloads::application::PROBE_TIMEOUT_MS;
 
 use crate::clients::calls::{Call, Reply, shortened};
 use crate::clients::client_connections::{ClientConnection, ConnectionPool, closed};
 use crate::clients::client_protocol::ClientProtocol;
 use crate::clients::http_client::{HttpStep, keeps_connection};
 use crate::clients::large_values::LargeValues;
+use crate::clients::line_client::ANSWER_BYTES_MAX;
 use crate::servers::machine::{Machine, MachineProgram};
 
 use crate::clients::served_workloads::{OpOf, ServedWorkload};
@@ -43,8 +50,6 @@ const PROGRAMS_MAX: usize = 100;
 const ABANDON: Duration = Duration::from_secs(5);
 /// The grace period after a server restart in which surviving client programs may fail repeatedly.
 const RECONNECT: Duration = Duration::from_secs(1);
-/// The maximum size of a response, in bytes.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// The result type of an operation issued through clients of type `C`.
 pub(crate) type ResultOf<C> = Result<<<C as Clients>::Spec as Spec>::Ret, OpError>;
@@ -266,6 +271,15 @@ enum Transport {
 impl Callers {
     /// Starts a call. If it completes immediately, returns its reply as the error.
     fn begin(&mut self, id: RequestId, call: Call, machine: &mut Machine) -> Result<(), Reply> {
+        let mut timeout = self.timeout;
+        if let Call::Declared { op, .. } = &call {
+            if let Some(source) = &op.missing_source {
+                return Err(Reply::Declined(format!("skipped, because no {source} has succeeded yet")));
+            }
+            if op.is_probe {
+                timeout = timeout.max(Duration::from_millis(PROBE_TIMEOUT_MS));
+            }
+        }
         let transport = match &self.protocol {
             ClientProtocol::Redis { .. } => {
                 Transport::Connection(self.kept.send(&redis_client::request(&call), machine)?)
@@ -296,7 +310,7 @@ impl Callers {
                 Transport::Program(client.into())
             }
         };
-        let abandoned_at = machine.now.steady + self.timeout + ABANDON;
+        let abandoned_at = machine.now.steady + timeout + ABANDON;
         self.requests
             .insert(id, Request { call, transport, received: Vec::new(), abandoned_at, is_outlived: false });
         Ok(())

@@ -42,7 +42,7 @@ fn commands(call: &Call) -> Vec<Vec<String>> {
         Call::ReadBalances { accounts, .. } => {
             [words!["HMGET", "bank"], (0..*accounts).map(|account| account.to_string()).collect()].concat()
         }
-        Call::OfProgram { .. } => {
+        Call::OfProgram { .. } | Call::Declared { .. } => {
             unreachable!("no workload with this call is offered for the protocol of Redis")
         }
         Call::Txn(steps) => {

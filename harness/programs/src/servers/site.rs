@@ -12,6 +12,17 @@ use crate::snapshots::replay_log::Slot;
 
 /// The directory inside a sandbox where programs write their assertions.
 const ASSERTIONS: &str = "/squall/assertions";
+/// The files of the Python package `squall_client`.
+const PYTHON_PACKAGE: [(&str, &str); 8] = [
+    ("__init__.py", include_str!("squall_client/__init__.py")),
+    ("_application.py", include_str!("squall_client/_application.py")),
+    ("_client.py", include_str!("squall_client/_client.py")),
+    ("_declarations.py", include_str!("squall_client/_declarations.py")),
+    ("_exceptions.py", include_str!("squall_client/_exceptions.py")),
+    ("_history.py", include_str!("squall_client/_history.py")),
+    ("_http.py", include_str!("squall_client/_http.py")),
+    ("_model.py", include_str!("squall_client/_model.py")),
+];
 
 #[derive(Debug)]
 pub(crate) struct Site {
@@ -44,8 +55,11 @@ impl Site {
             if reached.exists() {
                 return Ok(());
             }
-            fs::create_dir(reached)
-                .and_then(|()| fs::write(reached.join("squall_client.py"), include_str!("squall_client.py")))
+            let package = reached.join("squall_client");
+            fs::create_dir_all(&package)
+                .and_then(|()| {
+                    PYTHON_PACKAGE.iter().try_for_each(|(name, text)| fs::write(package.join(name), text))
+                })
                 .map_err(|error| format!("has no module squall_client: {error}"))
         };
         match &self.machine {

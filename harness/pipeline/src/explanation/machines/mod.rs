@@ -18,7 +18,7 @@ use super::cause_names::{BEFORE_SYNC, WITHOUT_SYNC};
 use super::record::{RecordedOperation, RecordedRun};
 use super::steps::find_steps;
 use super::words::sentence_about;
-use super::writes::{Observation, Suspects, WriteTrace};
+use super::writes::{FailedAssertion, Observation, Suspects, WriteTrace};
 use super::{MissedWrite, named_operations};
 
 pub(super) use losses::names_file;
@@ -73,7 +73,10 @@ impl<'a> Failure<'a> {
             None => named.iter().copied().filter(|one| events::is_acknowledged(one)).collect(),
         };
         let trace = WriteTrace::new(run, violation);
-        let observation = trace.as_ref().map(WriteTrace::observe);
+        let observation = trace
+            .as_ref()
+            .map(WriteTrace::observe)
+            .or_else(|| Some(FailedAssertion::new(run, violation)?.observe()));
         Self {
             run,
             violation,
@@ -177,7 +180,7 @@ impl<'a> Failure<'a> {
             // A confirmed loss of the write says the same as its observation, in more detail.
             let is_same = !proved.name.is_empty()
                 && self.observation.as_ref().is_some_and(|one| one.suspects == Suspects::LostWrite);
-            cause.text = if is_same {
+            cause.text = if is_same || cause.text.is_empty() {
                 proved.text
             } else {
                 [&cause.text, &proved.text].map(|text| sentence_about(nodes, text)).join(" ")

@@ -4,8 +4,10 @@
 //! [`lost`] and [`unexpected`] then say which node did what. They state only observations, and conclude nothing from the
 //! absence of a value unless the run's other values are visible.
 
+mod assertion;
 mod disputed;
 mod exchange;
+mod ids;
 mod lost;
 mod path;
 mod stale;
@@ -16,7 +18,7 @@ mod table;
 mod traffic;
 mod unexpected;
 
-use squall_checker::Violation;
+use squall_checker::{CheckKind, Violation};
 use squall_engine::facts::{ServerEvent, TraceStep};
 use squall_engine::nemesis::Family;
 
@@ -29,6 +31,7 @@ use exchange::{Exchange, Marks};
 use path::{Path, Stage};
 use traffic::Traffic;
 
+pub(super) use assertion::FailedAssertion;
 pub(crate) use disputed::traceable_values;
 pub(super) use stuck::stuck_write;
 pub(crate) use table::{WritePath, write_path};
@@ -83,7 +86,8 @@ impl Observation {
 impl<'a> WriteTrace<'a> {
     /// Returns `None` if the violation is not about one write with a traceable value, or the trace does not reach it.
     pub(super) fn new(run: &'a RecordedRun<'a>, violation: &Violation) -> Option<Self> {
-        let disputed = Disputed::find(run, violation)?;
+        let disputed =
+            Disputed::find(run, violation).filter(|_| !violation.is_from(CheckKind::Application))?;
         let (traffic, roles) = (Traffic::new(run.outcome), role_changes(run.outcome));
         let marks = if disputed.is_own_witness() {
             Marks::Write(disputed.value)

@@ -20,7 +20,7 @@ const CONTEXT_MAX: usize = 8;
 
 /// The order of steps within one instant.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Order {
+pub(super) enum Order {
     Fault,
     Input,
     Role,
@@ -29,7 +29,7 @@ enum Order {
     Loss,
 }
 
-type Step = (u64, Order, String);
+pub(super) type Step = (u64, Order, String);
 
 impl WriteTrace<'_> {
     pub(super) fn steps(&self, cause: &Cause) -> Vec<ExplanationStep> {
@@ -285,7 +285,7 @@ impl WriteTrace<'_> {
 }
 
 /// Replaces the middle of a long list of steps with their count.
-fn abridged(mut steps: Vec<Step>, noun: &str) -> Vec<Step> {
+pub(super) fn abridged(mut steps: Vec<Step>, noun: &str) -> Vec<Step> {
     steps.sort();
     steps.dedup();
     if steps.len() > CONTEXT_MAX + 1 {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use squall_engine::facts::{Content, TraceEvent, TraceStep, traceable};
+use squall_engine::facts::{Content, Segment, TraceEvent, TraceStep, traceable};
 use squall_engine::trial::RunResult;
 
 /// The maximum length of a quoted message, in characters.
@@ -107,6 +107,14 @@ fn payload_values(entry: &TraceEvent) -> Option<&[u32]> {
 /// Returns the written values in a message.
 pub(super) fn values(entry: &TraceEvent) -> Cow<'_, [u32]> {
     payload_values(entry).map_or_else(|| traceable::find(entry.detail.as_bytes()).into(), Cow::from)
+}
+
+/// Returns the position of a message in its stream, if it was recorded.
+pub(super) fn segment(entry: &TraceEvent) -> Option<&Segment> {
+    match entry.content.as_ref()? {
+        Content::Bytes { excerpt, .. } | Content::Datagram { excerpt } => excerpt.segment.as_deref(),
+        _ => None,
+    }
 }
 
 /// Returns the readable part of a message's payload.

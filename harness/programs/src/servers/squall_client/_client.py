@@ -1,19 +1,4 @@
-"""Base classes for writing clients. Squall puts this module on the path of every client program.
-
-    class Store(Client):
-        def connect(self):
-            return library.connect(sys.argv[1])
-        def read(self, key):
-            return self.connection.get(key)
-        def write(self, key, value):
-            self.connection.put(key, value)
-        def cas(self, key, old, new):
-            return self.connection.replace(key, old, new)
-
-    Store().serve()
-
-Each workload function is a method. An exception makes an operation indeterminate, unless it definitely had no effect.
-"""
+"""The base classes of all clients, and the functions of the built-in workloads."""
 
 from __future__ import annotations
 
@@ -55,26 +40,46 @@ class Client:
         """Returns true if an operation that raised this error definitely had no effect."""
         return False
 
-    def serve(self) -> None:
-        """Executes operations read from stdin. Redirects `print` to stderr, which goes to the log."""
+    def serve(self, model: object = None) -> None:
+        """Executes operations read from stdin. Redirects `print` to stderr, which goes to the log.
+
+        If an application has a sequential `model`, its history is checked for linearizability.
+        """
         answers, sys.stdout = sys.stdout, sys.stderr
+        application = None
         for line in sys.stdin:
             request = json.loads(line)
-            answer = self._answer(request["f"], request["key"], request["value"])
-            answers.write(json.dumps(answer, default=_plain) + "\n")
+            if "f" in request and "args" not in request:
+                answer = json.dumps(self._answer(request["f"], request["key"], request["value"]), default=_plain)
+            else:
+                from ._application import ApplicationServer
+
+                application = application or ApplicationServer(self, model)
+                answer = application.answer(request)
+            answers.write(answer + "\n")
             answers.flush()
 
+    @classmethod
+    def _declarations(cls) -> dict[str, dict[str, Any]]:
+        """Returns what the decorators of the application workload say about each method."""
+        return {name: it for name in dir(cls) if (it := getattr(getattr(cls, name, None), "_squall", None))}
+
+    def _connect_if_needed(self) -> None:
+        self._may_take_effect = False
+        if not self._is_connected:
+            self.connection = self.connect()
+            self._is_connected = True
+
     def _answer(self, function: str, key: str | None, value: Any) -> dict[str, Any]:
-        if not hasattr(self, function):
+        if not hasattr(self, function) or hasattr(getattr(self, function), "_squall"):
+            if self._declarations():
+                return {"type": "mistake", "error": 'its own operations need workload = "application" in the cluster file'}
             return {"type": "unsupported"}
         arguments = [] if key is None else [key]
         arguments += value if function in _WITH_SEVERAL_ARGUMENTS else [] if value is None else [value]
         is_read = function in _READS or (function == "txn" and all(step[0] == "r" for step in value))
-        self._may_take_effect = False
         try:
-            if not self._is_connected:
-                self.connection = self.connect()
-                self._is_connected = True
+            self._connect_if_needed()
             result = self._call(function, arguments)
         except Exception as error:
             if self._is_mistake(error):
@@ -90,9 +95,9 @@ class Client:
         has_result = is_read or result is False or function in _WITH_RESULT
         return {"type": "ok", "value": result if has_result else None}
 
-    def _call(self, function: str, arguments: list[Any]) -> Any:
+    def _call(self, function: str, arguments: list[Any], /, **named: Any) -> Any:
         self._may_take_effect = True
-        return getattr(self, function)(*arguments)
+        return getattr(self, function)(*arguments, **named)
 
     def _recover(self, is_rejected: bool) -> None:
         if self._is_connected and not is_rejected:
@@ -212,12 +217,12 @@ class SqlClient(Client):
         state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
         return state in ("40001", "40P01") or error.args[:1] == (1213,)
 
-    def _call(self, function: str, arguments: list[Any]) -> Any:
+    def _call(self, function: str, arguments: list[Any], /, **named: Any) -> Any:
         # With autocommit, any statement may take effect.
         autocommit = getattr(self.connection, "autocommit_mode", getattr(self.connection, "autocommit", None))
         if autocommit is True:
             raise TypeError("a SqlClient needs a connection without autocommit; else derive from Client")
-        result = getattr(self, function)(*arguments)
+        result = getattr(self, function)(*arguments, **named)
         self._may_take_effect = True
         self.connection.commit()
         return result

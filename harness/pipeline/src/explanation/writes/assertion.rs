@@ -1,0 +1,196 @@
+//! Explains a failed assertion about an application, by following the ids of the operations that it concerns.
+//!
+//! Squall does not know what the assertion means. It shows where the ids went, and points out two things that are
+//! suspicious in any application: an action that was repeated, and an id that a disk has lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_checker::{CheckKind, Violation};
+use squall_engine::nemesis::Family;
+use squall_engine::trial::{ExplanationStep, FaultEpisode};
+
+use super::ids::{Action, Appearance, Id};
+use super::path::events_of;
+use super::steps::{Order, Step, abridged};
+use super::traffic::Traffic;
+use super::{Observation, Suspects};
+use crate::explanation::fault_in_words;
+use crate::explanation::record::{Ending, RecordedOperation, RecordedRun, STEP_US};
+
+/// The maximum number of ids to follow, and the size up to which all operations of a run are shown.
+const IDS_MAX: usize = 2;
+const OPERATIONS_MAX: usize = 8;
+/// How often the same kind of action on an id is shown. Polling and retries would fill the page.
+const REPEATS_MAX: usize = 3;
+/// The maximum number of steps for one id.
+const STEPS_MAX: usize = 24;
+
+/// The operations and ids that a failed assertion concerns.
+pub(in crate::explanation) struct FailedAssertion<'a> {
+    run: &'a RecordedRun<'a>,
+    /// The call in which the assertion failed.
+    check: &'a RecordedOperation,
+    /// The history indexes of the operations to show.
+    pub(in crate::explanation) operations: Vec<usize>,
+    ids: Vec<Id>,
+}
+
+impl<'a> FailedAssertion<'a> {
+    /// Follows the ids in the assertion's message. If it has none, a short run is shown in full.
+    pub(in crate::explanation) fn new(run: &'a RecordedRun<'a>, violation: &Violation) -> Option<Self> {
+        let index =
+            violation.operations.last().filter(|_| violation.is_from(CheckKind::Application))?.index();
+        let check = run.operations.get(index)?;
+        let function = |one: &RecordedOperation| &run.outcome.lines[one.invocation].f;
+        let is_retry = |one| run.is_after_faults(one) && function(one) == function(check);
+        let earlier = run.operations.iter().enumerate().filter(|(other, one)| {
+            *other != index && Some(one.invoked_us) <= check.ended_us && !is_retry(one)
+        });
+        let mut shown: Vec<_> = earlier.map(|(other, one)| (other, Id::of(run, one))).collect();
+        let planned = |(other, _): &&(usize, _)| !run.is_after_faults(&run.operations[*other]);
+        let is_short = shown.iter().filter(planned).count() <= OPERATIONS_MAX;
+
+        let mut ids: Vec<_> = shown.iter().flat_map(|(_, ids)| ids.clone()).collect();
+        ids.retain(|id| id.is_in(&violation.message));
+        ids.extend(Id::of(run, check));
+        let has_own_ids = !ids.is_empty();
+        if !has_own_ids && is_short {
+            ids.extend(shown.iter().filter(planned).flat_map(|(_, ids)| ids.clone()));
+        }
+        let mut seen = BTreeSet::new();
+        ids.retain(|id| seen.insert(id.clone()));
+        ids.truncate(IDS_MAX);
+        shown.retain(|one| {
+            let has_succeeded = run.operations[one.0].success.is_some();
+            one.1.iter().any(|id| ids.contains(id))
+                || is_short && (planned(&one) || !has_own_ids && has_succeeded)
+        });
+        Some(Self { run, check, operations: shown.into_iter().map(|(other, _)| other).collect(), ids })
+    }
+
+    pub(in crate::explanation) fn observe(&self) -> Observation {
+        let (traffic, failed_us) = (Traffic::new(self.run.outcome), self.failed_us());
+        let paths: Vec<_> = self.ids.iter().map(|id| (id, id.appearances(&traffic, failed_us))).collect();
+        let observed =
+            paths.iter().find_map(|(id, path)| self.repetition(id, path).or_else(|| loss(id, path)));
+        let mut observation = observed.unwrap_or_else(|| {
+            let text =
+                if self.ids.is_empty() { "the assertion mentions no id that could be traced" } else { "" };
+            Observation {
+                is_inconclusive: true,
+                ..Observation::new("", ("", failed_us), text.into(), Suspects::LostData)
+            }
+        });
+        observation.cause.evidence = self.steps(&paths);
+        observation
+    }
+
+    fn failed_us(&self) -> u64 {
+        self.check.ended_us.unwrap_or(self.check.invoked_us)
+    }
+
+    fn shown(&self) -> impl Iterator<Item = &'a RecordedOperation> {
+        self.operations.iter().map(|index| &self.run.operations[*index])
+    }
+
+    /// Describes the first log line or request that occurred twice, although only one operation had its id.
+    fn repetition(&self, id: &Id, path: &[Appearance<'_>]) -> Option<Observation> {
+        if self.shown().chain([self.check]).filter(|one| Id::of(self.run, one).contains(id)).count() > 1 {
+            return None;
+        }
+        // A check may ask about the id as often as it runs.
+        let is_during_check = |at_us| {
+            self.run.operations.iter().any(|call| {
+                call.call == self.check.call && call.invoked_us <= at_us && Some(at_us) <= call.ended_us
+            })
+        };
+        let has_crashed = |first: &Appearance<'_>, second: &Appearance<'_>| {
+            events_of(self.run.outcome, first.node, first.at_us, second.at_us)
+                .any(|event| event.what.is_crash())
+        };
+        let mut earlier = BTreeMap::new();
+        let own = path
+            .iter()
+            .filter(|one| matches!(one.action, Action::Logs | Action::Sends { is_reply: false, .. }));
+        let repeats =
+            own.filter_map(|second| Some((earlier.insert((second.action, &second.quote), second)?, second)));
+        let (first, second) = repeats
+            .filter(|(first, second)| !(is_during_check(first.at_us) && is_during_check(second.at_us)))
+            .min_by_key(|(first, second)| (!has_crashed(first, second), first.action != Action::Logs))?;
+        let action = match first.action {
+            Action::Sends { to, .. } => format!("sent \"{}\" to {to}", first.quote),
+            _ => format!("logged \"{}\"", first.quote),
+        };
+        let (node, first_ms, second_ms) = (first.node, first.at_us / 1_000, second.at_us / 1_000);
+        let crash = if has_crashed(first, second) { ", crashed" } else { "" };
+        let other = if second.node == node { String::new() } else { format!(" {}", second.node) };
+        let text =
+            format!("{node} {action} at {first_ms} ms{crash}, and{other} did so again at {second_ms} ms");
+        Some(Observation::new("", (second.node, second.at_us), text, Suspects::None))
+    }
+
+    fn steps(&self, paths: &[(&Id, Vec<Appearance<'_>>)]) -> Vec<ExplanationStep> {
+        let mut steps = abridged(self.shown().map(invocation).collect(), "calls");
+        steps.extend(abridged(self.shown().filter_map(|one| self.completion(one)).collect(), "results"));
+        for (id, path) in paths {
+            let mut counts = BTreeMap::new();
+            let shown = path.iter().filter(|one| {
+                let first_word = one.quote.split([' ', '·']).next();
+                let count = counts.entry((one.node, one.action, first_word)).or_insert(0);
+                *count += 1;
+                *count <= REPEATS_MAX
+            });
+            let order =
+                |action| if matches!(action, Action::Loses { .. }) { Order::Loss } else { Order::Action };
+            steps.extend(shown.map(|one| (one.at_us, order(one.action), one.in_words(id))).take(STEPS_MAX));
+        }
+        let from_us = self.shown().map(|one| one.invoked_us).min().unwrap_or(0);
+        let faults = self.run.outcome.faults.iter().filter(|fault| {
+            fault.withheld.is_none()
+                && fault.start_us <= self.failed_us() + STEP_US
+                && (fault.family == Family::Clock || fault.end_us.is_none_or(|end_us| end_us >= from_us))
+        });
+        let nodes = &self.run.outcome.nodes;
+        let step = |fault: &FaultEpisode| (fault.start_us, Order::Fault, fault_in_words(fault, nodes));
+        steps.extend(abridged(faults.map(step).collect(), "faults"));
+        steps.retain(|(at_us, ..)| *at_us <= self.failed_us());
+        steps.sort_by_key(|(at_us, order, _)| (*at_us, *order));
+        let RecordedOperation { call, client, .. } = self.check;
+        steps.push((
+            self.failed_us(),
+            Order::Response,
+            format!("the assertion fails in {call} of client {client}"),
+        ));
+        steps.into_iter().map(|(at_us, _, text)| ExplanationStep { at_us, text }).collect()
+    }
+
+    fn completion(&self, operation: &RecordedOperation) -> Option<Step> {
+        let has_result = operation.success.is_some_and(|at| !self.run.outcome.lines[at].value.is_null());
+        let outcome = match (operation.ending, operation.result.as_ref().filter(|_| has_result)) {
+            (Ending::Answered, Some(result)) => format!("returns {result}"),
+            (Ending::Answered, None) => "succeeds".into(),
+            (Ending::Failed, _) => "fails".into(),
+            (Ending::Unknown, _) => "ends with an unknown outcome".into(),
+        };
+        let function = &self.run.outcome.lines[operation.invocation].f;
+        Some((
+            operation.ended_us?,
+            Order::Response,
+            format!("{function} of client {} {outcome}", operation.client),
+        ))
+    }
+}
+
+fn invocation(operation: &RecordedOperation) -> Step {
+    (operation.invoked_us, Order::Input, format!("client {} calls {}", operation.client, operation.call))
+}
+
+/// Describes the loss of an id from a file, if the node never stored or sent the id again.
+fn loss(id: &Id, path: &[Appearance<'_>]) -> Option<Observation> {
+    path.iter().find_map(|lost| {
+        let Action::Loses { file } = lost.action else { return None };
+        let is_last = path.iter().all(|other| other.node != lost.node || other.at_us <= lost.at_us);
+        let text = format!("{} lost {} from {file} at {} ms", lost.node, id.text, lost.at_us / 1_000);
+        is_last.then(|| Observation::new("", (lost.node, lost.at_us), text, Suspects::LostData))
+    })
+}

@@ -1,0 +1,74 @@
+"""A small application. `shop.py api BUG` keeps orders and payments, and `shop.py worker` pays the orders."""
+
+import json
+import os
+import socket
+import sys
+import threading
+import time
+
+role, bug = sys.argv[1], sys.argv[-1]
+lists = {"order": [], "pay": [], "done": []}
+
+
+def record(name, order):
+    lists[name].append(order)
+    os.write(log, f"{name} {order}\n".encode())
+    if bug != "unsynced":
+        os.fsync(log)
+
+
+def respond(method, name, order=None):
+    if bug == "stuck" and has_restarted:
+        return 500, "no connection"
+    if name == "ticket":
+        ticket = len(lists["order"])
+        time.sleep(0.02)
+        record("order", ticket)
+        return 200, ticket
+    if name == "next":
+        return 200, next((order for order in lists["order"] if order not in lists["done"]), None)
+    if name not in lists:
+        return int(name) if name.isdigit() else 404, "no"
+    if method == "GET":
+        return 200, lists[name]
+    if bug == "twice" or int(order) not in lists[name]:
+        record(name, int(order))
+    return 200, None
+
+
+def serve(connection):
+    with connection:
+        method, path = connection.recv(4096).decode().split()[:2]
+        with threading.Lock() if bug == "racy" else lock:
+            status, body = respond(method, *path.split("/")[1:])
+        text = json.dumps(body)
+        connection.sendall(f"HTTP/1.0 {status} -\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
+
+
+def ask(request):
+    with socket.create_connection(("api", 80), timeout=1) as connection:
+        connection.sendall(f"{request} HTTP/1.0\r\n\r\n".encode())
+        return json.loads(connection.recv(4096).split(b"\n")[-1])
+
+
+if role == "api":
+    has_restarted, lock = os.path.exists("log"), threading.Lock()
+    log = os.open("log", os.O_RDWR | os.O_APPEND | os.O_CREAT)
+    os.sync()
+    for line in os.read(log, 1 << 20).decode().splitlines():
+        lists[line.split()[0]].append(int(line.split()[1]))
+    listener = socket.create_server(("", 80))
+    while True:
+        threading.Thread(target=serve, args=listener.accept()[:1]).start()
+
+while True:
+    try:
+        while isinstance(order := ask("GET /next"), int):
+            print("paying", order)
+            ask(f"POST /pay/{order}")
+            time.sleep(0.05)
+            ask(f"POST /done/{order}")
+    except (OSError, ValueError):
+        pass
+    time.sleep(0.3)

@@ -1,0 +1,193 @@
+//! Tests the `application` workload against `machines/shop.py` and its planted bugs.
+
+use std::fs;
+
+use crate::common::command::directory;
+use crate::common::needs::{can_simulate_servers, has_program};
+use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
+
+/// The start of each client. The methods of a test begin on line 7.
+const CLIENT: &str = "from squall_client import *
+MODEL = None
+class Shop(HttpClient):
+    @operation(order=unique())
+    def buy(self, order):
+        self.post(f'/order/{order}')";
+
+const PAID_ONCE: &str = "
+    @invariant
+    def paid_once(self):
+        paid = self.get('/pay').json()
+        twice = {order for order in paid if paid.count(order) > 1}
+        assert not twice
+    @final_check(within_s=5)
+    def all_paid(self, history):
+        unpaid = {call.args['order'] for call in history.ok('buy')} - set(self.get('/pay').json())
+        assert not unpaid, f'never paid: {sorted(unpaid)}'";
+
+fn shop(bug: &str, methods: &str) -> Option<Replicas> {
+    let shop = (can_simulate_servers() && has_program("python3")).then(|| Replicas(directory()))?;
+    let cluster = format!(
+        "port = 80
+        workload = 'application'
+        recovery_timeout_s = 3
+        roles.api = {{ command = '{SAMPLES}/shop.py api {bug}', clients = true }}
+        roles.worker = {{ command = '{SAMPLES}/shop.py worker', ready = 'true' }}
+        client = {{ kind = 'command', command = 'python3 -S client.py' }}"
+    );
+    fs::write(shop.0.path().join("cluster.toml"), cluster).unwrap();
+    fs::write(shop.0.path().join("client.py"), format!("{CLIENT}{methods}\nShop('api').serve(MODEL)"))
+        .unwrap();
+    Some(shop)
+}
+
+/// Runs a short plan, and asserts the exit code and parts of the output.
+#[track_caller]
+fn expect(shop: &Replicas, (faults, options): (&str, &str), code: i32, parts: &[&str]) {
+    let options = format!("--ops 32 {options}");
+    let (actual, text) = match faults {
+        "" => shop.squall(&format!("run --nemesis none --duration 2s --shrink 0s {options}")),
+        _ => shop.run(faults, &options),
+    };
+    assert_eq!(actual, code, "{text}");
+    assert_in_order(&text, parts);
+}
+
+const NO_FAULTS: (&str, &str) = ("", "");
+const WORKER_CRASH: &str = "on value-received of worker plus 40ms: crash worker for 100ms";
+
+#[test]
+fn a_double_payment_is_found_explained_shrunk_and_replayed() {
+    let Some(buggy) = shop("twice", PAID_ONCE) else { return };
+    let explanation = [
+        "paid_once failed: client.py:11: assert not twice (twice = {9000",
+        "crashed, and did so again",
+        "calls buy",
+        "worker logs: paying 9000",
+        "to api: POST /pay/9000",
+        "worker crashes",
+        "worker logs: paying 9000",
+    ];
+    expect(&buggy, (WORKER_CRASH, "--shrink 60runs"), 1, &explanation);
+    let plan: serde_json::Value = serde_json::from_str(&buggy.file("shrunk/plan.json")).unwrap();
+    let steps: Vec<_> =
+        plan["script"].as_array().unwrap().iter().flat_map(|one| one.as_array().unwrap()).collect();
+    assert!(steps.len() == 1 && steps[0]["step"]["f"] == "buy", "{steps:?}");
+    assert_in_order(&buggy.squall("replay results/latest/shrunk").1, &["same run as stored"]);
+    expect(&shop("none", PAID_ONCE).unwrap(), (WORKER_CRASH, "--check-determinism"), 0, &[]);
+}
+
+#[test]
+fn a_final_check_finds_an_order_that_a_power_loss_has_erased() {
+    let Some(buggy) = shop("unsynced", PAID_ONCE) else { return };
+    let faults = ("on write-acknowledged nth 3 plus 5ms: crash api losing unsynced for 10ms", "");
+    expect(
+        &buggy,
+        faults,
+        1,
+        &["all_paid still failed after 5 s", "never paid: [9000", "api lost 9000", "api loses"],
+    );
+    expect(&shop("none", PAID_ONCE).unwrap(), faults, 0, &[]);
+}
+
+#[test]
+fn an_application_must_recover() {
+    let Some(buggy) = shop("stuck", "") else { return };
+    expect(&buggy, ("at 1s: crash api for 10ms", ""), 1, &["did not succeed", "no connection"]);
+}
+
+#[test]
+fn a_model_finds_a_race() {
+    let methods = "
+    buy = None
+    @operation
+    def ticket(self):
+        return self.post('/ticket').json()
+    @invariant
+    def unknown_to_the_model(self):
+        pass
+class Tickets:
+    def initial(self):
+        return 0
+    def step(self, state, call):
+        if not call.returned(state):
+            raise Illegal(f'the next ticket is {state}')
+        yield state + 1
+MODEL = Tickets()";
+    let Some(buggy) = shop("racy", methods) else { return };
+    expect(&buggy, NO_FAULTS, 1, &["not linearizable", "Ticket by client"]);
+    expect(&shop("none", methods).unwrap(), NO_FAULTS, 0, &[]);
+    let misspelled = shop("racy", &methods.replace("state + 1", "stat + 1")).unwrap();
+    expect(&misspelled, NO_FAULTS, 3, &["client.py:20: NameError"]);
+}
+
+/// The final check examines the history itself, and the last assertion shows that it got that far.
+#[test]
+fn arguments_and_outcomes_reach_the_history() {
+    let methods = "
+    @setup
+    def prepare(self):
+        self.post('/done/1')
+    @operation(weight=9, status=choice([200, 409, 503]), size=choice(range(-2**62, 2**62)), a=unique(), b=unique())
+    def send(self, status, size, a, b):
+        assert 1 in self.get('/done').json()
+        self.post(f'/{status}')
+        return {'sum': a + b}
+    @operation(read_only=True, a=argument_of('send', 'a'), b=argument_of('send', 'b'), result=result_of('send'))
+    def look(self, a, b, result):
+        assert result == {'sum': a + b}
+    @final_check(within_s=0)
+    def complete(self, history):
+        calls = [call for call in history if call.function == 'send']
+        assert {(call.args['status'], call.outcome) for call in calls} == {(200, 'ok'), (409, 'fail'), (503, 'info')}
+        assert len({call.args[name] for call in calls for name in ('a', 'b', 'size')}) == 3 * len(calls)
+        assert history.ok('look') and all(call.start_ms <= call.end_ms for call in history.ok())
+        __import__('time').sleep(10)
+        assert False, 'reached the end'";
+    let Some(shop) = shop("none", methods) else { return };
+    expect(&shop, NO_FAULTS, 1, &["reached the end"]);
+}
+
+#[test]
+fn a_mistake_in_the_client_is_never_a_violation() {
+    for (decorator, method, code, message) in [
+        ("operation", "def f(self) pass", 2, "line 8"),
+        ("operation(x=5)", "def f(self, x): pass", 2, "x must be unique()"),
+        ("operation", "def f(self, x): pass", 2, "client.py:7: f does not match its decorator"),
+        ("operation(x=result_of('by'))", "def f(self, x): pass", 2, "\"by\", which is not another operation"),
+        ("operation", "def get(self): pass", 2, "client.py:7: get replaces a method"),
+        ("invariant", "async def f(self): assert False", 2, "must not be async"),
+        ("invariant", "def f(self): return False", 3, "client.py:7: f returned False"),
+        ("invariant", "def f(self): assert {}['total']", 3, "client.py:8: KeyError"),
+        ("invariant", "def f(self): self.get('/typo')", 3, "client.py:8: HttpError: GET /typo"),
+        ("final_check", "def f(self, history): history.ok('by')", 3, "client.py:8: ValueError: there is no"),
+        (
+            "operation",
+            "def f(self): return self.get('/pay')",
+            3,
+            "client.py:7: f returned a value that is not",
+        ),
+        ("operation", "def f(self): self.post('/typo')", 4, "f never succeeded; first error: client.py:8"),
+    ] {
+        let Some(shop) = shop("none", &format!("\n    @{decorator}\n    {method}")) else { return };
+        expect(&shop, NO_FAULTS, code, &[message]);
+    }
+    expect(&shop("none", "").unwrap(), ("", "--workload set"), 3, &["workload = \"application\""]);
+}
+
+#[test]
+fn a_client_in_another_language_declares_its_functions_in_json() {
+    let Some(shop) = shop("none", "") else { return };
+    let client = r#"while read -r line; do case $line in
+        *declare*) echo '{"type": "ok", "value": {"functions": [{"f": "check", "kind": "final_check"},
+            {"f": "pick", "kind": "operation", "args": {"color": {"choice": ["red"]}}}]}}' | tr -d '\n'; echo;;
+        *history*'"color":"red"'*'"result":7'*) echo '{"type": "violation", "error": "picked <b>red"}';;
+        *) echo '{"type": "ok", "value": 7}';;
+    esac; done"#;
+    let cluster = shop.0.path().join("cluster.toml");
+    fs::write(&cluster, fs::read_to_string(&cluster).unwrap().replace("python3 -S client.py", "sh client"))
+        .unwrap();
+    fs::write(shop.0.path().join("client"), client).unwrap();
+    expect(&shop, NO_FAULTS, 1, &["final check check failed: picked <b>red"]);
+    assert!(shop.file("report.html").contains("picked") && !shop.file("report.html").contains("<b>red"));
+}
