@@ -115,8 +115,8 @@ fn a_key_that_is_not_honoured_is_named() {
         ),
         (
             json!({"scale": 2, "volumes": [{"type": "volume", "source": "v", "target": "/v"}]}),
-            2,
-            "share the volume v",
+            0,
+            "disk faults do not affect shared volumes: /v of a",
         ),
         (
             json!({"volumes": [{"type": "bind", "source": "engine.sock", "target": "/v"}]}),
@@ -148,4 +148,70 @@ fn init_lets_clients_ask_the_service_that_publishes_a_port() {
     );
     // The cluster file is parsed before the client's executable is looked up.
     assert!(project.squall(2, "run cluster.toml").contains("cannot find the program python3"));
+}
+
+#[test]
+fn post_start_hooks_run_once_in_order_before_dependent_services() {
+    let show = json!(["sh", "-c", "sleep 1; echo $(id -un) $PWD $V"]);
+    let hooks = json!([{"command": show, "user": "app", "working_dir": "/bin", "environment": {"V": "2"}}, {"command": show}]);
+    let services = json!({
+        "a": service("sleep 1000", json!({"post_start": hooks, "environment": {"V": "1"}})),
+        "b": service("echo dependent", after("a", "started")),
+    });
+    let Some(project) = Project::new(services, Vec::new()) else { return };
+    project.run(0, "at 100ms: crash a for 100ms");
+    assert_eq!(project.output("a"), ["app /bin 2", "root / 1"]);
+    let log = std::fs::read_to_string(project.path("results/latest/log.txt")).unwrap();
+    assert_in_order(&log, &["root / 1", "dependent"]);
+    for (script, words) in
+        [("exit 9", "hook that exited with code 9"), ("sleep 1000", "hook has not finished")]
+    {
+        project.set_services(
+            json!({"a": service("sleep 1000", json!({"post_start": [{"command": ["sh", "-c", script]}]}))}),
+        );
+        assert_in_order(&project.run(3, ""), &[words]);
+    }
+}
+
+#[test]
+fn keys_for_the_host_get_a_note_and_a_variable_without_a_value_is_unset() {
+    let keys = json!({"extra_hosts": ["up=host-gateway"], "network_mode": "bridge", "ipc": "host", "runtime": "runc", "environment": {"V": null}});
+    let services = json!({"a": service("echo ${V-unset} $(getent hosts up)", keys)});
+    let Some(project) = Project::new(services, Vec::new()) else { return };
+    project.set_image(Vec::new(), &json!({"Env": ["V=1"]}));
+    assert_in_order(
+        &project.run(0, ""),
+        &["nothing responds at up", "no effect: ipc, network_mode, runtime"],
+    );
+    assert_eq!(project.output("a"), ["unset 192.0.2.1 up"]);
+}
+
+#[test]
+fn all_obstacles_are_reported_at_once() {
+    let sockets = ["x.sock", "y.sock"]
+        .map(|name| json!({"type": "bind", "source": name, "target": format!("/{name}")}));
+    let services = json!({
+        "a": {"image": "missing", "pid": "service:b", "volumes": sockets, "extra_hosts": ["x=y"]},
+        "b": service("true", json!({"user": "eve"})),
+        "c": service("true", json!({"user": "eve"})),
+    });
+    let Some(project) = Project::new(services, Vec::new()) else { return };
+    let expected =
+        ["6 problems", "`pid` of a", "extra_hosts", "x.sock", "y.sock", "no image missing", "services b, c:"];
+    assert_in_order(&project.run(2, ""), &expected);
+}
+
+#[test]
+fn a_secret_may_come_from_a_variable_that_only_compose_knows() {
+    let Some(project) = Project::new(json!({}), Vec::new()) else { return };
+    let a = service("echo $(cat /run/secrets/key); sleep 1000", json!({"secrets": [{"source": "key"}]}));
+    let mut resolved = json!({"services": {"a": a}, "secrets": {"key": {"environment": "IN_DOT_ENV"}}});
+    project.write("compose.yaml", resolved.to_string());
+    resolved["x-squall-variables"] = json!({"IN_DOT_ENV": "sesame"});
+    project.write("expanded", resolved.to_string());
+    let compose = "#!/bin/sh\ncase $(/bin/cat) in *'${IN_DOT_ENV-}'*) /bin/cat expanded;; *) /bin/cat compose.yaml;; esac";
+    project.write("bin/docker-compose", compose);
+    std::process::Command::new("chmod").arg("+x").arg(project.path("bin/docker-compose")).status().unwrap();
+    project.squall(0, "run compose.yaml --nemesis none --duration 1s");
+    assert_eq!(project.output("a"), ["sesame"]);
 }

@@ -2,6 +2,9 @@
 
 mod archives;
 mod compose;
+mod entrypoints;
+mod health;
 mod machines;
 mod project;
 mod real_images;
+mod volumes;

@@ -93,6 +93,17 @@ pub(super) fn service(script: &str, mut keys: Value) -> Value {
     keys
 }
 
+/// Like [`service`], but mounts `volumes`, which are in Compose's short syntax, and the host's programs in `/usr`.
+pub(super) fn service_with(volumes: &str, script: &str, mut keys: Value) -> Value {
+    let mount = |text: &str| {
+        let parts: Vec<_> = text.split(':').collect();
+        let kind = if text.starts_with(['.', '/']) { "bind" } else { "volume" };
+        json!({"type": kind, "source": parts[0], "target": parts[1], "read_only": text.ends_with(":ro")})
+    };
+    keys["volumes"] = volumes.split_whitespace().chain(["/usr:/usr:ro"]).map(mount).collect();
+    service(script, keys)
+}
+
 pub(super) struct Project(pub(super) TempDir);
 
 impl Project {
@@ -109,7 +120,13 @@ impl Project {
         self.write("images.tar", archive(&layers, settings));
     }
 
-    pub(super) fn set_services(&self, services: Value) {
+    /// Writes the Compose file. An idle service is added, since a run in which every service exits is vacuous.
+    pub(super) fn set_services(&self, mut services: Value) {
+        services["zz-idle"] = json!({"image": "app", "entrypoint": ["/bin/sleep", "1000"]});
+        self.set_only_services(services);
+    }
+
+    pub(super) fn set_only_services(&self, services: Value) {
         let project =
             json!({"name": "demo", "services": services, "secrets": {"key": {"content": "sesame"}}});
         self.write("compose.json", project.to_string());

@@ -22,7 +22,7 @@ fn example() -> Project {
 }
 
 /// Returns a command that runs Squall as an unprivileged user.
-fn as_nobody(project: &Project, arguments: &str) -> Command {
+pub(super) fn as_nobody(project: &Project, arguments: &str) -> Command {
     let install = "cp -n \"$0\" \"$(command -v docker-compose)\" . ; chmod -R a+rwX .";
     printed(
         0,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A container's file system. No other host files are visible inside the container.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ContainerFiles {
     /// The directory of the unpacked image, which is never modified. It must contain the directories `dev`, `proc`,
     /// `sys` and `squall`, and the regular files `etc/hosts`, `etc/hostname` and `etc/resolv.conf`.
@@ -14,14 +14,47 @@ pub struct ContainerFiles {
     pub owners: Arc<BTreeMap<PathBuf, (u32, u32)>>,
     /// The mounts on top of the image, keyed by absolute paths that contain no symbolic links.
     pub mounts: BTreeMap<PathBuf, Mount>,
+    /// All shared volumes of the cluster if this container mounts one of them, and otherwise none.
+    pub shared: Arc<[SharedVolume]>,
+}
+
+/// The initial state of a file or directory that several containers mount.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct SharedVolume {
+    /// The host path of the initial contents, which is never modified. `None` for an empty directory.
+    pub contents: Option<PathBuf>,
+    /// The UID and GID of each file, keyed by its path relative to the volume.
+    pub owners: BTreeMap<PathBuf, (u32, u32)>,
 }
 
 /// A file or directory mounted on top of an image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mount {
-    /// A volume on the simulated disk, initialized with the image's contents at that path.
+    /// A directory that is created if it is missing, and hides nothing.
     Directory,
-    /// An in-memory directory that is cleared on every boot.
+    /// A volume on the simulated disk, initialized with the image's contents at that path.
+    Volume {
+        /// True if the mount is read-only.
+        is_read_only: bool,
+    },
+    /// An initially empty directory on the simulated disk.
+    Empty {
+        /// True if the mount is read-only.
+        is_read_only: bool,
+    },
+    /// A volume that other containers mount too. It is not on the simulated disk.
+    Shared {
+        /// The volume's index in [`ContainerFiles::shared`].
+        volume: usize,
+        /// The mounted directory, relative to the volume. It is empty if the whole volume is mounted.
+        subpath: PathBuf,
+        /// The path on the host, for a bind mount.
+        source: Option<PathBuf>,
+        /// True if the mount is read-only.
+        is_read_only: bool,
+    },
+    /// An in-memory directory that is cleared whenever the container starts.
     Memory,
     /// A host file or directory. Changes go to the simulated disk and never reach the host.
     Host {
@@ -34,15 +67,45 @@ pub enum Mount {
     Text(String),
 }
 
+impl Mount {
+    /// Returns the host path of a bind mount.
+    pub fn source(&self) -> Option<&Path> {
+        match self {
+            Self::Host { source, .. } => Some(source),
+            Self::Shared { source, .. } => source.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Returns true if the container cannot write to the mount.
+    pub fn is_read_only(&self) -> bool {
+        match self {
+            Self::Directory | Self::Memory => false,
+            Self::Text(_) => true,
+            Self::Volume { is_read_only }
+            | Self::Empty { is_read_only }
+            | Self::Shared { is_read_only, .. }
+            | Self::Host { is_read_only, .. } => *is_read_only,
+        }
+    }
+}
+
 impl ContainerFiles {
     /// Returns the host path that is mounted at `path`, if any.
     pub fn source_of(&self, path: &Path) -> Option<PathBuf> {
-        // The innermost mount comes last.
-        let source = |(target, mount): (&PathBuf, &Mount)| {
-            let Mount::Host { source, .. } = mount else { return None };
-            Some(source.join(path.strip_prefix(target).ok()?).components().collect())
-        };
-        self.mounts.iter().rev().find_map(source)
+        let (mount, rest) = self.mount_of(path)?;
+        Some(mount.source()?.join(rest).components().collect())
+    }
+
+    /// Returns the innermost mount that contains `path`, and the path relative to that mount.
+    pub(crate) fn mount_of<'a>(&self, path: &'a Path) -> Option<(&Mount, &'a Path)> {
+        let mut innermost_first = self.mounts.iter().rev().filter(|(_, mount)| **mount != Mount::Directory);
+        innermost_first.find_map(|(target, mount)| Some((mount, path.strip_prefix(target).ok()?)))
+    }
+
+    /// Returns the host path of the image's file at `path`, which must contain no symbolic links.
+    pub fn in_image(&self, path: &Path) -> PathBuf {
+        self.root.join(path.strip_prefix("/").unwrap_or(path))
     }
 }
 

@@ -55,10 +55,11 @@ mod platform;
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
-pub use container::{Account, ContainerFiles, Mount};
+pub use container::{Account, ContainerFiles, Mount, SharedVolume};
 #[doc(hidden)]
 pub use limits::{
-    Cutoff, DISK_BYTES, Preemption, SpinLoop, THREADS_MAX, are_programs_interrupted, interrupt_programs,
+    Cutoff, DISK_BYTES, LoopPlace, Preemption, SpinLoop, THREADS_MAX, are_programs_interrupted,
+    interrupt_programs,
 };
 #[doc(hidden)]
 pub use machine_faults::{
@@ -74,7 +75,8 @@ pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, t
 pub use squall_durability::{Rules as DiskRules, Tearing};
 #[doc(hidden)]
 pub use squall_model::machine::{
-    Awaited, CrashPoint, DiskError, FileOperation, Loss, Spared, StallPlace, Wait, WaitReason, WaitingThreads,
+    Awaited, CrashPoint, DiskError, FileOperation, LoggedCall, Loss, Spared, StallPlace, Wait, WaitReason,
+    WaitingThreads,
 };
 #[doc(hidden)]
 pub use squall_model::traceable::FileValues;

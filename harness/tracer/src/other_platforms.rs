@@ -67,6 +67,8 @@ impl Routes {
 
     pub fn end_time_waits(&self) {}
 
+    pub fn balance(&self, _port: u16, _nic: Option<&NetworkInterface>) {}
+
     pub fn has_listened(&self, _node: u32, _port: Option<u16>) -> bool {
         false
     }
@@ -95,6 +97,8 @@ impl NetworkInterface {
     unreachable_methods! {
         fn send(&self, packet: &[u8]) -> io::Result<()>;
         fn receive(&self) -> io::Result<Vec<Vec<u8>>>;
+        fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64>;
+        fn time_out(&self, local: SocketAddr, remote: SocketAddr);
     }
 }
 
@@ -110,15 +114,22 @@ impl Sandbox {
         Self::new(name, files)
     }
 
+    pub fn shared_storage(_volumes: &[crate::SharedVolume], _disk_bytes: u64) -> Result<Self, LaunchError> {
+        Err(unsupported_platform())
+    }
+
     pub fn container(
         name: &str,
         _files: &crate::ContainerFiles,
+        _storage: Option<Self>,
         _disk_bytes: u64,
     ) -> Result<Self, LaunchError> {
         Self::new(name, &HostFiles::new(&[]))
     }
 
     unreachable_methods! {
+        fn reset_container(&self) -> io::Result<()>;
+        fn reuse_process_ids(&self) -> io::Result<()>;
         fn lose_power(&self, seed: u64, tearing: Tearing) -> io::Result<()>;
         fn take_losses(&self) -> Vec<(String, String)>;
         fn take_lost_changes(&self) -> Vec<Loss>;
@@ -167,7 +178,7 @@ impl Program {
         fn redirect_connections(&mut self, ports: Vec<u16>, to: u16);
         fn track_disk(&mut self, sync_ns: std::ops::RangeInclusive<u64>);
         fn log_calls(&mut self);
-        fn take_logged_calls(&mut self) -> Vec<String>;
+        fn take_logged_calls(&mut self) -> Vec<crate::LoggedCall>;
         fn watch_files(&mut self, files: SyncedFiles);
         fn take_connections(&mut self) -> Vec<u16>;
         fn was_interrupted(&self) -> bool;
@@ -181,6 +192,7 @@ impl Program {
         #[doc(hidden)] fn files_read(&self) -> &[PathBuf];
         #[doc(hidden)] fn expect_loops(&mut self, loops: &[SpinLoop]);
         #[doc(hidden)] fn limit_output(&mut self, bytes: u64);
+        #[doc(hidden)] fn become_main(&self) -> io::Result<()>;
         #[doc(hidden)] fn allow_background(&mut self, is_allowed: bool);
         #[doc(hidden)] fn allow_stalls(&mut self);
         #[doc(hidden)] fn describe_spans(&mut self);

@@ -51,9 +51,10 @@ impl Container {
         let directory = changes.directory.or(settings.working_dir.clone()).unwrap_or_default();
         let variables = settings.env.iter().flatten().filter_map(|line| line.split_once('='));
         let variables = [("PATH", SEARCH_PATH), ("HOME", &home)].into_iter().chain(variables);
-        let directories = settings.volumes.iter().flat_map(BTreeMap::keys).chain([&directory]);
-        let directories = directories.map(|path| (path.clone(), Mount::Directory));
-        let files = files(&image, directories.chain(changes.mounts))?;
+        let volumes = settings.volumes.iter().flat_map(BTreeMap::keys);
+        let volumes = volumes.map(|path| (path.clone(), Mount::Volume { is_read_only: false }));
+        let mounts = [(directory.clone(), Mount::Directory)].into_iter().chain(volumes).chain(changes.mounts);
+        let files = files(&image, mounts)?;
         Ok(Self {
             account: Account { user, group, groups },
             environment: variables.map(|(name, value)| (name.into(), value.into())).collect(),
@@ -102,6 +103,7 @@ impl Container {
             command: CommandLine::new(command)?,
             retry_policy: RetryPolicy { limit: time(|check| check.timeout, 30), pause },
             delay: pause,
+            start_period,
             startup_grace: start_period.saturating_add(interval.saturating_mul(retries)),
         })
     }
@@ -116,23 +118,31 @@ pub(crate) fn literals(words: &[String]) -> Vec<String> {
 /// symlinks.
 fn files(image: &Image, mounts: impl Iterator<Item = (String, Mount)>) -> Result<ContainerFiles, String> {
     let mut files =
-        ContainerFiles { root: image.root(), owners: Arc::clone(&image.owners), mounts: BTreeMap::new() };
+        ContainerFiles { root: image.root(), owners: Arc::clone(&image.owners), ..ContainerFiles::default() };
     for (target, mount) in mounts {
         let path =
             image.resolve(Path::new(&target)).map_err(|error| format!("the path {target:?}: {error}"))?;
-        let is_own = path.parent().is_none() || OWN_PATHS.iter().any(|own| path.starts_with(own));
-        if path == Path::new("/dev/shm") || is_own && mount == Mount::Directory {
+        let is_own = path.parent().is_none()
+            || path == Path::new("/etc")
+            || OWN_PATHS.iter().any(|own| path.starts_with(own));
+        let is_optional = matches!(mount, Mount::Directory | Mount::Volume { .. } | Mount::Empty { .. });
+        if path == Path::new("/dev/shm") || is_own && is_optional {
             continue;
         }
-        if is_own
-            || path == Path::new("/etc") && mount != Mount::Directory
-            || path.as_os_str().as_encoded_bytes().contains(&0)
-        {
+        if is_own || path.as_os_str().as_encoded_bytes().contains(&0) {
             return Err(format!(
                 "nothing can be mounted at {path:?}, which the machine needs; remove that mount"
             ));
         }
         files.mounts.insert(path, mount);
+    }
+    for (path, _) in files.mounts.iter().filter(|(_, mount)| matches!(mount, Mount::Empty { .. })) {
+        let shows_image = path.parent().is_some_and(|parent| files.source_of(parent).is_none());
+        if shows_image && files.in_image(path).is_file() {
+            return Err(format!(
+                "the image has a file at {path:?}, but the source of the mount there is missing; create that file, or remove the mount"
+            ));
+        }
     }
     for path in files.mounts.keys().flat_map(|path| path.ancestors()) {
         let on_host = path.parent().and_then(|parent| Some(files.source_of(parent)?.join(path.file_name()?)));
@@ -149,7 +159,9 @@ fn files(image: &Image, mounts: impl Iterator<Item = (String, Mount)>) -> Result
 pub(crate) fn host_mount(source: &Path, is_read_only: bool) -> Result<Mount, String> {
     let is_socket = source.extension().is_some_and(|ending| ending == "sock");
     match fs::canonicalize(source) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound && !is_socket => Ok(Mount::Directory),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound && !is_socket => {
+            Ok(Mount::Empty { is_read_only })
+        }
         Ok(source)
             if (source.is_file() || source.is_dir())
                 && !OWN_PATHS[..3].iter().any(|own| source.starts_with(own)) =>

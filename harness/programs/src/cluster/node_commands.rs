@@ -142,9 +142,7 @@ impl ClusterFile {
             self.tests.iter().flat_map(|(directory, names)| names.iter().map(|name| directory.join(name)));
         let mut of_containers: Vec<PathBuf> = self.compose.iter().cloned().collect();
         for container in self.members.iter().filter_map(|member| member.role.container.as_ref()) {
-            let source = |mount: &Mount| {
-                if let Mount::Host { source, .. } = mount { Some(source.clone()) } else { None }
-            };
+            let source = |mount: &Mount| mount.source().map(PathBuf::from);
             for file in container.files.mounts.values().filter_map(source).chain([container.image.identity()])
             {
                 if file.is_file() && !of_containers.contains(&file) {

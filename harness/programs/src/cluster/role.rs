@@ -3,7 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::time::Duration;
+
+use squall_tracer::Account;
 
 use crate::clients::client_protocol::CommandLine;
 use crate::cluster::container::Container;
@@ -32,6 +35,27 @@ pub(crate) struct Role {
     pub(crate) restarts: bool,
     pub(crate) ending: CompletionPolicy,
     pub(crate) network_identity: NetworkIdentity,
+    pub(crate) published_ports: Vec<PublishedPort>,
+    /// The commands that run in order after the role's first start.
+    pub(crate) post_start: Vec<Hook>,
+}
+
+/// A container port that a Compose service publishes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PublishedPort {
+    pub(crate) number: u16,
+    /// False if the port is known to have another protocol.
+    pub(crate) may_be_http: bool,
+}
+
+/// A command that runs in a container next to its service.
+#[derive(Clone, Debug)]
+pub(crate) struct Hook {
+    pub(crate) command: CommandLine,
+    pub(crate) account: Account,
+    pub(crate) directory: PathBuf,
+    /// Variables that replace or add to those of the service. They contain no placeholders.
+    pub(crate) environment: BTreeMap<String, String>,
 }
 
 /// The state that a role must reach before a dependent role starts.
@@ -85,11 +109,18 @@ impl Role {
             restarts: false,
             ending: CompletionPolicy::Never,
             network_identity: NetworkIdentity::default(),
+            published_ports: Vec::new(),
+            post_start: Vec::new(),
         }
     }
 
     pub(crate) fn commands(&self) -> impl Iterator<Item = &CommandLine> {
         [&self.command].into_iter().chain(self.check.as_ref().map(|check| &check.command))
+    }
+
+    /// Returns true if the role's containers mount a shared volume.
+    pub(crate) fn shares_volumes(&self) -> bool {
+        self.container.as_ref().is_some_and(|container| !container.files.shared.is_empty())
     }
 
     /// Returns the names of the test commands in the role's image.

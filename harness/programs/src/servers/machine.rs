@@ -20,8 +20,9 @@ use crate::cluster::lifecycle::Task;
 use crate::cluster::operator::{OperatorQueue, Step};
 use crate::cluster::placeholders::literal;
 use crate::cluster::ports::{PortKind, Ports, Target};
-use crate::cluster::role::{CompletionPolicy, Condition, Role};
+use crate::cluster::role::{CompletionPolicy, Condition, Hook, Role};
 use crate::network::connection::Connection;
+use crate::network::keepalive::TickCounts;
 use crate::network::own_network::OwnNetwork;
 use crate::network::packets::Datagram;
 use crate::network::shared_network::SharedNetwork;
@@ -152,6 +153,10 @@ impl Machine {
         self.now = now.ahead(self.cluster().date.ahead_ns());
     }
 
+    pub(crate) fn tick_counts(&self) -> &TickCounts {
+        &self.run.tick_counts
+    }
+
     pub(crate) fn readiness(&self) -> &Readiness {
         &self.run.readiness
     }
@@ -222,10 +227,9 @@ impl Machine {
             ),
             None => command,
         };
+        self.run.before_launch(self.number, index)?;
         let mut service = self.start_at(Side::Server, name, command)?;
-        // A container stops when its main process exits.
-        let is_on_host = self.role().container.is_none();
-        service.program.simulated().into_iter().for_each(|program| program.allow_background(is_on_host));
+        self.run.after_launch(self.number, index, &mut service.program);
         Ok(service)
     }
 
@@ -263,6 +267,16 @@ impl Machine {
         let command =
             self.site(Side::Server)?.with_python_module(self.command(Side::Server, words.words())?)?;
         self.start_at(Side::Server, key.into(), command)
+    }
+
+    /// Starts a `post_start` hook in this node's container.
+    pub(crate) fn start_hook(&mut self, hook: &Hook) -> Result<MachineProgram, String> {
+        let mut command = self.command(Side::Server, hook.command.words())?;
+        for (name, value) in &hook.environment {
+            command = command.without_env(name).env(name, value);
+        }
+        let command = command.account(hook.account.clone()).directory(&hook.directory);
+        self.start_at(Side::Server, "post_start".into(), command)
     }
 
     /// Builds a client program's command, expanding placeholders with this server's names and addresses.
@@ -510,6 +524,7 @@ impl Machine {
     /// Records data received from another node, for coverage and leader detection. Ends the run in a message storm.
     pub(crate) fn note_bytes(&mut self, from: u64, bytes: &[u8]) {
         self.run.programs.coverage_features.note_message(bytes);
+        self.run.hardware.note_payload(self.number, bytes);
         self.run.hardware.note_traffic(from, self.number, bytes.len());
         let count = self.received.entry(from).or_default();
         *count += 1;

@@ -1,10 +1,13 @@
 //! Runs a server as a simulated node, including its machine, processes and setup.
 
 pub(crate) mod class_archive;
+mod container_start;
 pub(crate) mod erased;
 pub(crate) mod erlang;
+pub(crate) mod exits;
 pub(crate) mod helper_command;
 pub(crate) mod machine;
+mod post_start;
 pub(crate) mod processes;
 pub(crate) mod readiness;
 pub(crate) mod rust_system;

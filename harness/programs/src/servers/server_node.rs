@@ -21,6 +21,8 @@ use crate::servers::survivors;
 /// The maximum number of time slices at one simulated instant. A program needs several if it fills its socket buffer or
 /// talks to local clients.
 const TIME_SLICES_MAX: usize = 1_000;
+/// The longest time until a container notices that another one has used a lock, socket or watched file in a shared volume.
+const SHARED_VOLUME_POLL: Duration = Duration::from_millis(10);
 
 /// A simulated node that runs a server. The field order ensures that connections close before their programs are
 /// killed.
@@ -69,6 +71,7 @@ impl ServerNode {
             }
         }
         let processes = processes.get_or_insert_with(|| Processes::new(machine));
+        peers.apply_keepalive(machine);
         machine.take_has_delivered();
         for _ in 0..TIME_SLICES_MAX {
             let has_woken = processes.advance(machine).map_err(of_node)?;
@@ -102,7 +105,8 @@ impl ServerNode {
         });
         let next = processes.continues_at(machine).into_iter().chain(clients.continues_at(machine)).min();
         let next = next.map_or(ALIVE, |next| next.saturating_sub(machine.now.steady));
-        io.tick_after(next.clamp(Duration::from_micros(100), ALIVE));
+        let idle_max = if machine.role().shares_volumes() { SHARED_VOLUME_POLL } else { ALIVE };
+        io.tick_after(next.clamp(Duration::from_micros(100), idle_max));
         failure.map_or(Ok(()), Err)
     }
 

@@ -12,6 +12,8 @@ use crate::servers::site::Site;
 
 /// The name of the machine shared by all clients in a run.
 const CLIENTS: &str = "clients";
+/// The name of the sandbox that holds the volumes that containers share.
+const STORAGE: &str = "shared storage";
 
 impl ServerRun {
     /// Returns the execution environment for a node's server or clients, creating it on first use.
@@ -25,11 +27,19 @@ impl ServerRun {
             return Ok(Site::on_host(data, directory.join("assertions")));
         }
         let container = member.and_then(|member| Some(Arc::clone(&member.role.container.as_ref()?.files)));
+        let storage = container.as_ref().filter(|files| !files.shared.is_empty()).map(|files| {
+            let create =
+                |_: &str, _: &HostFiles| Sandbox::shared_storage(&files.shared, cluster.limits.disk_bytes());
+            programs.machines.get(STORAGE, || cluster.all_commands(ports), create)
+        });
+        let storage = storage.transpose().map_err(|error| programs.note_launch(node.into(), &error))?;
         let create = |_: &str, files: &HostFiles| {
             let (host_name, disk_bytes) =
                 (member.map_or(CLIENTS, Member::host_name), cluster.limits.disk_bytes());
             let machine = match &container {
-                Some(files) => Sandbox::container(host_name, files, disk_bytes),
+                Some(files) => {
+                    Sandbox::container(host_name, files, storage.map(|slot| slot.real()), disk_bytes)
+                }
                 None => Sandbox::in_current_network(host_name, files, disk_bytes),
             }?;
             let nic = || member.map_or(Ok(()), |member| machine.describe_nic(member.address));

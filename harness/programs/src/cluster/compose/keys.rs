@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::project::{Others, Project};
+use super::project::{Others, Project, Service};
 
 /// Keys that are silently ignored because they make no difference in a simulation.
-const HARMLESS: [&str; 24] = [
+const HARMLESS: &[&str] = &[
     "annotations",
     "attach",
     "deploy.labels",
@@ -15,6 +15,8 @@ const HARMLESS: [&str; 24] = [
     "develop",
     "expose",
     "init",
+    "isolation",
+    "label_file",
     "labels",
     "logging",
     "networks.attachable",
@@ -25,6 +27,7 @@ const HARMLESS: [&str; 24] = [
     "platform",
     "profiles",
     "pull_policy",
+    "pull_refresh_after",
     "pre_stop",
     "stdin_open",
     "stop_grace_period",
@@ -36,21 +39,25 @@ const HARMLESS: [&str; 24] = [
 
 /// Prefixes of keys that are ignored with a note, since most programs work without them: limits, privileges and network
 /// details.
-const LEFT_OUT: [&str; 23] = [
+const LEFT_OUT: &[&str] = &[
     "blkio_config",
     "cap_",
     "cgroup",
     "configs.",
     "cpu",
     "deploy.",
+    "device_cgroup_rules",
     "dns",
+    "external_links",
     "mac_address",
     "mem",
     "networks.",
     "oom_",
     "pids_limit",
+    "post_start.privileged",
     "privileged",
     "read_only",
+    "runtime",
     "secrets.",
     "security_opt",
     "shm_size",
@@ -59,6 +66,7 @@ const LEFT_OUT: [&str; 23] = [
     "tty",
     "ulimits",
     "userns_mode",
+    "uts",
     "volumes.",
 ];
 
@@ -71,11 +79,14 @@ pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
     for (name, service) in &project.services {
         let mut tables = vec![("", &service.others), ("deploy.", &service.deploy.others)];
         tables.extend(service.networks.values().flatten().map(|one| ("networks.", &one.others)));
-        tables.extend(service.volumes.iter().map(|one| ("volumes.", &one.options)));
+        tables.extend(service.volumes.iter().map(|one| ("volumes.", &one.options.others)));
         tables.extend(service.secrets.iter().map(|one| ("secrets.", &one.others)));
         tables.extend(service.configs.iter().map(|one| ("configs.", &one.others)));
+        tables.extend(service.post_start.iter().map(|one| ("post_start.", &one.others)));
         for key in tables.into_iter().flat_map(|(prefix, table)| significant_keys(prefix, table)) {
-            if LEFT_OUT.iter().any(|known| key.starts_with(known)) {
+            if LEFT_OUT.iter().any(|known| key.starts_with(known))
+                || has_own_namespace(project, service, &key)
+            {
                 left_out.insert(key);
             } else {
                 refused.push(format!("`{key}` of {name}"));
@@ -94,6 +105,20 @@ pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
     } else {
         vec![format!("these keys of the Compose file have no effect: {keys}")]
     })
+}
+
+/// Returns true if `key` selects a namespace that the service shares with no other container, as its machine does.
+fn has_own_namespace(project: &Project, service: &Service, key: &str) -> bool {
+    let value = service.others.get(key);
+    let machines = project.services.values().flat_map(|other| (0..other.count()).map(move |_| other));
+    match (key, value.and_then(Value::as_str)) {
+        ("network_mode", Some("bridge" | "default" | "none"))
+        | ("ipc", Some("private" | "shareable" | "none")) => true,
+        ("ipc", Some("host")) => machines.filter(|other| other.others.get(key) == value).nth(1).is_none(),
+        // The host also has the published ports and the processes of all other containers.
+        ("network_mode" | "pid", Some("host")) => machines.take(2).count() == 1,
+        _ => false,
+    }
 }
 
 /// Returns the keys in `table` that are set and are not listed in `HARMLESS`.

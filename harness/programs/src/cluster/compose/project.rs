@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Write;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -25,6 +26,9 @@ pub(super) struct Project {
     pub(super) volumes: BTreeMap<String, Others>,
     pub(super) secrets: BTreeMap<String, Content>,
     pub(super) configs: BTreeMap<String, Content>,
+    /// The variables that [`fill_from_variables`](Self::fill_from_variables) has asked Compose to expand.
+    #[serde(rename = "x-squall-variables")]
+    variables: BTreeMap<String, String>,
     #[serde(skip)]
     pub(super) directory: PathBuf,
 }
@@ -49,6 +53,7 @@ pub(super) struct Service {
     pub(super) ports: Vec<Port>,
     pub(super) depends_on: BTreeMap<String, Dependency>,
     pub(super) healthcheck: Health,
+    pub(super) post_start: Vec<ServiceHook>,
     restart: Option<String>,
     scale: Option<u32>,
     pub(super) deploy: Deploy,
@@ -63,6 +68,19 @@ pub(super) struct Service {
 #[derive(Debug, Deserialize)]
 pub(super) struct Port {
     pub(super) target: u16,
+    pub(super) protocol: Option<String>,
+    pub(super) app_protocol: Option<String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ServiceHook {
+    pub(super) command: Vec<String>,
+    pub(super) user: Option<String>,
+    pub(super) working_dir: Option<String>,
+    pub(super) environment: BTreeMap<String, Option<String>>,
+    #[serde(flatten)]
+    pub(super) others: Others,
 }
 
 #[derive(Debug, Deserialize)]
@@ -143,9 +161,17 @@ pub(super) struct Volume {
     pub(super) target: String,
     #[serde(default)]
     pub(super) read_only: bool,
-    /// Volume options, such as `nocopy`.
     #[serde(default, rename = "volume")]
-    pub(super) options: Others,
+    pub(super) options: VolumeOptions,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct VolumeOptions {
+    pub(super) nocopy: bool,
+    pub(super) subpath: PathBuf,
+    #[serde(flatten)]
+    pub(super) others: Others,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -201,10 +227,37 @@ impl Project {
     /// Reads a Compose file, or the JSON that Compose generated from one.
     pub(super) fn read(path: &Path) -> Result<Self, String> {
         let own = fs::read(path).map_err(|error| error.to_string())?;
-        let bytes =
-            if path.extension().is_some_and(|ending| ending == "json") { own } else { resolve(path)? };
+        if path.extension().is_some_and(|ending| ending == "json") {
+            return Self::parse(&own, path);
+        }
+        let mut project = Self::parse(&resolve(path, None)?, path)?;
+        project.fill_from_variables(path)?;
+        Ok(project)
+    }
+
+    /// Sets the text of secrets and configs that name a variable. It may be in `.env`, which only Compose reads.
+    fn fill_from_variables(&mut self, path: &Path) -> Result<(), String> {
+        let contents = self.secrets.values().chain(self.configs.values());
+        let names = contents.filter_map(|content| content.environment.as_ref());
+        let missing = names.filter(|name| std::env::var_os(name).is_none());
+        let wanted: BTreeMap<_, _> = missing.map(|name| (name, format!("${{{name}-}}"))).collect();
+        if wanted.is_empty() {
+            return Ok(());
+        }
+        let text = serde_json::json!({"x-squall-variables": wanted}).to_string();
+        let variables = Self::parse(&resolve(path, Some(&text))?, path)?.variables;
+        for content in self.secrets.values_mut().chain(self.configs.values_mut()) {
+            let value = content.environment.as_ref().and_then(|name| variables.get(name));
+            if let Some(value) = value.filter(|value| !value.is_empty()) {
+                content.text = Some(value.clone());
+            }
+        }
+        Ok(())
+    }
+
+    fn parse(bytes: &[u8], path: &Path) -> Result<Self, String> {
         // Compose escapes `$` as `$$` so that its output is itself a valid Compose file.
-        let text = String::from_utf8_lossy(&bytes).replace("$$", "$");
+        let text = String::from_utf8_lossy(bytes).replace("$$", "$");
         let expected = "Squall reads the output of `docker compose config --format json`";
         let mut project: Self = serde_json::from_str(text.trim_start_matches('\u{feff}'))
             .map_err(|error| format!("{error}; {expected}"))?;
@@ -216,8 +269,8 @@ impl Project {
     }
 }
 
-/// Runs `docker compose config` to resolve a file, along with its override file if there is one.
-fn resolve(path: &Path) -> Result<Vec<u8>, String> {
+/// Runs `docker compose config` to resolve a file, along with its override file and the `extra` text, if any.
+fn resolve(path: &Path, extra: Option<&str>) -> Result<Vec<u8>, String> {
     let command = |words: &[&str]| {
         let mut command = Command::new(words[0]);
         command.args(&words[1..]).stdin(Stdio::null());
@@ -230,10 +283,21 @@ fn resolve(path: &Path) -> Result<Vec<u8>, String> {
     )?;
     let overrides = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
     let mut compose = command(words);
-    for file in [path.to_owned()].into_iter().chain(overrides.into_iter().find(|file| file.is_file())) {
+    let own_override = overrides.iter().map(PathBuf::as_path).find(|file| file.is_file());
+    for file in [path].into_iter().chain(own_override).chain(extra.map(|_| Path::new("-"))) {
         compose.arg("--file").arg(file);
     }
-    let output = compose.args(["config", "--format", "json"]).output().map_err(|error| error.to_string())?;
+    compose
+        .args(["config", "--format", "json"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = compose.spawn().map_err(|error| error.to_string())?;
+    if let (Some(mut input), Some(text)) = (child.stdin.take(), extra) {
+        // If Compose has exited early, its own error says more.
+        let _ = input.write_all(text.as_bytes());
+    }
+    let output = child.wait_with_output().map_err(|error| error.to_string())?;
     if !output.status.success() {
         let errors = String::from_utf8_lossy(&output.stderr);
         return Err(format!("`{} config` failed: {}", words.join(" "), errors.trim()));

@@ -44,12 +44,14 @@ const STALLING: [c_long; 10] = [
 ];
 
 /// Socket options that would start a real-time kernel timer. Setting them succeeds but has no effect.
-const TIMED_OPTIONS: [(c_int, c_int); 4] = [
-    (libc::SOL_SOCKET, libc::SO_KEEPALIVE),
+const TIMED_OPTIONS: [(c_int, c_int); 3] = [
     (libc::IPPROTO_TCP, libc::TCP_CORK),
     (libc::IPPROTO_TCP, libc::TCP_DEFER_ACCEPT),
     (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT),
 ];
+
+/// The socket option whose timer is simulated.
+pub(super) const KEEPALIVE: (c_int, c_int) = (libc::SOL_SOCKET, libc::SO_KEEPALIVE);
 
 /// The offsets of the syscall number, architecture and first argument in `seccomp_data`.
 const NUMBER: u32 = 0;
@@ -65,8 +67,6 @@ const RETURN: u16 = 0x06;
 
 /// Builds the seccomp filter as a BPF program.
 pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_filter> {
-    let statement = |code, k| sock_filter { code, jt: 0, jf: 0, k };
-    let jump = |code, k, jt, jf| sock_filter { code, jt, jf, k };
     let mut filter = vec![
         statement(LOAD, ARCHITECTURE),
         jump(JUMP_IF_EQUAL, AUDIT_ARCH_X86_64, 1, 0),
@@ -90,6 +90,21 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
             statement(LOAD, NUMBER),
         ]);
     }
+    let ignored = TIMED_OPTIONS.map(|option| (libc::SYS_setsockopt, option, fail_with(0)));
+    let trapped =
+        [libc::SYS_setsockopt, libc::SYS_getsockopt].map(|call| (call, KEEPALIVE, libc::SECCOMP_RET_TRACE));
+    for (call, (level, name), action) in ignored.into_iter().chain(trapped) {
+        filter.extend([
+            jump(JUMP_IF_EQUAL, call as u32, 0, 6),
+            statement(LOAD, ARGUMENTS + 8),
+            jump(JUMP_IF_EQUAL, level as u32, 0, 3),
+            statement(LOAD, ARGUMENTS + 16),
+            jump(JUMP_IF_EQUAL, name as u32, 0, 1),
+            statement(RETURN, action),
+            statement(LOAD, NUMBER),
+        ]);
+    }
+    filter.extend(without_packet_times().into_iter().filter(|_| is_in_container));
     let mut by_argument = |call: c_long, argument: u32, test: u16, value: c_int, action: u32| {
         filter.extend([
             jump(JUMP_IF_EQUAL, call as u32, 0, 4),
@@ -106,18 +121,9 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
         by_argument(*call, *argument, JUMP_IF_ANY_BIT, *bits, libc::SECCOMP_RET_TRACE);
     }
     if is_in_container {
+        by_argument(libc::SYS_socket, 2, JUMP_IF_EQUAL, libc::IPPROTO_ICMP, libc::SECCOMP_RET_TRACE);
+        by_argument(libc::SYS_prlimit64, 2, JUMP_IF_ANY_BIT, !0, libc::SECCOMP_RET_TRACE);
         by_argument(libc::SYS_getsockopt, 2, JUMP_IF_EQUAL, libc::SO_PEERCRED, libc::SECCOMP_RET_TRACE);
-    }
-    for (level, name) in TIMED_OPTIONS {
-        filter.extend([
-            jump(JUMP_IF_EQUAL, libc::SYS_setsockopt as u32, 0, 6),
-            statement(LOAD, ARGUMENTS + 8),
-            jump(JUMP_IF_EQUAL, level as u32, 0, 3),
-            statement(LOAD, ARGUMENTS + 16),
-            jump(JUMP_IF_EQUAL, name as u32, 0, 1),
-            statement(RETURN, fail_with(0)),
-            statement(LOAD, NUMBER),
-        ]);
     }
     for (last, action) in ranges(is_in_container) {
         filter.extend([jump(JUMP_IF_GREATER, last, 1, 0), statement(RETURN, action)]);
@@ -125,6 +131,33 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
     filter.push(statement(RETURN, fail_with(libc::ENOSYS)));
     assert!(filter.len() <= libc::BPF_MAXINSNS as usize, "the filter exceeds the kernel's length limit");
     filter
+}
+
+fn statement(code: u16, k: u32) -> sock_filter {
+    jump(code, k, 0, 0)
+}
+
+fn jump(code: u16, k: u32, jt: u8, jf: u8) -> sock_filter {
+    sock_filter { code, jt, jf, k }
+}
+
+/// Returns the rules that hide the kernel's packet timestamps, which are in real time. `ping` then reads the clock.
+fn without_packet_times() -> [sock_filter; 12] {
+    const SIOCGSTAMP: u32 = 0x8906;
+    [
+        jump(JUMP_IF_EQUAL, libc::SYS_setsockopt as u32, 0, 6),
+        statement(LOAD, ARGUMENTS + 8),
+        jump(JUMP_IF_EQUAL, libc::SOL_SOCKET as u32, 0, 3),
+        statement(LOAD, ARGUMENTS + 16),
+        jump(JUMP_IF_EQUAL, libc::SO_TIMESTAMP as u32, 0, 1),
+        statement(RETURN, fail_with(0)),
+        statement(LOAD, NUMBER),
+        jump(JUMP_IF_EQUAL, libc::SYS_ioctl as u32, 0, 4),
+        statement(LOAD, ARGUMENTS + 8),
+        jump(JUMP_IF_EQUAL, SIOCGSTAMP, 0, 1),
+        statement(RETURN, fail_with(libc::ENOENT)),
+        statement(LOAD, NUMBER),
+    ]
 }
 
 /// Groups consecutive syscall numbers that share a seccomp action. Each range is identified by its last number.

@@ -124,6 +124,11 @@ impl Call {
         );
     }
 
+    /// Makes this `kill` or `rt_sigqueueinfo` syscall signal `process`. The thread must be stopped at syscall entry.
+    pub(crate) fn redirect_signal(&self, thread: pid_t, process: pid_t) {
+        ptrace::set_registers(thread, &user_regs_struct { rdi: process as u64, ..self.registers });
+    }
+
     /// Restricts this `close_range` syscall to `range`. The thread must be stopped at syscall entry.
     pub(crate) fn narrow_range(&self, thread: pid_t, range: &RangeInclusive<u32>) {
         assert_eq!(self.number(), libc::SYS_close_range, "only close_range takes a range");

@@ -1,11 +1,14 @@
-//! Decodes syscalls that involve user and group IDs. They are simulated only in containers; other sandboxes have a
-//! single user.
+//! Decodes syscalls that involve users and their privileges. They are simulated only in containers; other sandboxes have
+//! a single user.
 
 use libc::{c_int, c_long};
 
 use crate::linux::tracing::memory::Address;
 
 use super::requests::NamedFile;
+
+/// The bits of a socket type that are not flags.
+const SOCK_TYPE_MASK: c_int = 0xf;
 
 /// A decoded user or group ID syscall. An ID of `None` is left unchanged.
 #[derive(Clone, Copy, Debug)]
@@ -28,11 +31,26 @@ pub(crate) enum UserRequest {
         user: Option<u32>,
         group: Option<u32>,
     },
+    ChangeRoot,
+    /// Opens a raw ICMP socket. `kind` is the socket type with its flags.
+    OpenIcmp {
+        kind: c_int,
+    },
+    SetLimit(SetLimit),
     /// Queries the credentials of a Unix socket's peer.
     GetPeer {
         place: Address,
         length: Address,
     },
+}
+
+/// A change to a resource limit of the calling process.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SetLimit {
+    pub(crate) resource: u64,
+    pub(crate) new: Address,
+    /// The place for the previous limit, which may be null.
+    pub(crate) old: Address,
 }
 
 /// Whether a syscall operates on user IDs or group IDs.
@@ -61,6 +79,9 @@ pub(super) fn request(number: c_long, [a, b, c, d, e, _]: [u64; 6]) -> Option<Us
     let three = IdChange::Three { real: id(a), effective: id(b), saved: id(c) };
     let change_owner =
         |file, user, group| UserRequest::ChangeOwner { file, user: id(user), group: id(group) };
+    let set_limit = |resource, new, old| {
+        UserRequest::SetLimit(SetLimit { resource, new: Address(new), old: Address(old) })
+    };
     Some(match number {
         libc::SYS_getuid => UserRequest::GetReal(User),
         libc::SYS_getgid => UserRequest::GetReal(Group),
@@ -80,6 +101,15 @@ pub(super) fn request(number: c_long, [a, b, c, d, e, _]: [u64; 6]) -> Option<Us
         libc::SYS_lchown => change_owner(NamedFile::by_path(a, false), b, c),
         libc::SYS_fchown => change_owner(NamedFile::by_descriptor(a), b, c),
         libc::SYS_fchownat => change_owner(NamedFile::at(a, b, e), c, d),
+        libc::SYS_socket
+            if [a as c_int, b as c_int & SOCK_TYPE_MASK, c as c_int]
+                == [libc::AF_INET, libc::SOCK_RAW, libc::IPPROTO_ICMP] =>
+        {
+            UserRequest::OpenIcmp { kind: b as c_int }
+        }
+        libc::SYS_chroot => UserRequest::ChangeRoot,
+        libc::SYS_setrlimit => set_limit(a, b, 0),
+        libc::SYS_prlimit64 if a as c_int == 0 && c != 0 => set_limit(b, c, d),
         libc::SYS_getsockopt if (b as c_int, c as c_int) == (libc::SOL_SOCKET, libc::SO_PEERCRED) => {
             UserRequest::GetPeer { place: Address(d), length: Address(e) }
         }

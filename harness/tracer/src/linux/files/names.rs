@@ -105,6 +105,13 @@ pub(super) fn change(
                 && let Ok(file) = fs::symlink_metadata(&entries[0].path)
             {
                 tracker.touch(&file, runner.clock());
+                // Blocked `open` calls are paired only within a program, so both ends would wait forever.
+                if file.file_type().is_fifo() && tracker.storage_of(file.dev()).is_some() {
+                    return Err(Handled::Unsupported(
+                        "a named pipe in a shared volume (use a Unix socket, or create the pipe elsewhere)"
+                            .into(),
+                    ));
+                }
             }
             note_owner(thread, change, &entries, tracker);
             note_names(&entries, is_replacement, tracker, runner.clock())?;

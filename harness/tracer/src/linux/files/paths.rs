@@ -12,22 +12,23 @@ use crate::linux::calls::Call;
 use crate::linux::calls::requests::{FileRequest, NamedFile, Open, OpenFlags, PathArgument, Request};
 use crate::linux::tracing::copies::own;
 use crate::linux::tracing::memory::Memory;
+use crate::linux::tracing::roots;
 
 /// The path and flags of an `open` syscall.
 #[derive(Debug)]
 pub(crate) struct Opened {
-    /// The absolute path, as the program sees it.
+    /// The absolute path in the sandbox.
     pub(crate) path: PathBuf,
     pub(crate) flags: c_int,
 }
 
-/// Makes a path argument absolute, as seen by the program. Returns `None` if the path or its base directory is
+/// Makes a path argument absolute, from the sandbox's root. Returns `None` if the path or its base directory is
 /// unreadable, in which case the kernel fails the syscall.
 pub(crate) fn absolute(thread: pid_t, PathArgument { directory, text }: PathArgument) -> Option<PathBuf> {
     let text = Memory::of(thread).read_text(text).ok()?;
     let path = Path::new(OsStr::from_bytes(&text));
     if path.is_absolute() {
-        return Some(path.to_owned());
+        return Some(roots::in_sandbox(thread, path));
     }
     Some(path_behind(thread, directory)?.join(path))
 }
@@ -38,7 +39,8 @@ pub(crate) fn find(thread: pid_t, path: &Path) -> Option<File> {
 }
 
 fn find_with(thread: pid_t, path: &Path, flags: c_int) -> Option<File> {
-    let root = File::open(format!("/proc/{thread}/root")).ok()?;
+    let (root, path) = roots::split(thread, path);
+    let root = File::open(root).ok()?;
     let path = CString::new(path.as_os_str().as_bytes()).ok()?;
     let how = [(libc::O_PATH | libc::O_CLOEXEC | flags) as u64, 0, libc::RESOLVE_IN_ROOT];
     loop {

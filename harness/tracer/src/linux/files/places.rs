@@ -11,6 +11,8 @@ pub(crate) struct Places {
     on_disk: Vec<Place>,
     /// The directories cleared on every boot, as (name on the volatile file system, path in the sandbox).
     pub(crate) volatile: Vec<(PathBuf, PathBuf)>,
+    /// The mount points of shared volumes.
+    pub(crate) shared: Vec<PathBuf>,
 }
 
 #[derive(Clone, Debug)]
@@ -49,11 +51,16 @@ impl Places {
             .map(|path| path.components().collect())
     }
 
-    /// Returns the sandbox paths of all overlay mount points, and of the given disk files that are inside an overlay.
+    /// Returns the mount points of overlays and shared volumes, which have their own device numbers.
+    pub(crate) fn mount_points(&self) -> impl Iterator<Item = &PathBuf> {
+        self.on_disk.iter().filter(|place| place.is_overlay).map(|place| &place.path).chain(&self.shared)
+    }
+
+    /// Returns the [mount points](Self::mount_points), and the sandbox paths of the given disk files that are in an overlay.
     pub(crate) fn in_overlays<'a>(&self, on_disk: impl Iterator<Item = &'a Path>) -> Vec<PathBuf> {
         let overlays = || self.on_disk.iter().filter(|place| place.is_overlay);
         let changed = on_disk.filter(|path| overlays().any(|place| path.starts_with(&place.directory)));
-        changed.map(|path| self.shown(path)).chain(overlays().map(|place| place.path.clone())).collect()
+        changed.map(|path| self.shown(path)).chain(self.mount_points().cloned()).collect()
     }
 }
 

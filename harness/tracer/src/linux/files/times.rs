@@ -32,6 +32,8 @@ pub(crate) struct FileTimes {
     examples: Vec<PathBuf>,
     /// The highest inode number modified on each device since boot.
     newest: BTreeMap<u64, u64>,
+    /// The inode numbers that files had before a snapshot was restored, keyed by their real device and inode.
+    former_inodes: BTreeMap<(u64, u64), u64>,
 }
 
 impl FileTimes {
@@ -45,6 +47,7 @@ impl FileTimes {
             devices: Vec::new(),
             examples: Vec::new(),
             newest: BTreeMap::new(),
+            former_inodes: BTreeMap::new(),
         }
     }
 
@@ -52,6 +55,7 @@ impl FileTimes {
     /// kernel may reuse all other device numbers.
     pub(crate) fn reboot(&mut self, kept: &BTreeMap<u64, u64>) {
         self.newest.clear();
+        self.former_inodes.clear();
         self.renumber(|device| kept.get(&device).copied());
     }
 
@@ -72,8 +76,9 @@ impl FileTimes {
     fn renumber(&mut self, new: impl Fn(u64) -> Option<u64>) {
         self.newest =
             self.newest.iter().filter_map(|(device, inode)| Some((new(*device)?, *inode))).collect();
-        let moved = |((device, inode), time_ns)| Some(((new(device)?, inode), time_ns));
+        let moved = |((device, inode), value)| Some(((new(device)?, inode), value));
         self.changed_ns = std::mem::take(&mut self.changed_ns).into_iter().filter_map(moved).collect();
+        self.former_inodes = std::mem::take(&mut self.former_inodes).into_iter().filter_map(moved).collect();
         for device in &mut self.devices {
             *device = new(*device).unwrap_or(u64::MAX);
         }
@@ -81,29 +86,41 @@ impl FileTimes {
 
     /// Records that a file was modified at wall-clock time `wall_ns`.
     pub(super) fn note_change(&mut self, file: &Metadata, wall_ns: u64) {
-        self.changed_ns.insert((file.dev(), file.ino()), wall_ns);
+        self.changed_ns.insert((file.dev(), self.show_inode(file.dev(), file.ino())), wall_ns);
         self.newest.insert(file.dev(), file.ino().max(self.newest_inode(file.dev())));
     }
 
-    /// Maps a file's real device number and timestamp to the simulated values that programs see.
-    fn show(
-        &mut self,
-        device: u64,
-        inode: u64,
-        real: [u64; 2],
-        path: impl FnOnce() -> Option<PathBuf>,
-    ) -> (u64, [u64; 2]) {
+    /// Keeps showing a restored file with the inode number `former`. Without privileges, overlayfs forgets the original
+    /// number of a copied-up file when it is mounted again.
+    pub(crate) fn keep_inode(&mut self, file: &Metadata, former: u64) {
+        if file.ino() != former {
+            self.former_inodes.insert((file.dev(), file.ino()), former);
+        }
+    }
+
+    fn show_inode(&self, device: u64, inode: u64) -> u64 {
+        self.former_inodes.get(&(device, inode)).copied().unwrap_or(inode)
+    }
+
+    /// Maps a file's real inode number and timestamp to those that programs see.
+    fn show(&self, device: u64, inode: u64, real: [u64; 2]) -> (u64, [u64; 2]) {
+        let inode = self.show_inode(device, inode);
         let time = match self.changed_ns.get(&(device, inode)) {
             Some(time_ns) => [time_ns / NS_PER_S, time_ns % NS_PER_S],
             None if real >= self.began || real == [0; 2] => [EPOCH_S, 0],
             None => real,
         };
+        (inode, time)
+    }
+
+    /// Maps the real device number of the file at `path` to the one that programs see.
+    fn show_device(&mut self, device: u64, path: impl FnOnce() -> Option<PathBuf>) -> u64 {
         let index = self.devices.iter().position(|known| *known == device).unwrap_or_else(|| {
             self.devices.push(device);
             self.examples.extend(path());
             self.devices.len() - 1
         });
-        (index as u64 + 1, time)
+        index as u64 + 1
     }
 }
 
@@ -124,10 +141,10 @@ pub(super) fn describe(
 
     if runner.execute(thread)? == 0 {
         let mut file: [u64; TIMES + 6] = thread.memory().read_words(place)?;
-        let (device, time) =
-            tracker.times().show(file[DEVICE], file[INODE], [file[MODIFIED], file[MODIFIED + 1]], || {
-                paths::real_path(thread.id, named)
-            });
+        let (device, modified) = (file[DEVICE], [file[MODIFIED], file[MODIFIED + 1]]);
+        let (inode, time) = tracker.times_of(device).show(device, file[INODE], modified);
+        file[INODE] = inode;
+        let device = tracker.times().show_device(device, || paths::real_path(thread.id, named));
         file[DEVICE] = libc::makedev(0, device as u32);
         file[TIMES..].copy_from_slice(&time.repeat(3));
         thread.memory().write_words(place, &file)?;
@@ -158,8 +175,9 @@ pub(super) fn describe_extended(
         let mut file: [u64; MOUNT + 1] = thread.memory().read_words(place)?;
         let device = libc::makedev(file[DEVICE] as u32, (file[DEVICE] >> 32) as u32);
         let modified = [file[MODIFIED], u64::from(file[MODIFIED + 1] as u32)];
-        let (device, time) =
-            tracker.times().show(device, file[INODE], modified, || paths::real_path(thread.id, named));
+        let (inode, time) = tracker.times_of(device).show(device, file[INODE], modified);
+        file[INODE] = inode;
+        let device = tracker.times().show_device(device, || paths::real_path(thread.id, named));
         file[TIMES..TIMES + 8].copy_from_slice(&time.repeat(4));
         file[DEVICE] = device << 32;
         file[MOUNT] = device;
@@ -202,7 +220,7 @@ pub(super) fn set(
         _ => {
             let time_ns =
                 (file.mtime() as u64).saturating_mul(NS_PER_S).saturating_add(file.mtime_nsec() as u64);
-            tracker.times().note_change(&file, time_ns);
+            tracker.times_of(file.dev()).note_change(&file, time_ns);
         }
     }
     Ok(Handled::Continues)

@@ -82,14 +82,27 @@ impl DiskTracker {
     /// Returns the locked disk and the disk file that backs `file`, or `None` if no disk is attached or the file is not
     /// on it.
     pub(super) fn locate(&self, file: &File, metadata: &Metadata) -> Handling<Option<OnDisk<'_>>> {
-        let Some(mut disk) = self.disk() else { return Ok(None) };
+        let is_own = self.storage_of(metadata.dev()).is_none();
+        let Some(mut disk) = self.disk().filter(|_| is_own) else { return Ok(None) };
         let located = disk.locate(file, metadata).map_err(lose_track)?;
         Ok(located.map(|located| (disk, located)))
     }
 
     /// Returns true if the machine has reached its disk quota.
     pub(crate) fn is_at_limit(&self) -> bool {
-        self.disk().is_some_and(|disk| !disk.has_space_for(0))
+        let storage = self.machine.as_ref().and_then(Sandbox::storage).map(Sandbox::disk);
+        self.disk().into_iter().chain(storage).any(|disk| !disk.has_space_for(0))
+    }
+
+    /// Accounts for a write of `bytes` bytes to `file`. Returns false if it would exceed a disk quota.
+    pub(super) fn is_within_limit(&self, file: &Metadata, bytes: u64) -> bool {
+        let disk = self.storage_of(file.dev()).map(Sandbox::disk).or_else(|| self.disk());
+        disk.is_none_or(|mut disk| disk.is_within_limit(bytes))
+    }
+
+    /// Returns the shared storage, if it holds the files of `device`.
+    pub(super) fn storage_of(&self, device: u64) -> Option<&Sandbox> {
+        self.machine.as_ref()?.storage_of(device)
     }
 
     /// Returns the machine's user and ownership state, if the machine is a container.
@@ -101,9 +114,14 @@ impl DiskTracker {
         self.times.lock().expect("the file times lock is not poisoned")
     }
 
+    /// Returns the timestamps of the files on `device`.
+    pub(super) fn times_of(&self, device: u64) -> MutexGuard<'_, FileTimes> {
+        self.storage_of(device).map_or_else(|| self.times(), Sandbox::lock_times)
+    }
+
     /// Sets a file's modification time to the current simulated time.
     pub(super) fn touch(&self, file: &Metadata, clock: &Clock) {
-        self.times().note_change(file, clock.show_ns(libc::CLOCK_REALTIME));
+        self.times_of(file.dev()).note_change(file, clock.show_ns(libc::CLOCK_REALTIME));
     }
 
     /// Fails the thread's syscall with `ENOSPC` if `file` is on the simulated disk and that disk is full.

@@ -103,7 +103,7 @@ pub(crate) fn write(
     let Some(mut write) = FileWrite::new(file, metadata.len(), offset, &buffers, file_flags) else {
         return Ok(Handled::Continues);
     };
-    if tracker.disk().is_some_and(|mut disk| !disk.is_within_limit(write.length())) {
+    if !tracker.is_within_limit(metadata, write.length()) {
         return Ok(Handled::CutOff(Cutoff::Disk));
     }
     let Some((mut disk, located)) = tracker.locate(file, metadata)? else { return Ok(Handled::Continues) };

@@ -7,7 +7,7 @@ use std::io::{self, Read};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 
 use libc::{c_int, pid_t};
 
@@ -17,7 +17,9 @@ use crate::linux::time::page::MONOTONIC_START_NS;
 
 use super::launch::{self, Failure};
 use super::layout::{DISK_DESCRIPTOR, USER, VOLATILE_FS_DESCRIPTOR};
-use super::steps::{CAP_DAC_OVERRIDE_MASK, CAP_SETPCAP_MASK, Step, map_user, take_all, text};
+use super::steps::{
+    CAP_DAC_OVERRIDE_MASK, CAP_SETPCAP_MASK, CAP_SYS_CHROOT_MASK, Step, map_user, take_all, text,
+};
 
 /// The simulated uptime when the first program starts after a power loss, in nanoseconds.
 const BOOTING_NS: i64 = 10_000_000_000;
@@ -41,6 +43,8 @@ pub(crate) struct Boot {
     pub(super) began_ns: OnceLock<u64>,
     /// The number of signals that programs have sent to processes other than their own.
     pub(super) signals: AtomicU64,
+    /// The PID inside the sandbox of a container's most recent main process, or 0.
+    pub(super) main_process: AtomicI32,
 }
 
 impl Boot {
@@ -81,7 +85,15 @@ impl Boot {
         }
         drop(report);
         let namespaces = own | libc::CLONE_NEWUSER;
-        let boot = Self { holder, namespaces, number, machine, began_ns: OnceLock::new(), signals: 0.into() };
+        let boot = Self {
+            holder,
+            namespaces,
+            number,
+            machine,
+            began_ns: OnceLock::new(),
+            signals: 0.into(),
+            main_process: 0.into(),
+        };
         let mut bytes = Vec::new();
         reports.read_to_end(&mut bytes).map_err(|error| refused("read a pipe", error))?;
         if let Some(Failure { step, error }) = Failure::parse(&bytes) {
@@ -108,7 +120,7 @@ impl Boot {
         // SAFETY: these calls take no arguments.
         let is_root = unsafe { libc::geteuid() == 0 && libc::getegid() == 0 };
         let kept = if is_container {
-            Some(CAP_DAC_OVERRIDE_MASK | CAP_SETPCAP_MASK)
+            Some(CAP_DAC_OVERRIDE_MASK | CAP_SETPCAP_MASK | CAP_SYS_CHROOT_MASK)
         } else {
             is_root.then_some(CAP_DAC_OVERRIDE_MASK)
         };
@@ -142,6 +154,11 @@ impl Boot {
 
     pub(crate) fn signals(&self) -> u64 {
         self.signals.load(Ordering::Relaxed)
+    }
+
+    /// Returns the PID inside the sandbox of a container's most recent main process.
+    pub(crate) fn main_process(&self) -> Option<pid_t> {
+        Some(self.main_process.load(Ordering::Relaxed)).filter(|process| *process != 0)
     }
 
     /// Returns the path of `file` in the init process's `/proc` directory.

@@ -7,6 +7,8 @@
 //! [`launch`] creates the process, which enters the sandbox through prepared [`steps`], installs the seccomp filter and
 //! executes the program. After every `execve`, the newly [`loaded`] program is given simulated clocks and random bytes,
 //! and its [`random_instructions`] are patched to trap. Each [`boot`] lasts until the next power loss.
+//!
+//! A container can [`restart`] within a boot, and can mount volumes from the run's shared [`storage`].
 
 pub(crate) mod boot;
 pub(crate) mod host_files;
@@ -16,6 +18,8 @@ pub(crate) mod layout;
 pub(crate) mod loaded;
 pub(crate) mod random_instructions;
 pub(crate) mod resources;
+mod restart;
 pub(crate) mod sandbox;
 pub(crate) mod saved;
 pub(crate) mod steps;
+pub(crate) mod storage;

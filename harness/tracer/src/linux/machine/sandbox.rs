@@ -26,6 +26,7 @@ use super::boot::Boot;
 use super::host_files::HostFiles;
 use super::layout::{self, Layout};
 use super::steps::Step;
+use super::storage::Storage;
 
 /// A sandbox with its own files, processes, IPC, hostname and user, in which programs run in simulated time.
 ///
@@ -47,6 +48,7 @@ pub(super) struct Machine {
     pub(super) stalls: Mutex<Option<Stalls>>,
     /// Simulated users and file owners. `None` unless the sandbox is a container.
     pub(super) users: Option<Mutex<Users>>,
+    pub(super) storage: Option<Storage>,
 }
 
 pub(super) fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -60,7 +62,13 @@ impl Sandbox {
     ///
     /// Returns the setup step that the operating system rejected.
     pub fn new(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
-        Self::create(name, Layout::new(name, files, Disk::size_for(DISK_BYTES)), libc::CLONE_NEWNET, None)
+        Self::create(
+            name,
+            Layout::new(name, files, Disk::size_for(DISK_BYTES)),
+            libc::CLONE_NEWNET,
+            None,
+            None,
+        )
     }
 
     /// Creates a sandbox in the current thread's network namespace (see [`isolate_network`](crate::isolate_network)),
@@ -70,36 +78,56 @@ impl Sandbox {
     ///
     /// Returns the setup step that the operating system rejected.
     pub fn in_current_network(name: &str, files: &HostFiles, disk_bytes: u64) -> Result<Self, LaunchError> {
-        Self::create(name, Layout::new(name, files, Disk::size_for(disk_bytes)), 0, None)
+        Self::create(name, Layout::new(name, files, Disk::size_for(disk_bytes)), 0, None, None)
     }
 
     /// Like [`in_current_network`](Self::in_current_network), but uses a container image's files and users.
+    /// Its shared volumes are in `storage`; see [`shared_storage`](Self::shared_storage).
     ///
     /// # Errors
     ///
     /// Returns the setup step that the operating system rejected.
-    pub fn container(name: &str, files: &ContainerFiles, disk_bytes: u64) -> Result<Self, LaunchError> {
+    pub fn container(
+        name: &str,
+        files: &ContainerFiles,
+        storage: Option<Self>,
+        disk_bytes: u64,
+    ) -> Result<Self, LaunchError> {
         let layout = Layout::of_container(name, files, Disk::size_for(disk_bytes));
-        Self::create(name, layout, 0, Some(Users::new(files).into()))
+        Self::create(name, layout, 0, Some(Users::new(files)), storage)
     }
 
-    fn create(
+    pub(super) fn create(
         name: &str,
         layout: Layout,
         network: c_int,
-        users: Option<Mutex<Users>>,
+        users: Option<Users>,
+        storage: Option<Self>,
     ) -> Result<Self, LaunchError> {
         let times = Arc::new(Mutex::new(FileTimes::new()));
-        let Layout { steps: layout, places } = layout;
+        let Layout { steps: mut layout, places } = layout;
         let identity = layout::identity(name);
-        let boot = Boot::start(&layout, network, identity, 0)?;
         let unreachable =
             |error| LaunchError::Untraceable(format!("it cannot access the simulated disk: {error}"));
+        let users = users.map(|users| Mutex::new(users.with_storage(storage.clone())));
+        let storage =
+            storage.map(|machine| Storage::connect(machine, &mut layout)).transpose().map_err(unreachable)?;
+        let boot = Boot::start(&layout, network, identity, 0)?;
         let disk = Disk::new(boot.file_systems(), places).map_err(unreachable)?.into();
         let boot = Mutex::new(Arc::new(boot));
         let (provided, stalls) = Default::default();
-        let machine =
-            Self(Arc::new(Machine { layout, network, identity, provided, boot, times, disk, stalls, users }));
+        let machine = Self(Arc::new(Machine {
+            layout,
+            network,
+            identity,
+            provided,
+            boot,
+            times,
+            disk,
+            stalls,
+            users,
+            storage,
+        }));
         machine.describe_hardware().map_err(unreachable)?;
         Ok(machine)
     }
@@ -141,13 +169,19 @@ impl Sandbox {
         let Machine { layout, network, identity, provided, boot, times, .. } = &*self.0;
         let next =
             Boot::start(layout, *network, *identity, self.boot().number() + 1).map_err(io::Error::other)?;
-        let (file_systems, old_device) = (next.file_systems(), disk.device);
-        let root_device = || fs::metadata(self.path(Path::new("/"))).map(|root| root.dev());
-        let old_root = root_device()?;
+        let (file_systems, old_devices) = (next.file_systems(), self.lasting_devices(disk));
         *lock(boot) = Arc::new(next);
         disk.restore(file_systems)?;
-        lock(times).reboot(&[(old_device, disk.device), (old_root, root_device()?)].into());
+        let devices = old_devices.into_iter().zip(self.lasting_devices(disk));
+        lock(times).reboot(&devices.filter_map(|(old, new)| old.zip(new)).collect());
         lock(provided).iter().try_for_each(|(path, content)| write_file(&self.path(path), content))
+    }
+
+    /// Returns the devices whose files keep their timestamps across a reboot, with `None` for a mount that was moved.
+    fn lasting_devices(&self, disk: &Disk) -> Vec<Option<u64>> {
+        let of_container = disk.places().mount_points().filter(|_| self.0.users.is_some());
+        let device = |path: &PathBuf| fs::metadata(self.path(path)).ok().map(|file| file.dev());
+        of_container.map(device).chain([Some(disk.device)]).collect()
     }
 
     /// Simulates a power loss and reboots. `seed` selects which unsynced changes survive. No program may be running on
@@ -306,6 +340,10 @@ impl Sandbox {
 
     pub(crate) fn times(&self) -> Arc<Mutex<FileTimes>> {
         Arc::clone(&self.0.times)
+    }
+
+    pub(crate) fn lock_times(&self) -> MutexGuard<'_, FileTimes> {
+        lock(&self.0.times)
     }
 
     pub(crate) fn boot(&self) -> Arc<Boot> {

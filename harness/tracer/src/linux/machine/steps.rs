@@ -14,6 +14,8 @@ use crate::linux::network::isolation::raise_loopback;
 pub(super) const CAP_DAC_OVERRIDE_MASK: u32 = 1 << 1;
 /// The bit mask for `CAP_SETPCAP`, which allows dropping other capabilities.
 pub(super) const CAP_SETPCAP_MASK: u32 = 1 << 8;
+/// The bit mask for `CAP_SYS_CHROOT`. It gives no access to the host, whose mounts are not in the sandbox's namespace.
+pub(super) const CAP_SYS_CHROOT_MASK: u32 = 1 << 18;
 /// The `capset` ABI version (`_LINUX_CAPABILITY_VERSION_3`).
 const LINUX_CAPABILITY_VERSION_3: u32 = 0x2008_0522;
 
@@ -30,6 +32,13 @@ pub(crate) enum Step {
     Mount(&'static std::ffi::CStr, CString, CString),
     /// Recursively bind-mounts the first path at the second.
     Bind(CString, CString),
+    /// Bind-mounts a path of another mount namespace.
+    Import(Import),
+    /// Fails unless the path is missing, a directory or a regular file. Until the root is entered, a symbolic link
+    /// would lead to the host's files.
+    RequirePlain(CString),
+    /// Sets a file's permissions.
+    Mode(CString, u32),
     /// Makes a mount and all its submounts read-only.
     ReadOnly(CString),
     /// Makes one mount read-only.
@@ -52,6 +61,67 @@ pub(crate) enum Step {
     KeepCapabilities(u32),
     /// Runs the first list of steps, and falls back to the second list as soon as one fails.
     Try(Vec<Step>, Vec<Step>),
+}
+
+/// A bind mount whose source is in another mount namespace.
+#[derive(Clone, Debug)]
+pub(crate) struct Import {
+    /// The other namespace's file in `/proc`.
+    pub(super) namespace: CString,
+    /// The steps to execute in the other namespace first.
+    pub(super) preparation: Vec<Step>,
+    pub(super) source: CString,
+    pub(super) place: CString,
+}
+
+impl Import {
+    /// Mounts the source. A failure leaves the process in either namespace, so it must then exit.
+    fn take(&self) -> bool {
+        // SAFETY: all strings are NUL-terminated, and the closed descriptors are opened here.
+        unsafe {
+            let directory = libc::open(c".".as_ptr(), libc::O_PATH);
+            let own = libc::open(c"/proc/self/ns/mnt".as_ptr(), libc::O_RDONLY);
+            let other = libc::open(self.namespace.as_ptr(), libc::O_RDONLY);
+            if other < 0
+                || libc::setns(other, libc::CLONE_NEWNS) != 0
+                || take_all(&self.preparation).is_some()
+            {
+                return false;
+            }
+            let tree = libc::syscall(
+                libc::SYS_open_tree,
+                libc::AT_FDCWD,
+                self.source.as_ptr(),
+                libc::OPEN_TREE_CLONE,
+            ) as c_int;
+            let (place, flags) = (self.place.as_ptr(), libc::MOVE_MOUNT_F_EMPTY_PATH);
+            if tree < 0
+                || libc::setns(own, libc::CLONE_NEWNS) != 0
+                || libc::syscall(libc::SYS_move_mount, tree, c"".as_ptr(), libc::AT_FDCWD, place, flags) != 0
+            {
+                return false;
+            }
+            // `setns` has changed the working directory.
+            libc::fchdir(directory);
+            for descriptor in [directory, own, other, tree] {
+                libc::close(descriptor);
+            }
+            true
+        }
+    }
+}
+
+/// Implements [`Step::RequirePlain`].
+fn is_plain(path: &CString) -> bool {
+    // SAFETY: all zeros is a valid `stat`, and the path is NUL-terminated.
+    unsafe {
+        let mut file: libc::stat = std::mem::zeroed();
+        if libc::lstat(path.as_ptr(), &raw mut file) != 0 {
+            return *libc::__errno_location() == libc::ENOENT;
+        }
+        *libc::__errno_location() = libc::EINVAL;
+        matches!(file.st_mode & libc::S_IFMT, libc::S_IFDIR | libc::S_IFREG)
+    }
 }
 
 /// Converts a path or other internal string to a C string.
@@ -100,6 +170,9 @@ impl Step {
                 Self::Bind(from, to) => {
                     mount(from.as_ptr(), to, null(), libc::MS_BIND | libc::MS_REC, null())
                 }
+                Self::Import(import) => import.take(),
+                Self::RequirePlain(path) => is_plain(path),
+                Self::Mode(path, mode) => libc::chmod(path.as_ptr(), *mode) == 0,
                 Self::Touch(path) => libc::utimensat(libc::AT_FDCWD, path.as_ptr(), null(), 0) == 0,
                 Self::ReadOnly(path) | Self::Protect(path) => {
                     let change = [libc::MOUNT_ATTR_RDONLY, 0, 0, 0];
@@ -146,11 +219,17 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Directory(path) | Self::Link(_, path) | Self::Write(path, _) | Self::Touch(path) => {
+            Self::Directory(path)
+            | Self::Link(_, path)
+            | Self::Write(path, _)
+            | Self::Touch(path)
+            | Self::Mode(path, _) => {
                 write!(f, "write {path:?}")
             }
             Self::Mount(kind, path, _) => write!(f, "mount a {kind:?} file system at {path:?}"),
             Self::Bind(path, _) => write!(f, "bind-mount {path:?}"),
+            Self::Import(import) => write!(f, "mount a shared volume at {:?}", import.place),
+            Self::RequirePlain(path) => write!(f, "mount at {path:?}, which is a link or a special file"),
             Self::ReadOnly(_) | Self::Protect(_) => {
                 f.write_str("make a mount read-only, which needs Linux 5.12")
             }

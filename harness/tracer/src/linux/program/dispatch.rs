@@ -10,6 +10,7 @@ use crate::linux::files::{self, writes};
 use crate::linux::machine::random_instructions::RandomInstructions;
 use crate::linux::machine::resources;
 use crate::linux::network::membership::set_nodelay;
+use crate::linux::network::route_replies;
 use crate::linux::threads::futex;
 use crate::linux::threads::thread::{Handled, Handling, State, Thread};
 use crate::linux::time::sleep;
@@ -30,7 +31,11 @@ impl Program {
             Request::Unsupported => {
                 Ok(Handled::Unsupported(format!("the system call {}", thread.call.name())))
             }
-            Request::ReadClock(reading) => self.clock.read(thread, reading),
+            Request::ReadClock(reading) => {
+                let handled = self.clock.read(thread, reading);
+                self.examine_streak(thread);
+                handled
+            }
             Request::Sleep(request) => sleep::handle(thread, request, &self.clock, &self.scheduler),
             Request::Timer(request) => self.timers.handle(thread, request, &self.clock, &self.scheduler),
             Request::Random(buffer) => self.sources.fill_randomly(thread, &[buffer]),
@@ -38,7 +43,7 @@ impl Program {
             Request::Futex(request) => futex::handle(thread, request, &mut self.scheduler, attempts!(self)),
             Request::ExitThread => Ok(self.exit_thread(thread)),
             Request::ExitProcess { code } => Ok(self.end_with_process(thread, End::Exited(code))),
-            Request::Signal(signal) => self.send_signal(thread, signal),
+            Request::Signal(signal) => self.route_signal(thread, signal),
             Request::SignalDescriptor => {
                 self.readiness.note_signal_descriptor();
                 Ok(Handled::Continues)
@@ -49,6 +54,7 @@ impl Program {
             Request::Poll(poll) => self.readiness.poll(thread, poll, attempts!(self)),
             Request::Wait(awaited) => attempts!(self).wait_in_call(thread, awaited),
             Request::Socket(request) => self.use_socket(thread, request),
+            Request::Keepalive(_) => unreachable!("the option is handled as soon as the thread stops"),
             Request::CloseRange(range) => closing::close_range(thread, range, runner!(self)),
             Request::File(request) => files::handle(thread, request, &self.tracker, runner!(self)),
             Request::MapCode(code) => self.map_code(thread, code),
@@ -57,14 +63,17 @@ impl Program {
                 Ok(thread.fail(libc::ENOSYS))
             }
             Request::User(request) => match self.tracker.users() {
-                Some(mut users) => users.handle(thread, request, runner!(self)),
+                Some(mut users) => {
+                    let nic = self.membership.as_ref().and_then(|own| own.own_network().map(|(.., nic)| nic));
+                    users.handle(thread, request, nic, runner!(self))
+                }
                 None => Ok(Handled::Continues),
             },
             Request::Resources(resource) => resources::show(thread, resource, runner!(self)),
         }
     }
 
-    fn read(&mut self, thread: &Thread, transfer: Transfer) -> Handling {
+    fn read(&mut self, thread: &mut Thread, transfer: Transfer) -> Handling {
         // Let the kernel report the invalid descriptor.
         let Some(file) = thread.copy_descriptor(transfer.descriptor) else { return Ok(Handled::Continues) };
         let Ok(metadata) = file.metadata() else { return Ok(Handled::Continues) };
@@ -74,6 +83,9 @@ impl Program {
         if metadata.is_file() {
             self.reads.note(&file, &metadata);
             return Ok(Handled::Continues);
+        }
+        if metadata.file_type().is_socket() && route_replies::is_pending(&file) {
+            return route_replies::read(thread, transfer, runner!(self));
         }
         Ok(self.readiness.read(thread, transfer, file, attempts!(self)))
     }

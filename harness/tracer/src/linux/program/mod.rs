@@ -1,10 +1,11 @@
 //! The public interface to a program that runs in simulated time.
 //!
-//! Each subsystem owns its state and does not depend on [`Program`]. Five modules connect them:
+//! Each subsystem owns its state and does not depend on [`Program`]. These modules connect them:
 //!
 //! - [`time_slices`] schedules threads until all are blocked.
 //! - [`dispatch`] routes each system call to the relevant subsystems.
 //! - [`lifetime`] notifies the subsystems when a thread or process starts or exits.
+//! - [`container`] connects a program to its container's PID 1 and shared volumes.
 //! - [`saved`] saves the subsystems to a snapshot and restores them.
 //! - [`thread_dump`] finds out where the threads of a stuck program wait.
 
@@ -18,6 +19,7 @@ macro_rules! runner {
             &$program.processes,
             &$program.clock,
             &$program.timers,
+            $program.expected_loops.is_some().then_some(&mut $program.calibration),
         )
     };
 }
@@ -33,6 +35,7 @@ macro_rules! attempts {
     };
 }
 
+mod container;
 mod dispatch;
 mod lifetime;
 pub(crate) mod saved;
@@ -68,6 +71,7 @@ use super::threads::scheduler::Scheduler;
 use super::threads::signals;
 use super::threads::stalls::Staller;
 use super::threads::waits::WaitReporter;
+use super::time::calibration::Calibration;
 use super::time::clock::Clock;
 use super::time::page::MONOTONIC_START_NS;
 use super::time::timers::Timers;
@@ -89,6 +93,7 @@ pub struct Program {
     scheduler: Scheduler,
     progress: Progress,
     clock: Clock,
+    calibration: Calibration,
     timers: Timers,
     sources: Sources,
     streams: Streams,
@@ -195,6 +200,7 @@ impl Program {
             scheduler: Scheduler::default(),
             progress: Progress::default(),
             clock,
+            calibration: Calibration::default(),
             timers: Timers::default(),
             sources: Sources::new(seed, boot.as_deref().map_or(seed, Boot::id)),
             signals_seen: boot.as_deref().map_or(0, Boot::signals),
@@ -359,7 +365,7 @@ impl Program {
 
     /// Drains the syscall log, which has one line per completed system call.
     #[doc(hidden)]
-    pub fn take_logged_calls(&mut self) -> Vec<String> {
+    pub fn take_logged_calls(&mut self) -> Vec<crate::LoggedCall> {
         self.record.take_lines()
     }
 
@@ -431,7 +437,13 @@ impl Program {
     /// that namespace](NetworkInterface::enter), and `routes` must belong to it.
     #[doc(hidden)]
     pub fn join_own_network(&mut self, routes: &Routes, node: u32, nic: &NetworkInterface) {
+        self.scheduler.threads().for_each(|thread| nic.add_process(thread.descriptors()));
         self.membership = Some(Membership::new(routes, node, Uplink::Nic(nic.clone()), self.take_traffic()));
+    }
+
+    /// Returns the network interface of the program's machine, if it has its own.
+    fn nic(&self) -> Option<&NetworkInterface> {
+        self.membership.as_ref()?.nic()
     }
 
     /// Drains the outgoing traffic to other nodes. Connections are listed in the order in which they reach the relay.

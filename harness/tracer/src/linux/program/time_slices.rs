@@ -3,10 +3,11 @@
 
 use crate::linux::Sandbox;
 use crate::linux::calls::Call;
+use crate::linux::calls::requests::Request;
 use crate::linux::files::disk::PendingSync;
 use crate::linux::files::tracker::describe_sync;
 use crate::linux::machine::launch;
-use crate::linux::network::isolation;
+use crate::linux::network::{isolation, keepalive};
 use crate::linux::threads::blocking::Blocked;
 use crate::linux::threads::signals;
 use crate::linux::threads::thread::{Event, Handled, State, Thread};
@@ -27,6 +28,7 @@ impl Program {
     pub fn run(&mut self, now_ns: u64) {
         self.clock.begin_run(now_ns);
         self.receive_signals();
+        self.notice_other_programs();
         if let Some(staller) = &mut self.staller {
             staller.plan(self.machine.as_ref().and_then(Sandbox::stalls), &self.clock);
         }
@@ -88,6 +90,7 @@ impl Program {
         let mut thread = self.scheduler.begin_slice(index, &self.clock);
         assert!(self.processes.own_id(thread.process).is_some(), "no thread outlives its process");
         self.progress.note_slice();
+        self.clock.page().end_streak();
         if let Some(loops) = &self.expected_loops {
             let begun = loops.partition_point(|one| one.from_ns <= self.clock.tracer_ns());
             thread.spin.expect(thread.id, &loops[..begun]);
@@ -162,12 +165,25 @@ impl Program {
 
     /// Decodes the syscall at a syscall-entry stop. The thread may be descheduled before the syscall is handled.
     fn arrive_at_call(&mut self, thread: &mut Thread) -> Handled {
+        thread.call = Call::read(thread.id);
+        // These two kinds of stop only inform the tracer, so they affect neither scheduling nor the digest.
+        match *thread.call.request() {
+            Request::Yield if self.clock.page().is_streak_due() => {
+                self.examine_streak(thread);
+                return thread.skip(0);
+            }
+            Request::Keepalive(request) if !thread.call.is_foreign(thread.id) => {
+                return keepalive::handle(thread, request, self.nic().is_some())
+                    .unwrap_or_else(|early| early);
+            }
+            Request::ReadClock(_) => {}
+            _ => self.clock.page().end_streak(),
+        }
         self.record.count_stop();
         thread.interruptions = 0;
         if let Some(found) = thread.spin.note_call(thread.id).filter(|_| self.expected_loops.is_some()) {
             return Handled::CutOff(Cutoff::Loop(found));
         }
-        thread.call = Call::read(thread.id);
         if let Some(crash_points) = &mut self.crash_points
             && let Some(machine) = &self.machine
             && crash_points.note_stop(thread, machine, &mut self.waits)
@@ -185,6 +201,11 @@ impl Program {
             return stalled;
         }
         Handled::Becomes(State::AtCall)
+    }
+
+    /// Checks whether a thread that is reading a clock is in a calibration loop.
+    pub(super) fn examine_streak(&mut self, thread: &Thread) {
+        self.calibration.examine(thread, &self.clock, self.expected_loops.as_deref().unwrap_or_default());
     }
 
     /// Blocks a thread until its fsync completes.

@@ -25,6 +25,8 @@ pub(super) struct MachineImage {
     volatile_fs: Tree,
     /// A sample path for each device number, because the same mounts get different numbers after a restore.
     devices: BTreeMap<u64, PathBuf>,
+    /// The inode numbers of a container's modified files, keyed by path.
+    inodes: BTreeMap<PathBuf, u64>,
     segments: Vec<Segment>,
     pub(super) last_number: pid_t,
 }
@@ -37,14 +39,23 @@ impl MachineImage {
         let newest = |device| known.times.newest_inode(device);
         let (disk, volatile_fs) =
             (Tree::save(&disk, newest, store)?, Tree::save(&volatile_fs, newest, store)?);
+        if machine.is_storage() && disk.has_socket() {
+            return super::refuse("a Unix socket in a shared volume");
+        }
         // overlayfs reports a separate device number for modified files.
         let tracked = disk.regular_files().filter_map(|path| path.strip_prefix(TRACKED).ok());
-        let paths = known.times.examples().iter().cloned().chain(known.disk.places().in_overlays(tracked));
+        let in_overlays = known.disk.places().in_overlays(tracked);
+        let inode = |path: &PathBuf| {
+            Some((path.clone(), file_at(machine, path).filter(fs::Metadata::is_file)?.ino()))
+        };
+        let inodes = in_overlays.iter().filter(|_| machine.users().is_some()).filter_map(inode).collect();
+        let paths = known.times.examples().iter().cloned().chain(in_overlays);
         Ok(Self {
             root: machine.path("/".as_ref()),
             devices: paths.filter_map(|path| Some((device_at(machine, &path)?, path))).collect(),
             segments: segments::save(machine, store)?,
             last_number: PidAllocator::of(machine)?.last()?,
+            inodes,
             known,
             disk,
             volatile_fs,
@@ -53,11 +64,12 @@ impl MachineImage {
 
     pub(super) fn restore(
         &self,
+        earlier: &[Sandbox],
         bindings: &[Binding<'_>],
         files: &mut Files<'_>,
         store: &Store,
     ) -> io::Result<Sandbox> {
-        let machine = self.known.boot()?;
+        let machine = self.known.boot(earlier)?;
         let (root, (disk, volatile_fs)) = (machine.path("/".as_ref()), machine.boot().file_systems());
         let mut devices = BTreeMap::new();
         for (tree, path) in [(&self.disk, disk), (&self.volatile_fs, volatile_fs)] {
@@ -66,12 +78,21 @@ impl MachineImage {
         }
         devices
             .extend(self.devices.iter().filter_map(|(old, path)| Some((*old, device_at(&machine, path)?))));
-        machine.times().lock().expect("the file times lock is not poisoned").move_to(&devices);
+        machine.lock_times().move_to(&devices);
+        for (path, former) in &self.inodes {
+            if let Some(file) = file_at(&machine, path) {
+                machine.lock_times().keep_inode(&file, *former);
+            }
+        }
         segments::restore(&self.segments, &machine, store)?;
         Ok(machine)
     }
 }
 
 fn device_at(machine: &Sandbox, path: &Path) -> Option<u64> {
-    fs::symlink_metadata(machine.path(path)).ok().map(|file| file.dev())
+    file_at(machine, path).map(|file| file.dev())
+}
+
+fn file_at(machine: &Sandbox, path: &Path) -> Option<fs::Metadata> {
+    fs::symlink_metadata(machine.path(path)).ok()
 }

@@ -10,12 +10,16 @@
 //! | [`machine`] | file systems ([`tree`]), System V shared memory ([`segments`]) and the next PID ([`numbers`]) |
 //! | [`sources`] | the files that back descriptors and mappings, including unlinked ones |
 //!
-//! Taking a snapshot does not affect the run. Unsupported state causes an error that describes it.
+//! Taking a snapshot does not affect the run. Unsupported state causes an error that describes it and names its
+//! owner ([`obstacle`]).
 
 mod descriptors;
+pub(crate) mod injection;
 mod kernel;
+mod locks;
 mod machine;
-mod numbers;
+pub(crate) mod numbers;
+mod obstacle;
 mod processes;
 mod remote;
 mod segments;
@@ -33,6 +37,7 @@ use libc::pid_t;
 
 use self::descriptors::{FileIndex, OpenFiles};
 use self::machine::MachineImage;
+pub(crate) use self::obstacle::refuse;
 use self::processes::ProcessTree;
 use self::sources::UnlinkedFiles;
 use self::store::Store;
@@ -76,11 +81,6 @@ pub(crate) struct Translation<'a, From, To> {
     pub(crate) thread: &'a dyn Fn(pid_t) -> pid_t,
 }
 
-/// Returns the error for program state that snapshots do not support.
-pub(crate) fn refuse<T>(what: impl std::fmt::Display) -> io::Result<T> {
-    Err(io::Error::other(format!("a program has {what}")))
-}
-
 impl Snapshot {
     /// Takes a snapshot of the given machines and all their programs, using at most `bytes_max` bytes.
     ///
@@ -89,34 +89,58 @@ impl Snapshot {
     /// If some state cannot be saved. Such state is often transient, so a later attempt may succeed.
     pub fn take(machine_config: &MachineConfig, programs: &[&Program], bytes_max: u64) -> io::Result<Self> {
         // The cheap steps that often fail come first.
+        let owner = |program: &Program, error| match program.sandbox() {
+            Some(machine) => obstacle::of_process(machine, program.process_ids().first().copied())(error),
+            None => error,
+        };
         let placements = programs
             .iter()
-            .map(|program| program.placement_in(machine_config))
+            .map(|program| program.placement_in(machine_config).map_err(|error| owner(program, error)))
             .collect::<io::Result<Vec<_>>>()?;
-        if !machine_config.nics.iter().all(NetworkInterface::is_idle) {
-            return refuse("packets in flight");
+        let machine_owner = |index: usize, error| {
+            let running =
+                programs.iter().zip(&placements).filter(|(_, placement)| placement.machine == index);
+            let processes = running.filter_map(|(program, _)| program.process_ids().first().copied());
+            obstacle::of_machine(error, &machine_config.machines[index], processes)
+        };
+        for (index, nic) in machine_config.nics.iter().enumerate() {
+            let state = if nic.is_idle() {
+                nic.enter(sockets::check_closed_ones)
+            } else {
+                refuse("packets in flight")
+            };
+            state.map_err(|error| match placements.iter().find(|placement| placement.nic == index) {
+                Some(placement) => machine_owner(placement.machine, error),
+                None => error,
+            })?;
         }
         let (mut store, mut unlinked) = (Store::new(bytes_max)?, UnlinkedFiles::default());
         let collector = RefCell::new(descriptors::Collector::default());
-        let mut saved = Vec::new();
-        for (program, placement) in programs.iter().zip(placements) {
+        let collect = |program: &Program, placement| {
             let tables = collector.borrow_mut().add_processes(&program.process_ids(), placement)?;
             let descriptor = &|file: &File| collector.borrow_mut().add_own(file, placement);
             let known = program.save(placement, &Translation { descriptor, thread: &|id| id })?;
             if program.is_busy() {
                 collector.borrow().check_epolls(&tables)?;
             }
-            saved.push((known, tables));
+            Ok((known, tables))
+        };
+        let mut saved = Vec::new();
+        for (program, placement) in programs.iter().zip(&placements) {
+            saved.push(collect(program, *placement).map_err(|error| owner(program, error))?);
         }
-        let open_files = collector.into_inner().save(machine_config, &mut unlinked, &mut store)?;
-        machine_config.nics.iter().try_for_each(|nic| nic.enter(sockets::check_closed_ones))?;
+        let collector = collector.into_inner();
+        let open_files = collector.save(machine_config, &mut unlinked, &mut store)?;
+        let locked = locks::held_without_descriptor(collector.into_files())?;
 
         let mut programs = Vec::new();
         for (program, tables) in saved {
             let machine = &machine_config.machines[program.placement.machine];
-            programs.push((program, ProcessTree::save(tables, machine, &mut unlinked, &mut store)?));
+            programs.push((program, ProcessTree::save(tables, machine, &locked, &mut unlinked, &mut store)?));
         }
-        let machines = machine_config.machines.iter().map(|machine| MachineImage::save(machine, &mut store));
+        let machines = machine_config.machines.iter().enumerate().map(|(index, machine)| {
+            MachineImage::save(machine, &mut store).map_err(|error| machine_owner(index, error))
+        });
         Ok(Self {
             machines: machines.collect::<io::Result<_>>()?,
             nics: machine_config.nics.iter().map(NetworkInterface::address).collect(),
@@ -148,7 +172,7 @@ impl Snapshot {
         let mut machines = Vec::new();
         for (index, image) in self.machines.iter().enumerate() {
             let bindings = self.open_files.sockets.bindings(index, &sockets);
-            machines.push(image.restore(&bindings, &mut files, &self.store)?);
+            machines.push(image.restore(&machines, &bindings, &mut files, &self.store)?);
         }
         self.open_files.sockets.complete(&sockets)?;
         files.complete(&self.store)?;
@@ -160,6 +184,7 @@ impl Snapshot {
         let routes = self.routes.iter().map(|routes| routes.copy(&roots)).collect();
         let machine_config = MachineConfig { machines, nics, routes };
         let programs = self.resume_programs(&machine_config, sockets, &files)?;
+        files.protect()?;
         Ok((machine_config, programs))
     }
 

@@ -21,13 +21,13 @@ const FILE: &str = "/proc/sys/kernel/ns_last_pid";
 const READ: &str = "?";
 
 /// A helper process that reads and writes `ns_last_pid` inside a sandbox. It exits when this value is dropped.
-pub(super) struct PidAllocator {
+pub(crate) struct PidAllocator {
     helper: pid_t,
     line: UnixStream,
 }
 
 impl PidAllocator {
-    pub(super) fn of(machine: &Sandbox) -> io::Result<Self> {
+    pub(crate) fn of(machine: &Sandbox) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).open(machine.path(FILE.as_ref())).map_err(about(FILE))?;
         let namespace = File::open(machine.boot().about("ns/pid"))?;
@@ -42,7 +42,7 @@ impl PidAllocator {
         self.ask(READ)
     }
 
-    pub(super) fn set_last(&self, last: pid_t) -> io::Result<()> {
+    pub(crate) fn set_last(&self, last: pid_t) -> io::Result<()> {
         self.ask(&last.to_string()).map(drop)
     }
 

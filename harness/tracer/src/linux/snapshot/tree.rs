@@ -61,6 +61,10 @@ impl Tree {
         Ok(tree)
     }
 
+    pub(super) fn has_socket(&self) -> bool {
+        self.inodes.values().any(|inode| inode.metadata.mode() & libc::S_IFMT == libc::S_IFSOCK)
+    }
+
     pub(super) fn regular_files(&self) -> impl Iterator<Item = &Path> {
         self.inodes.values().filter(|inode| inode.metadata.is_file()).map(|inode| &*inode.path)
     }

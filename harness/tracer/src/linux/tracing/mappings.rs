@@ -64,7 +64,9 @@ impl<'a> Mapping<'a> {
 
     /// Opens the backing file, resolving its path in the thread's root.
     pub(crate) fn open(&self, thread: pid_t) -> Option<File> {
-        File::open(format!("/proc/{thread}/root{}", self.path)).ok()
+        let (root, path) = super::roots::split(thread, self.path.as_ref());
+        // Anonymous mappings have no path.
+        self.path.starts_with('/').then(|| File::open(format!("{root}/{}", path.display())).ok())?
     }
 
     /// Returns the file byte range that backs the part of `addresses` inside this mapping.

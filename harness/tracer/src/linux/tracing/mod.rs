@@ -12,5 +12,6 @@ pub(crate) mod cpu;
 pub(crate) mod mappings;
 pub(crate) mod memory;
 pub(crate) mod ptrace;
+pub(crate) mod roots;
 pub(crate) mod status;
 pub(crate) mod ticker;

@@ -6,6 +6,7 @@
 
 mod credentials;
 mod owners;
+mod privileges;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,6 +18,8 @@ use crate::{Account, ContainerFiles};
 use super::calls::requests::NamedFile;
 use super::calls::user_calls::UserRequest;
 use super::files::paths;
+use super::machine::sandbox::Sandbox;
+use super::network::nic::NetworkInterface;
 use super::threads::runner::Runner;
 use super::threads::thread::{Handled, Handling, Thread};
 use super::tracing::memory::{Address, BadAddress};
@@ -38,6 +41,12 @@ pub(crate) struct Users {
 impl Users {
     pub(crate) fn new(files: &ContainerFiles) -> Self {
         Self { threads: BTreeMap::new(), owners: Owners::new(files) }
+    }
+
+    /// Sets the storage that holds the container's shared volumes.
+    pub(crate) fn with_storage(mut self, storage: Option<Sandbox>) -> Self {
+        self.owners.storage = storage;
+        self
     }
 
     /// Sets the credentials of a program's initial thread.
@@ -78,6 +87,7 @@ impl Users {
         &mut self,
         thread: &mut Thread,
         request: UserRequest,
+        nic: Option<&NetworkInterface>,
         runner: &mut Runner<'_>,
     ) -> Handling {
         let own = self.threads.get_mut(&thread.own_id).expect("every thread has credentials");
@@ -108,6 +118,12 @@ impl Users {
                 thread.skip(0)
             }
             UserRequest::ChangeOwner { file, user, group } => self.change_owner(thread, file, user, group),
+            UserRequest::ChangeRoot if own.is_root() => privileges::change_root(thread, runner)?,
+            UserRequest::ChangeRoot => thread.fail(libc::EPERM),
+            UserRequest::OpenIcmp { kind } => {
+                nic.map_or(Handled::Continues, |nic| privileges::open_icmp(thread, kind, nic))
+            }
+            UserRequest::SetLimit(limit) => privileges::set_limit(thread, limit)?,
             UserRequest::GetPeer { place, length } => {
                 // The result is a `ucred`: PID, UID and GID.
                 if runner.execute(thread)? == 0

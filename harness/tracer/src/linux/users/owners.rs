@@ -4,40 +4,62 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::MutexGuard;
 
+use crate::linux::machine::sandbox::Sandbox;
+use crate::linux::machine::storage::stored_path;
 use crate::{ContainerFiles, Mount};
+
+use super::Users;
 
 /// The UID and GID of each file, keyed by path.
 type ByPath = BTreeMap<PathBuf, (u32, u32)>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Owners {
-    of_image: Arc<ByPath>,
-    /// The mount points that hide files in the image.
-    covered: Vec<PathBuf>,
+    files: ContainerFiles,
     changed: ByPath,
+    /// The shared storage, which tracks the owners of its files.
+    pub(super) storage: Option<Sandbox>,
 }
 
 impl Owners {
     pub(super) fn new(files: &ContainerFiles) -> Self {
-        let covering = files.mounts.iter().filter(|(_, mount)| **mount != Mount::Directory);
-        let covered = covering.map(|(path, _)| path.clone()).collect();
-        Self { of_image: Arc::clone(&files.owners), covered, changed: ByPath::new() }
+        Self { files: files.clone(), changed: ByPath::new(), storage: None }
+    }
+
+    /// Returns a file's path in the shared storage, if it is in a shared volume.
+    fn stored(&self, path: &Path) -> Option<PathBuf> {
+        self.storage.as_ref()?;
+        let (Mount::Shared { volume, subpath, .. }, rest) = self.files.mount_of(path)? else { return None };
+        Some(stored_path(*volume, &subpath.join(rest)))
+    }
+
+    fn of_storage(&self) -> MutexGuard<'_, Users> {
+        self.storage.as_ref().and_then(Sandbox::users).expect("a shared volume is in the storage")
     }
 
     pub(super) fn get(&self, path: &Path) -> Option<(u32, u32)> {
-        let is_shown = !self.covered.iter().any(|mount| path.starts_with(mount));
-        self.changed.get(path).or_else(|| self.of_image.get(path).filter(|_| is_shown)).copied()
+        if let Some(stored) = self.stored(path) {
+            return self.of_storage().owners.get(&stored);
+        }
+        let shows_image = matches!(self.files.mount_of(path), None | Some((Mount::Volume { .. }, _)));
+        self.changed.get(path).or_else(|| self.files.owners.get(path).filter(|_| shows_image)).copied()
     }
 
     pub(super) fn set(&mut self, path: &Path, owner: (u32, u32)) {
+        if let Some(stored) = self.stored(path) {
+            return self.of_storage().owners.set(&stored, owner);
+        }
         self.changed.insert(path.to_owned(), owner);
     }
 
     /// Moves the ownership records of a renamed file and its descendants. overlayfs never renames directories that come
     /// from the image.
     pub(crate) fn rename(&mut self, from: &Path, to: &Path) {
+        if let Some((from, to)) = self.stored(from).zip(self.stored(to)) {
+            return self.of_storage().owners.rename(&from, &to);
+        }
         let moved =
             |(path, owner): (&PathBuf, &(u32, u32))| Some((to.join(path.strip_prefix(from).ok()?), *owner));
         let mut all: Vec<_> = self.changed.range(from.to_owned()..).map_while(moved).collect();

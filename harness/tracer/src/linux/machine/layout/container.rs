@@ -1,9 +1,12 @@
 //! A container's root file system: an overlay on its image, with the upper directory on the simulated disk.
 
+use std::ffi::CString;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::linux::machine::steps::{Step, text};
-use crate::{ContainerFiles, Mount};
+use crate::linux::machine::steps::{Import, Step, text};
+use crate::linux::machine::storage::stored_path;
+use crate::{ContainerFiles, Mount, SharedVolume};
 
 use super::{DATA_DIRECTORY, DISK, Layout, TRACKED, VOLATILE_FS, configuration, overlay_steps, staged};
 
@@ -26,12 +29,32 @@ impl Layout {
         layout.add_devices();
         layout.add_network_files(name);
         for (path, mount) in &files.mounts {
-            layout.add_mount(path, mount);
+            layout.add_mount(files, path, mount);
         }
         for (path, mount) in &files.mounts {
-            if matches!(mount, Mount::Host { is_read_only: true, .. } | Mount::Text(_)) {
+            if mount.is_read_only() {
                 layout.steps.push(Step::Protect(text(staged(path))));
             }
+        }
+        layout.cover_init();
+        layout.enter(name);
+        layout
+    }
+
+    /// Plans the root file system of the sandbox that holds the shared volumes.
+    pub(in crate::linux::machine) fn of_storage(
+        name: &str,
+        volumes: &[SharedVolume],
+        disk_bytes: u64,
+    ) -> Self {
+        let mut layout = Self::with_file_systems(disk_bytes);
+        layout.add_on_disk("root", "/");
+        layout.add_own_directories(&[]);
+        layout.add_devices();
+        for (index, volume) in volumes.iter().enumerate() {
+            let (path, contents) = (stored_path(index, Path::new("")), volume.contents.as_deref());
+            layout.add_mount_point(&path, contents.is_some_and(Path::is_file));
+            layout.add_volume(contents, &path);
         }
         layout.enter(name);
         layout
@@ -49,17 +72,20 @@ impl Layout {
         }
     }
 
-    fn add_mount(&mut self, path: &Path, mount: &Mount) {
+    fn add_mount(&mut self, files: &ContainerFiles, path: &Path, mount: &Mount) {
         let (place, directory) = (text(staged(path)), format!("mount{}", self.steps.len()));
-        if matches!(mount, Mount::Text(_)) || matches!(mount, Mount::Host { source, .. } if source.is_file())
-        {
-            self.add_path(path.parent().expect("a file is in a directory"));
-            self.steps.push(Step::Write(place.clone(), Vec::new()));
-        } else {
-            self.add_path(path);
-        }
+        self.add_mount_point(
+            path,
+            matches!(mount, Mount::Text(_)) || mount.source().is_some_and(Path::is_file),
+        );
+        let is_nested = path.parent().is_some_and(|parent| files.mount_of(parent).is_some());
         match mount {
             Mount::Directory => {}
+            // The root already shows the image's files there, and stores changes on the disk.
+            Mount::Volume { is_read_only: false } if !is_nested => {}
+            Mount::Volume { .. } => self.add_volume(Some(&files.in_image(path)), path),
+            Mount::Empty { .. } => self.add_volume(None, path),
+            Mount::Shared { volume, subpath, .. } => self.add_shared(&stored_path(*volume, subpath), path),
             Mount::Memory => self.add_in_memory(&directory, path),
             Mount::Text(content) => {
                 let own = text(format!("{VOLATILE_FS}/{directory}"));
@@ -73,6 +99,41 @@ impl Layout {
         }
     }
 
+    fn add_mount_point(&mut self, path: &Path, is_file: bool) {
+        if !is_file {
+            return self.add_path(path);
+        }
+        self.add_path(path.parent().expect("a file is in a directory"));
+        let place = text(staged(path));
+        self.steps.extend([Step::RequirePlain(place.clone()), Step::Write(place, Vec::new())]);
+    }
+
+    /// Mounts a volume that starts with the files and permissions of the host path `contents`, if that exists.
+    fn add_volume(&mut self, contents: Option<&Path>, path: &Path) {
+        if let Some(contents) = contents
+            && let Ok(metadata) = contents.metadata()
+        {
+            self.add_writable(contents, path);
+            self.steps.push(Step::Mode(text(staged(path)), metadata.mode()));
+        } else {
+            self.add_on_disk(&format!("volume{}", self.steps.len()), path);
+        }
+    }
+
+    /// Mounts the path `stored` of the shared storage. As in Docker, a missing directory is created.
+    fn add_shared(&mut self, stored: &Path, path: &Path) {
+        let ancestors: Vec<CString> = stored.ancestors().map(text).collect();
+        let create = |path: CString| [Step::RequirePlain(path.clone()), Step::Directory(path)];
+        self.places.shared.push(path.into());
+        self.steps.push(Step::Import(Import {
+            // `Storage::connect` sets this, because it changes when a snapshot is restored.
+            namespace: CString::default(),
+            preparation: ancestors.into_iter().rev().flat_map(create).collect(),
+            source: text(stored),
+            place: text(staged(path)),
+        }));
+    }
+
     /// Creates a directory and its ancestors, and forces overlayfs to copy them up to the disk.
     ///
     /// After a power loss, durable files are written directly to the upper directory. overlayfs would miss them in any
@@ -81,7 +142,11 @@ impl Layout {
         let directories: Vec<&Path> = path.ancestors().collect();
         for directory in directories.into_iter().rev() {
             let place = text(staged(directory));
-            self.steps.extend([Step::Directory(place.clone()), Step::Touch(place)]);
+            self.steps.extend([
+                Step::RequirePlain(place.clone()),
+                Step::Directory(place.clone()),
+                Step::Touch(place),
+            ]);
         }
     }
 

@@ -4,6 +4,7 @@
 //! volatile one does not; it holds `/run`, `/dev/shm` and Squall's own files.
 
 mod container;
+pub(super) mod init;
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -121,8 +122,8 @@ impl Layout {
         self.add_directory(format!("{VOLATILE_FS}/{directory}"), path);
     }
 
-    fn add_on_disk(&mut self, directory: &str, path: &str) {
-        self.places.add(directory, Path::new(path));
+    fn add_on_disk(&mut self, directory: &str, path: impl AsRef<Path>) {
+        self.places.add(directory, path.as_ref());
         self.add_directory(format!("{DISK}/{TRACKED}/{directory}"), path);
     }
 

@@ -27,6 +27,8 @@ struct Descriptor {
     /// `O_CLOEXEC` or 0.
     flags: u64,
     locks: Vec<Lock>,
+    /// True for an epoll instance with entries, even if another process restores them.
+    is_watching: bool,
     /// For an epoll instance, the entries that this process re-adds on restore.
     entries: Vec<epoll::Entry>,
 }
@@ -51,12 +53,14 @@ impl Table {
         for number in numbers.into_iter().filter(|number| *number != DESCRIPTOR) {
             let file = table.copy(number).ok_or_else(io::Error::last_os_error)?;
             let details = read_text(format!("/proc/{process}/fdinfo/{number}"))?;
+            let entries = epoll::entries(&details)?;
             let descriptor = Descriptor {
                 inode: file.metadata()?.ino(),
                 file: add(file)?,
                 flags: field(&details, "flags:", 8)? & libc::O_CLOEXEC as u64,
                 locks: fields(&details, "lock:").map(Lock::parse).collect::<io::Result<_>>()?,
-                entries: epoll::entries(&details)?,
+                is_watching: !entries.is_empty(),
+                entries,
             };
             descriptors.insert(number, descriptor);
         }
@@ -70,6 +74,15 @@ impl Table {
 
     /// Fills in epoll readiness, which can be queried only from inside the process.
     pub(in crate::linux::snapshot) fn complete(&mut self, remote: &mut Remote) -> io::Result<()> {
+        // Saving or restoring the events of an inner epoll instance would be a new edge for the outer one.
+        for entry in
+            self.descriptors.values().flat_map(|one| &one.entries).filter(|entry| entry.reports_once())
+        {
+            if self.descriptors[&entry.descriptor].is_watching && epoll::has_events(remote, entry.descriptor)?
+            {
+                return refuse("pending events in an epoll that an edge-triggered epoll watches");
+            }
+        }
         let mut epolls = self.descriptors.iter_mut().filter(|(_, one)| !one.entries.is_empty());
         epolls.try_for_each(|(number, one)| epoll::find_ready(remote, *number, &mut one.entries))
     }
@@ -183,20 +196,29 @@ impl FdChannel {
     pub(in crate::linux::snapshot) const ARRIVAL: u64 = 0;
 
     pub(in crate::linux::snapshot) fn pass(&self, remote: &mut Remote, file: &File) -> io::Result<()> {
-        // A `cmsghdr` with one descriptor, inside an otherwise empty `msghdr`.
-        let length = (size_of::<libc::cmsghdr>() + size_of::<c_int>()) as u64;
-        let rights =
-            [length, libc::SOL_SOCKET as u64 | (libc::SCM_RIGHTS as u64) << 32, file.as_raw_fd() as u64];
-        let message = |rights_at: u64| [0, 0, 0, 0, rights_at, size_of_val(&rights) as u64, 0];
-        let sent = message(rights.as_ptr() as u64);
-        // SAFETY: both arrays match the layout of the C structs and outlive the call.
-        checked("sendmsg", unsafe {
-            libc::sendmsg(self.socket.as_raw_fd(), sent.as_ptr().cast(), libc::MSG_DONTWAIT)
-        } as i64)?;
-
         remote.queue(libc::SYS_close, &[Self::ARRIVAL])?;
-        let room = remote.place_words(&[0; 3]);
-        let received = remote.place_words(&message(room));
-        remote.queue(libc::SYS_recvmsg, &[self.number, received, libc::MSG_DONTWAIT as u64])
+        let message = send_descriptor(&self.socket, file, remote)?;
+        remote.queue(libc::SYS_recvmsg, &[self.number, message, libc::MSG_DONTWAIT as u64])
     }
+}
+
+/// Sends `file` over a Unix socket. Returns the address of a `msghdr` with which the tracee's next syscall can receive it.
+pub(in crate::linux::snapshot) fn send_descriptor(
+    socket: &File,
+    file: &File,
+    remote: &mut Remote,
+) -> io::Result<u64> {
+    // A `cmsghdr` with one descriptor, inside an otherwise empty `msghdr`.
+    let length = (size_of::<libc::cmsghdr>() + size_of::<c_int>()) as u64;
+    let rights = [length, libc::SOL_SOCKET as u64 | (libc::SCM_RIGHTS as u64) << 32, file.as_raw_fd() as u64];
+    let message = |rights_at: u64| [0, 0, 0, 0, rights_at, size_of_val(&rights) as u64, 0];
+    let sent = message(rights.as_ptr() as u64);
+    // SAFETY: both arrays match the layout of the C structs and outlive the call.
+    checked(
+        "sendmsg",
+        unsafe { libc::sendmsg(socket.as_raw_fd(), sent.as_ptr().cast(), libc::MSG_DONTWAIT) } as i64,
+    )?;
+
+    let room = remote.place_words(&[0; 3]);
+    Ok(remote.place_words(&message(room)))
 }

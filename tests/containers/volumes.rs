@@ -1,0 +1,147 @@
+//! Tests nested, read-only and shared volumes.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tar::EntryType;
+
+use super::project::{Layer, Project, printed, service_with};
+use super::real_images::as_nobody;
+use crate::common::needs::can_take_snapshots;
+
+const POWER_LOSS: &str = "at 100ms: crash a losing unsynced for 100ms";
+
+/// Returns a service that stays up after its script.
+fn lasting(volumes: &str, script: &str) -> Value {
+    service_with(volumes, &format!("{script}\nsleep 1000"), json!({}))
+}
+
+fn programs() -> Vec<Layer> {
+    vec![Layer::new().file("shared_files.py", include_str!("shared_files.py"))]
+}
+
+#[test]
+fn a_volume_inside_another_mount_starts_from_the_image_and_is_on_the_disk() {
+    let script = "for place in /app/v /fixed/v /memory/v /missing; do
+            echo $place $(cat $place/f); echo synced >>$place/f; sync $place/f; echo lost >>$place/f
+        done
+        echo >/frozen/f || cat /frozen/f";
+    let mut service = lasting(
+        "./src:/app :/app/v ./other:/fixed:ro :/fixed/v :/memory/v ./none:/missing v:/frozen:ro",
+        script,
+    );
+    service["tmpfs"] = json!(["/memory"]);
+    let files = ["app/v/f", "memory/v/f", "missing/f", "frozen/f"];
+    let layer = files.iter().fold(Layer::new(), |layer, name| layer.file(name, "image\n"));
+    let Some(project) = Project::new(json!({"a": service}), vec![layer]) else { return };
+    project.write("src/v/f", "host\n");
+    project.write("other/v/f", "host\n");
+    project.run(0, POWER_LOSS);
+    let first = ["/app/v image", "/fixed/v", "/memory/v image", "/missing", "image"];
+    let second =
+        ["/app/v image synced", "/fixed/v synced", "/memory/v image synced", "/missing synced", "image"];
+    assert_eq!(project.output("a"), [first, second].concat());
+    assert!(!project.path("none").exists());
+}
+
+#[test]
+fn containers_see_the_same_contents_owners_times_and_locks_in_a_shared_volume() {
+    let writer =
+        "echo key >/static/new; chown app /static/new; mv /static/new /static/key; touch -d @5 /static/key
+        flock /static/key sh -c 'sleep 2; echo unlocked >>/static/key; touch -d @5 /static/key'";
+    let reader = "sleep 1; echo /www/* $(stat -c '%U %Y' /www/key) $(stat -c %G /www/css) $(flock /www/key cat /www/key)
+        echo >/www/f || echo read-only";
+    let mut services = json!({"a": lasting("v:/www:ro", reader), "b": lasting("v:/static", writer)});
+    services["a"]["depends_on"] = json!({"b": {"condition": "service_started"}});
+    let layer = Layer::new()
+        .file("www/index", "")
+        .entry(EntryType::Regular, "static/css", b"", |header| header.set_gid(72));
+    let Some(project) = Project::new(services, vec![layer]) else { return };
+    let text = project.run(0, POWER_LOSS);
+    assert_eq!(project.output("a"), ["/www/css /www/key app 5 keys key unlocked", "read-only"].repeat(2));
+    assert!(text.contains("disk faults do not affect shared volumes: /static of b"), "{text}");
+}
+
+#[test]
+fn bind_mounts_are_shared_between_containers_but_not_with_the_host() {
+    let services = json!({
+        "a": lasting("./src:/app :/app/own ./file:/file", "for f in /app/f /app/own/f /app/www/f /file; do echo a >>$f; done"),
+        "b": lasting("./src:/code ./file:/same", "sleep 1; echo $(cat /code/f /same) /code/own/*"),
+        "c": lasting("./src/www:/www:ro", "sleep 1; echo $(cat /www/f)"),
+        "db": lasting("./src/data:/data", ""),
+    });
+    let Some(project) = Project::new(services, Vec::new()) else { return };
+    let files = ["src/f", "src/www/f", "file"];
+    for name in files {
+        project.write(name, "host\n");
+    }
+    let text = project.run(0, "");
+    assert_eq!([project.output("b"), project.output("c")], [["host a host a /code/own/*"], ["host a"]]);
+    assert!(text.contains("do not see each other's changes: /app of a and /data of db"), "{text}");
+    assert_eq!(files.map(|name| fs::read_to_string(project.path(name)).unwrap()), ["host\n"; 3]);
+    assert!(!project.path("src/own").exists());
+}
+
+#[test]
+fn sockets_and_futexes_in_a_shared_volume_wake_another_container_and_a_named_pipe_is_reported() {
+    let service = |mode| lasting("v:/shared", &format!("exec python3 -S /shared_files.py {mode}"));
+    let Some(project) = Project::new(json!({"a": service("wait"), "b": service("wake")}), programs()) else {
+        return;
+    };
+    project.run(0, "");
+    assert_eq!(project.output("b"), ["7"]);
+    project.set_services(json!({"a": lasting("v:/v", "mkfifo /v/pipe"), "b": lasting("v:/v", "")}));
+    let text = project.run(3, "");
+    assert!(text.contains("a named pipe in a shared volume"), "{text}");
+}
+
+#[test]
+fn a_link_in_a_shared_volume_does_not_lead_a_mount_to_the_host() {
+    let Some(project) = Project::new(json!({}), Vec::new()) else { return };
+    project.write("outside/kept", "");
+    let script = format!("sleep 1; mv /v/way /v/old; ln -s {} /v/way", project.path("outside").display());
+    project.set_services(json!({"a": lasting("v:/v :/v/way/inner", ""), "b": lasting("v:/v", &script)}));
+    let text = project.run(3, POWER_LOSS);
+    assert!(text.contains("which is a link"), "{text}");
+    assert!(!project.path("outside/inner").exists());
+}
+
+/// Soaks replicas that share their files, and compares a run from a snapshot with its run from boot.
+fn check_snapshot(squall: fn(&Project, &str) -> Command) {
+    let service = service_with(
+        "v:/shared ./src:/bound :/bound/own",
+        "exec python3 -S /shared_files.py registers",
+        json!({"scale": 2}),
+    );
+    let Some(project) = Project::new(json!({"a": service}), programs()).filter(|_| can_take_snapshots())
+    else {
+        return;
+    };
+    project.write("src/log", "host");
+    let cluster = r#"compose = "compose.json"
+        port = 7000
+        roles.a.clients = true
+        client = { kind = "http", read = { get = "/{key}", missing = { status = 404 } }, write = { put = "/{key}/{value}" } }"#;
+    project.write("cluster.toml", cluster);
+    project.write("faults", "at 100ms: crash a-1 losing unsynced for 50ms\nat 200ms: crash a-2 for 50ms");
+    let options =
+        "--seeds 0..2 --jobs 1 --plan faults --clients 4 --duration 1s --shrink 0s --check-determinism";
+    printed(0, squall(&project, &format!("soak cluster.toml {options}")).env_remove("SQUALL_IMAGES"));
+    let seeds = fs::read_to_string(project.path("results/latest/seeds.jsonl")).unwrap();
+    assert!(seeds.contains(r#""has_resumed":true"#) && !seeds.contains("differed"), "{seeds}");
+}
+
+#[test]
+fn a_snapshot_keeps_volumes_shared() {
+    check_snapshot(Project::command);
+}
+
+#[test]
+#[ignore = "slow: .ci/long containers"]
+fn a_snapshot_keeps_modified_files_unchanged_for_an_unprivileged_user() {
+    check_snapshot(|project, arguments| {
+        printed(0, Command::new("chown").args(["-R", "65534:65534"]).arg(project.path("src")));
+        as_nobody(project, arguments)
+    });
+}
