@@ -24,15 +24,25 @@ pub enum Cutoff {
     Loop(SpinLoop),
 }
 
-/// A spin loop, in which a thread waits for another thread without making a system call.
+/// A spin loop, in which a thread waits for another thread or for the clock without making a system call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SpinLoop {
     /// The executable of the process.
     pub executable: std::path::PathBuf,
-    /// The address of an instruction inside the loop.
-    pub address: u64,
+    /// How the tracer recognizes the loop.
+    pub place: LoopPlace,
     /// The simulated time at which a thread first spun in the loop.
     pub from_ns: u64,
+}
+
+/// Identifies a spin loop within its executable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum LoopPlace {
+    /// The address of an instruction inside the loop.
+    Instruction(u64),
+    /// The ID of the streak of clock reads that a calibration loop makes.
+    ClockReads(u64),
 }
 
 /// A preemption of a CPU-bound thread at a nondeterministic point.

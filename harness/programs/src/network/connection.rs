@@ -104,6 +104,11 @@ impl Connection {
         }
     }
 
+    /// See [`WireStream::apply_keepalive`]. A shared network has no keepalive.
+    pub(crate) fn apply_keepalive(&self, silence: Duration) -> Option<Duration> {
+        if let Stream::Wire(stream) = &self.stream { stream.apply_keepalive(silence) } else { None }
+    }
+
     /// Writes bytes to the program, buffering any that do not fit. Returns false if the program reset the connection.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> bool {
         self.pending.extend(bytes);

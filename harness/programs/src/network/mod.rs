@@ -2,6 +2,7 @@
 //! loopback interface, or each machine has its own IP address.
 
 pub(crate) mod connection;
+pub(crate) mod keepalive;
 pub(crate) mod labels;
 pub(crate) mod own_network;
 pub(crate) mod packets;

@@ -2,7 +2,7 @@
 //! [link](Wire).
 
 use std::io;
-use std::net::{IpAddr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,13 +54,15 @@ impl OwnNetwork {
     }
 
     /// Returns the link of the machine on this node that receives packets for `address`, which may be a multicast
-    /// group.
-    fn wire_to(&self, address: IpAddr) -> Option<&Wire> {
-        if address == self.run.ports.client_host(self.node) {
-            self.clients.as_ref()
+    /// group. Also prepares the port, which several sockets may share.
+    fn wire_to(&self, address: SocketAddr) -> Option<&Wire> {
+        let (wire, routes) = if address.ip() == self.run.ports.client_host(self.node) {
+            (self.clients.as_ref()?, &self.client_routes)
         } else {
-            Some(&self.server)
-        }
+            (&self.server, self.run.routes(self.node))
+        };
+        routes.ask(address, |routes| routes.balance(address.port(), Some(&wire.nic().real())));
+        Some(wire)
     }
 
     /// Returns the nodes that receive a packet sent to `address`.
@@ -153,7 +155,7 @@ impl Network for OwnNetwork {
     }
 
     fn deliver(&mut self, datagram: &Datagram) {
-        self.wire_to(datagram.to.ip()).into_iter().for_each(|wire| wire.deliver(datagram));
+        self.wire_to(datagram.to).into_iter().for_each(|wire| wire.deliver(datagram));
     }
 
     fn connect(&mut self, target: Target) -> io::Result<Connection> {
@@ -172,7 +174,7 @@ impl Network for OwnNetwork {
             }
             Target::Address(_) => unreachable!("only nodes that share a network send this"),
         };
-        let wire = self.wire_to((*to.ip()).into()).ok_or(io::ErrorKind::ConnectionRefused)?;
+        let wire = self.wire_to(to.into()).ok_or(io::ErrorKind::ConnectionRefused)?;
         Ok(wire.connect(from, to)?.into())
     }
 

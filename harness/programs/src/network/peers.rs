@@ -10,11 +10,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::cluster::ports::Target;
 use crate::network::Outgoing;
 use crate::network::connection::{Connection, Sent};
+use crate::network::keepalive::Silence;
 use crate::network::peer_message::{ConnectionId, PeerMessage, Report, is_of_client};
 use crate::servers::machine::Machine;
 
@@ -50,6 +53,8 @@ struct PeerConnection {
     reported: u64,
     /// The retransmission buffer of unacknowledged bytes, or `None` if this connection does not retransmit.
     unconfirmed: Option<VecDeque<u8>>,
+    /// `None` if a message has arrived since this node's last report.
+    silence: Option<Silence>,
 }
 
 impl PeerConnection {
@@ -65,6 +70,7 @@ impl PeerConnection {
             confirmed: 0,
             reported: 0,
             unconfirmed,
+            silence: None,
         }
     }
 
@@ -111,6 +117,8 @@ pub(crate) struct Peers {
     /// The number of connections opened by this node's programs.
     opened: u64,
     reported: Duration,
+    /// How often this node has run, which shows other nodes that it is not paused.
+    ticks: Option<Arc<AtomicU64>>,
     /// Outgoing messages, each with its destination node, which may be this node.
     pub(crate) outbox: VecDeque<(u64, PeerMessage)>,
 }
@@ -181,6 +189,29 @@ impl Peers {
             !(is_broken || is_reset || open.connection.is_over())
         });
         has_more
+    }
+
+    /// Ends the connections whose TCP keepalive has expired. Call this before the programs run, and `report` afterwards.
+    pub(crate) fn apply_keepalive(&mut self, machine: &Machine) {
+        let counts = machine.tick_counts();
+        self.ticks
+            .get_or_insert_with(|| counts.register(machine.number.into()))
+            .fetch_add(1, Ordering::Relaxed);
+        // After a longer gap, this node has been paused, and the messages that arrived meanwhile are still queued.
+        let passed = machine.now.steady.saturating_sub(self.reported).min(2 * ALIVE);
+        if passed < ALIVE {
+            return;
+        }
+        self.connections.retain(|id, open| {
+            let Some(silence) = &mut open.silence else {
+                open.silence = Some(Silence::begin(counts.of(open.peer)));
+                return true;
+            };
+            let apply = |length| open.connection.apply_keepalive(length);
+            let has_timed_out = silence.extend(passed, open.sent, counts.of(open.peer), apply);
+            self.outbox.extend(has_timed_out.then_some((open.peer, PeerMessage::Reset(*id))));
+            !has_timed_out
+        });
     }
 
     /// Periodically sends keepalive reports and retries pending connections. This lets the peer detect lost data even
@@ -284,6 +315,7 @@ impl Peers {
         let is_open = self.connections.get_mut(&id).is_some_and(|open| {
             // The `Accept` message may have been lost.
             open.wanted.take().into_iter().for_each(|_| open.connection.accept());
+            open.silence = None;
             change(open)
         });
         if !is_open {

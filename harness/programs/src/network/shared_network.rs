@@ -69,6 +69,7 @@ impl SharedNetwork {
         if self.run.is_in_real_time() {
             return Connection::open(to, 0);
         }
+        self.run.routes(self.node).real().balance(to.port(), None);
         let node = u16::try_from(self.node).expect("few nodes");
         let mut source = || {
             self.sources = (self.sources + 1) % SOURCES_PER_NODE;
@@ -138,6 +139,7 @@ impl Network for SharedNetwork {
     }
 
     fn deliver(&mut self, Datagram { from, to, bytes, .. }: &Datagram) {
+        self.run.routes(self.node).real().balance(to.port(), None);
         if let Err(error) = Routes::deliver(*from, *to, bytes) {
             let text = format!(
                 "UDP to n{} was not delivered: {error}; Squall needs the capability NET_RAW",

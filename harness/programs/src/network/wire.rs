@@ -298,6 +298,20 @@ impl WireStream {
         }
     }
 
+    /// Applies TCP keepalive to a connection that has been silent for this long. Returns the length of silence at which
+    /// it times out, if there is one. If that is reached, the machine's socket fails and the connection is removed.
+    pub(crate) fn apply_keepalive(&self, silence: Duration) -> Option<Duration> {
+        self.with(|_| ()).ok()?;
+        let (mut stack, local, remote) = (self.stack.borrow_mut(), self.pair.0.into(), self.pair.1.into());
+        let timeout = Duration::from_secs(stack.nic.ask(self.pair, |nic| nic.keepalive_s(local, remote))?);
+        if silence >= timeout {
+            stack.nic.ask(self.pair, |nic| nic.time_out(local, remote));
+            stack.remove(self.pair);
+            stack.exchange();
+        }
+        Some(timeout)
+    }
+
     /// Returns true if a read would not block.
     pub(crate) fn is_readable(&self) -> bool {
         self.with(|socket| socket.can_recv() || !socket.may_recv())

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;
+use crate::network::keepalive::TickCounts;
 use crate::running::activity::Activity;
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
@@ -31,6 +32,7 @@ pub(crate) struct ServerRun {
     pub(crate) directory: Option<PathBuf>,
     /// The number of times that any server has reported becoming the leader.
     pub(crate) elections: AtomicU64,
+    pub(crate) tick_counts: TickCounts,
     pub(crate) hardware: Arc<Hardware>,
     pub(crate) activity: Arc<Mutex<Activity>>,
 }

@@ -24,7 +24,10 @@ pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
     let handler = match classify(number.cast_unsigned()) {
         Some((_, Class::Simulated(handler))) => handler,
         Some((_, Class::Unsupported)) => return Request::Unsupported,
-        _ => return super::user_calls::request(number, arguments).map_or(Request::Passing, Request::User),
+        _ => {
+            let of_user = || super::user_calls::request(number, arguments).map(Request::User);
+            return keepalive(number, arguments).or_else(of_user).unwrap_or(Request::Passing);
+        }
     };
     let [a, b, c, ..] = arguments;
     match handler {
@@ -278,6 +281,16 @@ fn socket(number: c_long, [a, b, c, ..]: Arguments) -> SocketRequest {
         _ => not_decoded(number),
     };
     SocketRequest { descriptor: a as c_int, operation }
+}
+
+fn keepalive(number: c_long, [a, b, c, d, e, _]: Arguments) -> Option<Request> {
+    let access = match number {
+        _ if (b as c_int, c as c_int) != super::filter::KEEPALIVE => return None,
+        libc::SYS_setsockopt => OptionAccess::Set { length: e as u32 },
+        libc::SYS_getsockopt => OptionAccess::Get { length: Address(e) },
+        _ => return None,
+    };
+    Some(Request::Keepalive(SocketOption { descriptor: a as c_int, value: Address(d), access }))
 }
 
 fn open(number: c_long, [a, b, c, ..]: Arguments) -> Open {

@@ -39,6 +39,8 @@ pub(crate) enum Request {
     Poll(Poll),
     Wait(Awaited),
     Socket(SocketRequest),
+    /// Sets or gets `SO_KEEPALIVE`.
+    Keepalive(SocketOption),
     CloseRange(CloseRange),
     File(FileRequest),
     MapCode(MapCode),
@@ -319,6 +321,20 @@ pub(crate) enum Awaited {
 pub(crate) struct SocketRequest {
     pub(crate) descriptor: c_int,
     pub(crate) operation: SocketOperation,
+}
+
+/// A `setsockopt` or `getsockopt` syscall.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SocketOption {
+    pub(crate) descriptor: c_int,
+    pub(crate) value: Address,
+    pub(crate) access: OptionAccess,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum OptionAccess {
+    Set { length: u32 },
+    Get { length: Address },
 }
 
 /// A socket operation and its address argument, if any.

@@ -13,7 +13,7 @@ use libc::c_int;
 use crate::LaunchError;
 use crate::linux::tracing::ptrace::REQUESTS;
 
-use super::addresses;
+use super::{addresses, netlink};
 
 /// The receive buffer size of the simulator's sockets, large enough that programs rarely block.
 const RECEIVED_BYTES_MAX: c_int = 8 << 20;
@@ -45,6 +45,8 @@ pub fn isolate_network() -> Result<(), LaunchError> {
         let error = io::Error::last_os_error();
         return Err(LaunchError::Untraceable(format!("it does not allow network namespaces: {error}")));
     }
+    // If this fails, TCP still works, but the timing of a burst depends on real time.
+    let _ = netlink::acknowledge_at_once();
     // The sandbox user is unprivileged. If this fails, servers just cannot bind ports below 1024.
     let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     // SAFETY: the call takes no pointers. It closes only this thread's copies, which are unused.

@@ -96,7 +96,12 @@ impl Membership {
             (SocketOperation::Listen, Some(protocol)) => {
                 self.give_port(socket, protocol);
                 self.routes.note_bound(self.node, protocol, socket, true);
-                Some(thread.fail(addresses::listen(socket)))
+                let is_new = option(socket, libc::SO_ACCEPTCONN)[0] == 0;
+                let error = addresses::listen(socket);
+                if is_new && error == 0 {
+                    self.routes.note_receiver(protocol, socket, self.nic());
+                }
+                Some(thread.fail(error))
             }
             (SocketOperation::Listen, None) => None,
             (SocketOperation::Bind(_), Some(Protocol::Tcp))
@@ -128,6 +133,7 @@ impl Membership {
         let to = addresses::internet(address)?;
         self.make_room();
         self.give_port(socket, protocol);
+        self.routes.balance(to.port(), self.nic());
         let node = self.other_owner(protocol, to).filter(|_| protocol == Protocol::Tcp)?;
         let relay = if let Uplink::Relay(port) = self.uplink { port } else { 0 };
         // Some programs call `connect` again to learn the result.
@@ -234,6 +240,7 @@ impl Membership {
     ) -> Option<Result<usize, c_int>> {
         let peer = || addresses::internet(&addresses::query(libc::getpeername, socket));
         let to = addresses::internet(&datagram.address).or_else(peer)?;
+        self.routes.balance(to.port(), self.nic());
         let node = self.other_owner(Protocol::Udp, to)?;
         let from = addresses::internet(&addresses::query(libc::getsockname, socket))?;
         let Ok(bytes) = datagram.bytes(memory) else { return Some(Err(libc::EFAULT)) };
@@ -276,6 +283,7 @@ impl Membership {
         if error == 0 && protocol == Protocol::Udp {
             let is_service = addresses::internet(address).is_some_and(|address| address.port() != 0);
             self.routes.note_bound(self.node, protocol, socket, is_service);
+            self.routes.note_receiver(protocol, socket, self.nic());
         }
         error
     }
@@ -288,10 +296,14 @@ impl Membership {
         }
     }
 
+    /// Returns the node's network interface, or `None` if the node uses a shared network.
+    pub(crate) fn nic(&self) -> Option<&NetworkInterface> {
+        if let Uplink::Nic(nic) = &self.uplink { Some(nic) } else { None }
+    }
+
     /// Returns the node ID, routes and network interface, or `None` if the node uses a shared network.
     pub(crate) fn own_network(&self) -> Option<(u32, &Routes, &NetworkInterface)> {
-        let Uplink::Nic(nic) = &self.uplink else { return None };
-        Some((self.node, &self.routes, nic))
+        Some((self.node, &self.routes, self.nic()?))
     }
 }
 

@@ -10,12 +10,19 @@
 //!
 //! In both cases, the tracer binds sockets on the program's behalf, because the kernel would pick ephemeral ports at
 //! random. See [`addresses`].
+//!
+//! Three more modules hide the kernel's randomness and real time: [`shared_ports`], [`keepalive`] and [`route_replies`].
+//! The first two keep their per-socket state in [`marks`].
 
 pub(crate) mod addresses;
 mod datagrams;
 pub(crate) mod interfaces;
 pub(crate) mod isolation;
+pub(crate) mod keepalive;
+pub(crate) mod marks;
 pub(crate) mod membership;
 mod netlink;
 pub(crate) mod nic;
+pub(crate) mod route_replies;
 pub(crate) mod routes;
+mod shared_ports;

@@ -6,18 +6,18 @@
 use std::cell::{Cell, RefCell};
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsRawFd;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use crate::LaunchError;
-use crate::linux::tracing::copies::open_socket;
+use crate::linux::tracing::copies::{DescriptorTable, open_socket, option};
 use crate::linux::tracing::cpu;
 
-use super::addresses;
 use super::interfaces::hardware_address;
 use super::isolation::{isolate_network, note_packet, raise_loopback, settle_once};
 use super::netlink::{self, PACKET_BYTES_MAX};
+use super::{addresses, keepalive};
 
 /// Sysctls under `/proc/sys/net/ipv4` that make syscall results independent of real time: buffer sizes are fixed,
 /// connections never time out, and no state outlives its socket.
@@ -66,6 +66,8 @@ struct Nic {
     buffer: RefCell<Box<[u8]>>,
     /// Packets read from the packet socket but not yet returned to the caller.
     collected: RefCell<Vec<Vec<u8>>>,
+    /// The descriptors of the processes in this network.
+    processes: RefCell<Vec<Weak<DescriptorTable>>>,
 }
 
 impl NetworkInterface {
@@ -108,6 +110,7 @@ impl NetworkInterface {
             link,
             buffer,
             collected: RefCell::default(),
+            processes: RefCell::default(),
         }));
         nic.enter(|| netlink::raise(address)).map_err(refused("assign an address to a network device"))?;
         Ok(nic)
@@ -147,6 +150,40 @@ impl NetworkInterface {
             ));
         }
         Ok(packets)
+    }
+
+    /// Returns the seconds of silence after which TCP keepalive ends a connection, or `None` if it does not.
+    #[doc(hidden)]
+    pub fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64> {
+        keepalive::timeout_s(&self.find_connection(local, remote)?)
+    }
+
+    /// Makes a connection fail with `ETIMEDOUT`. This may take a second of real time.
+    #[doc(hidden)]
+    pub fn time_out(&self, local: SocketAddr, remote: SocketAddr) {
+        note_packet();
+        self.find_connection(local, remote).iter().for_each(keepalive::time_out);
+    }
+
+    fn find_connection(&self, local: SocketAddr, remote: SocketAddr) -> Option<File> {
+        let is_wanted = |socket: &File| {
+            addresses::internet(&addresses::query(libc::getpeername, socket)) == Some(remote)
+                && addresses::internet(&addresses::query(libc::getsockname, socket)) == Some(local)
+                && option(socket, libc::SO_TYPE)[0] == libc::SOCK_STREAM as u64
+        };
+        self.0
+            .processes
+            .borrow()
+            .iter()
+            .filter_map(Weak::upgrade)
+            .find_map(|process| process.copies().find(is_wanted))
+    }
+
+    /// Records that a process may have sockets in this network, and forgets the processes that have exited.
+    pub(crate) fn add_process(&self, descriptors: &Rc<DescriptorTable>) {
+        let (mut processes, added) = (self.0.processes.borrow_mut(), Rc::downgrade(descriptors));
+        processes.retain(|process| process.strong_count() > 0 && !process.ptr_eq(&added));
+        processes.push(added);
     }
 
     /// Drains the packet socket into memory, so that the kernel does not drop packets on overflow.

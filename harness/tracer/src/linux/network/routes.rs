@@ -7,9 +7,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use crate::linux::tracing::copies::open_socket;
+use crate::linux::tracing::copies::{open_socket, option};
 
 use super::addresses::{self, bytes_of};
+use super::marks::Mark;
+use super::nic::NetworkInterface;
+use super::shared_ports::SharedPorts;
 
 /// The ephemeral port range. The tracer assigns these ports itself, because the kernel would pick them at random.
 const EPHEMERAL_PORTS: std::ops::Range<u16> = 33_000..61_000;
@@ -40,6 +43,7 @@ struct Table {
     chosen: usize,
     /// TCP ports with connections in `TIME_WAIT`, each with the simulated time at which the last one expires.
     lingering: BTreeMap<u16, u64>,
+    shared: SharedPorts,
 }
 
 impl Routes {
@@ -104,6 +108,30 @@ impl Routes {
         )
     }
 
+    /// Prepares a port for a connection or a datagram, so that the receiver is deterministic if several sockets share the
+    /// port. `nic` is the network that the routes belong to, or `None` for that of the current thread.
+    #[doc(hidden)]
+    pub fn balance(&self, port: u16, nic: Option<&NetworkInterface>) {
+        let shared = &mut self.table().shared;
+        match nic {
+            _ if !shared.contains(port) => {}
+            Some(nic) => nic.enter(|| shared.balance(port)),
+            None => shared.balance(port),
+        }
+    }
+
+    /// Records that a socket has started to listen or to receive datagrams, in case it shares its port.
+    pub(super) fn note_receiver(&self, protocol: Protocol, socket: &File, nic: Option<&NetworkInterface>) {
+        if option(socket, libc::SO_REUSEPORT)[0] == 0 {
+            return;
+        }
+        let join = || self.table().shared.join(protocol, socket);
+        match nic {
+            Some(nic) => Mark { rank: nic.enter(join).unwrap_or(0), ..Mark::of(socket) }.apply(socket),
+            None => _ = join(),
+        }
+    }
+
     /// Returns the node that receives traffic for `address`, or `None` if no node has bound it.
     pub(super) fn owner(&self, protocol: Protocol, address: SocketAddr) -> Option<u32> {
         let table = self.table();
@@ -160,6 +188,7 @@ impl Routes {
     /// Returns a deep copy of the routes. `roots` lists the old and new root paths of each relocated machine.
     pub(crate) fn copy(&self, roots: &[(PathBuf, PathBuf)]) -> Self {
         let mut table = self.table().clone();
+        table.shared.forget_programs();
         for path in table.names.values_mut().flat_map(BTreeMap::values_mut) {
             if let Some(moved) =
                 roots.iter().find_map(|(old, new)| Some(new.join(path.strip_prefix(old).ok()?)))

@@ -37,7 +37,10 @@ impl Program {
             Stop::Call => unreachable!("syscall-entry stops are handled separately"),
             Stop::Boundary | Stop::Interrupted | Stop::Passing => Handled::Continues,
             Stop::Suspended => Handled::Unsupported("job control (a signal has stopped a process)".into()),
-            Stop::Signal(libc::SIGSEGV) if self.clock.read_counter(thread) => Handled::Continues,
+            Stop::Signal(libc::SIGSEGV) if self.clock.read_counter(thread) => {
+                self.examine_streak(thread);
+                Handled::Continues
+            }
             Stop::Signal(libc::SIGILL) if random_instructions::answer(thread, self.sources.random()) => {
                 Handled::Continues
             }
@@ -58,6 +61,9 @@ impl Program {
     fn begin_thread(&mut self, parent: &Thread, id: pid_t) {
         ptrace::wait(id);
         let thread = self.processes.adopt(id);
+        if let Some(nic) = self.nic() {
+            nic.add_process(thread.descriptors());
+        }
         if let Some(mut users) = self.tracker.users() {
             users.pass_on(parent, thread.own_id);
         }

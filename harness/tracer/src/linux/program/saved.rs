@@ -9,8 +9,8 @@ use std::path::Path;
 use libc::pid_t;
 
 use super::{
-    CallRecord, Clock, CrashPoints, DiskTracker, HostReads, Membership, Program, Progress, Readiness,
-    Sources, Staller, Streams, Timers, Uplink, WaitReporter, launch,
+    Calibration, CallRecord, Clock, CrashPoints, DiskTracker, HostReads, Membership, Program, Progress,
+    Readiness, Sources, Staller, Streams, Timers, Uplink, WaitReporter, launch,
 };
 use crate::linux::snapshot::{MachineConfig, Placement, Translation, refuse};
 use crate::linux::threads::saved::SavedThreads;
@@ -33,6 +33,7 @@ pub(crate) struct SavedProgram<D> {
     stalls_anywhere: bool,
     absent_call: Option<&'static str>,
     progress: Progress,
+    calibration: Calibration,
     sources: Sources,
     readiness: Readiness,
     staller: Option<Staller>,
@@ -75,6 +76,10 @@ impl Program {
         })
     }
 
+    pub(crate) fn sandbox(&self) -> Option<&crate::linux::Sandbox> {
+        self.machine.as_ref()
+    }
+
     pub(crate) fn process_ids(&self) -> Vec<pid_t> {
         let mut ids = self.processes.ids();
         ids.sort_by_key(|id| self.processes.own_id(*id));
@@ -100,6 +105,7 @@ impl Program {
             stalls_anywhere: self.stalls_anywhere,
             absent_call: self.absent_call,
             progress: self.progress.clone(),
+            calibration: self.calibration.clone(),
             sources: self.sources.clone(),
             readiness: self.readiness.clone(),
             staller: self.staller.clone(),
@@ -137,6 +143,7 @@ impl<D> SavedProgram<D> {
         let (machine, uplink) =
             (&machine_config.machines[machine], Uplink::Nic(machine_config.nics[nic].clone()));
         let (scheduler, processes) = self.threads.restore(by)?;
+        scheduler.threads().for_each(|thread| machine_config.nics[nic].add_process(thread.descriptors()));
         let mut tracker = DiskTracker::new(Some(machine));
         if let Some(sync_ns) = &self.sync_ns {
             tracker.follow(machine.clone(), sync_ns.clone());
@@ -158,6 +165,7 @@ impl<D> SavedProgram<D> {
             stalls_anywhere: self.stalls_anywhere,
             absent_call: self.absent_call,
             progress: self.progress.clone(),
+            calibration: self.calibration.clone(),
             sources: self.sources.clone(),
             readiness: self.readiness.clone(),
             staller: self.staller.clone(),

@@ -16,6 +16,41 @@ use super::thread::{Event, Handled, Handling, State, Thread, Wait};
 /// The bitset that matches every waiter.
 const FUTEX_BITSET_MATCH_ANY: u32 = u32::MAX;
 
+/// The number of time slices in which a thread may wake the same futex without blocking, before it must yield.
+const WAKING_SLICES_MAX: u32 = 8;
+
+/// Detects a thread that starves the waiters of a mutex. If a loop's time slices all end while it holds the mutex, for
+/// example in a clock read, it wakes a waiter in each slice but takes the mutex again before the waiter runs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Starvation {
+    /// The futex of the first wake in each of the last `slices` time slices that had one.
+    word: Option<Address>,
+    slices: u32,
+    has_woken: bool,
+}
+
+impl Starvation {
+    /// Records that the thread has woken a waiter. Returns true if it must let the waiter run.
+    fn note_wake(&mut self, word: Address) -> bool {
+        if std::mem::replace(&mut self.has_woken, true) {
+            return false;
+        }
+        self.slices = if self.word.replace(word) == Some(word) { self.slices.saturating_add(1) } else { 1 };
+        self.slices >= WAKING_SLICES_MAX
+    }
+
+    /// Records that the thread's time slice has ended in `state`.
+    pub(super) fn end_slice(&mut self, state: &State) {
+        let is_preempted = matches!(
+            state,
+            State::AtCall
+                | State::Returning(_)
+                | State::Waiting(Wait { event: Event::Pause | Event::Stall, .. })
+        );
+        *self = if is_preempted { Self { has_woken: false, ..*self } } else { Self::default() };
+    }
+}
+
 /// Identifies a futex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FutexKey {
@@ -27,7 +62,7 @@ pub(crate) enum FutexKey {
 
 /// Handles the `futex` syscall.
 pub(crate) fn handle(
-    thread: &Thread,
+    thread: &mut Thread,
     futex: Futex,
     scheduler: &mut Scheduler,
     attempts: &mut Attempts<'_>,
@@ -47,7 +82,11 @@ pub(crate) fn handle(
             return Ok(Event::Wake { key: key(word), word, expected, bits }.until(deadline_ns));
         }
         FutexOperation::Wake { count, bits } => {
-            wake(scheduler, key(word), count, bits.unwrap_or(FUTEX_BITSET_MATCH_ANY))
+            let woken = wake(scheduler, key(word), count, bits.unwrap_or(FUTEX_BITSET_MATCH_ANY));
+            if woken > 0 && thread.spin.starvation.note_wake(word) {
+                return Ok(Handled::Stops(State::Returning(woken.into())));
+            }
+            woken
         }
         FutexOperation::Requeue { woken_max, moved_max, target, expected } => {
             if let Some(expected) = expected

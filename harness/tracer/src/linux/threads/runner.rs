@@ -8,6 +8,7 @@ use libc::c_int;
 
 use crate::linux::calls::record::CallRecord;
 use crate::linux::files::paths;
+use crate::linux::time::calibration::Calibration;
 use crate::linux::time::clock::Clock;
 use crate::linux::time::timers::Timers;
 use crate::linux::tracing::ptrace::{self, Stop};
@@ -46,6 +47,8 @@ pub(crate) struct Runner<'a> {
     processes: &'a Processes,
     clock: &'a Clock,
     timers: &'a Timers,
+    /// `None` if the run cannot be restarted when a calibration loop is found.
+    calibration: Option<&'a mut Calibration>,
 }
 
 /// Watchdog state while the tracer waits for a thread's next stop.
@@ -73,8 +76,9 @@ impl<'a> Runner<'a> {
         processes: &'a Processes,
         clock: &'a Clock,
         timers: &'a Timers,
+        calibration: Option<&'a mut Calibration>,
     ) -> Self {
-        Self { scheduler, record, processes, clock, timers }
+        Self { scheduler, record, processes, clock, timers, calibration }
     }
 
     pub(crate) fn clock(&self) -> &'a Clock {
@@ -90,10 +94,23 @@ impl<'a> Runner<'a> {
     /// Runs the thread's syscall in the kernel and returns its result. Returns `Err` if the syscall blocks or the
     /// thread exits.
     pub(crate) fn execute(&mut self, thread: &mut Thread) -> Handling<i64> {
+        self.execute_and_amend(thread, |_| ())
+    }
+
+    /// Like [`execute`](Self::execute), but passes the result to `amend`, which may change the syscall's output before it
+    /// is logged.
+    pub(crate) fn execute_and_amend(
+        &mut self,
+        thread: &mut Thread,
+        amend: impl FnOnce(i64),
+    ) -> Handling<i64> {
         ptrace::resume_to_boundary(thread.id, 0);
         match self.await_stop(thread, true) {
             Handled::Becomes(State::Stopped(Stop::Boundary)) => {
-                Ok(ptrace::registers(thread.id).rax.cast_signed())
+                let result = ptrace::registers(thread.id).rax.cast_signed();
+                amend(result);
+                self.record.log_boundary(thread);
+                Ok(result)
             }
             handled => Err(handled),
         }
@@ -106,9 +123,13 @@ impl<'a> Runner<'a> {
         loop {
             let goes_on = match ptrace::wait_until_tick(thread.id) {
                 Some(Stop::Interrupted | Stop::Boundary) if watch.has_slept => return Handled::Slept,
-                Some(Stop::Boundary) => {
+                Some(Stop::Boundary) if !is_executing => {
                     self.record.log_boundary(thread);
-                    if is_executing { Err(stopped(Stop::Boundary)) } else { Ok(()) }
+                    // Any ptrace stop cancels a pending interrupt.
+                    if watch.is_examined && !ptrace::is_before_call(thread.id) {
+                        ptrace::interrupt(thread.id);
+                    }
+                    Ok(())
                 }
                 Some(Stop::Interrupted) if watch.is_examined => self.examine(thread, &mut watch),
                 Some(Stop::Signal(libc::SIGTRAP)) if thread.spin.is_at_breakpoint(thread.id) => {
@@ -138,7 +159,10 @@ impl<'a> Runner<'a> {
         let steps = FIRST_STEPS << (watch.examinations - 1);
         match spins::examine(thread.id, &thread.spin, steps) {
             Err(stop) => Err(stopped(stop)),
-            Ok(Seen::Idling) => Err(Event::Pause.until(self.clock.after_ns(thread.spin.pause_ns()))),
+            Ok(Seen::Idling) => {
+                let length_ns = thread.spin.pause(thread.id).map_err(stopped)?;
+                Err(Event::Pause.until(self.clock.after_ns(length_ns)))
+            }
             Ok(Seen::Computing(_)) if !watch.has_computed => Ok(()),
             Ok(Seen::Computing(place)) => {
                 let now_ns = self.clock.tracer_ns();
@@ -160,7 +184,7 @@ impl<'a> Runner<'a> {
         if !thread.spin.count_hit(thread.id) {
             return Ok(());
         }
-        let length_ns = thread.spin.pause_ns();
+        let length_ns = thread.spin.pause(thread.id).map_err(stopped)?;
         if thread.spin.is_on_trial() {
             return Err(Handled::Preempted(length_ns));
         }
@@ -195,6 +219,11 @@ impl<'a> Runner<'a> {
             return Err(Handled::Stuck(reason));
         }
         let now_ns = ptrace::cpu_time_ns(thread.id);
+        if let Some(calibration) = &mut self.calibration
+            && let Some(found) = calibration.watch(thread, self.clock, now_ns)
+        {
+            return Err(Handled::CutOff(Cutoff::Loop(found)));
+        }
         let used_ns = now_ns.saturating_sub(*watch.used_ns.get_or_insert(now_ns));
         if used_ns + thread.interruptions * COMPUTING_NS_MAX > ENDLESS_NS {
             return Err(Handled::Stuck("it has computed for a minute without waiting".into()));

@@ -173,7 +173,8 @@ impl Scheduler {
     pub(crate) fn end_slice(&mut self, thread: Option<Thread>, clock: &Clock) {
         assert!(self.time_slice.is_some(), "a time slice is in progress");
         self.time_slice = None;
-        let Some(thread) = thread else { return };
+        let Some(mut thread) = thread else { return };
+        thread.spin.starvation.end_slice(&thread.state);
         if !matches!(thread.state, State::AtCall) {
             self.busy_slices = 0;
         }

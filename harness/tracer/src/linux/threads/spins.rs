@@ -9,16 +9,22 @@
 //! 2. **The loop has a counter.** After a few seconds, the tracer sets a breakpoint in it and pauses the thread every
 //!    [`HITS_MAX`] hits. If the thread leaves the loop right after a pause, it was spinning. The run must then be
 //!    restarted, with the breakpoint set from that simulated time on, so that the iteration count is deterministic.
+//!
+//! A loop may take and release a lock that the awaited thread needs. Successive pauses therefore happen before different
+//! atomic instructions of the loop. One of them acquires the lock, which is free at that point.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use iced_x86::{Decoder, DecoderOptions, Mnemonic, OpKind};
 use libc::pid_t;
 
-use crate::SpinLoop;
 use crate::linux::random::mix;
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace::{self, BREAKPOINTS_MAX, REGISTERS, Stop};
+
+use super::futex::Starvation;
+use crate::{LoopPlace, SpinLoop};
 
 /// The number of breakpoint hits without a system call after which a thread is paused.
 const HITS_MAX: u32 = 200;
@@ -32,6 +38,12 @@ const DOUBLINGS_MAX: u32 = 6;
 
 /// The number of pauses after which a suspected spin loop is classified as real computation.
 const TRIAL_PAUSES_MAX: u32 = 8;
+
+/// The number of atomic instructions of a loop at which a thread is paused in turn, and the maximum number of
+/// instructions that are single-stepped to reach one.
+const ATOMICS_MAX: u32 = 6;
+const STEPS_TO_ATOMIC_MAX: usize = 2_048;
+const INSTRUCTION_BYTES_MAX: u64 = 15;
 
 /// The minimum number of iterations that an instruction trace must contain to identify a loop.
 const ROUNDS_MIN: usize = 3;
@@ -61,14 +73,18 @@ pub(super) enum Seen {
 /// Single-steps an interrupted thread for about `steps` instructions to detect a spin loop. Returns `Err` if another
 /// stop intervenes.
 pub(super) fn examine(thread: pid_t, spin: &Spin, steps: usize) -> Result<Seen, Stop> {
+    single_step(thread, spin, |stepper| stepper.examine(steps))
+}
+
+fn single_step<R>(thread: pid_t, spin: &Spin, act: impl FnOnce(SingleStepper) -> R) -> R {
     // Single-stepping with `SIGTRAP` blocked would unblock it and reset the program's handler.
     let blocked = ptrace::blocked_signals(thread);
     ptrace::block_signals(thread, blocked & !(1 << (libc::SIGTRAP - 1)));
     // Do not step over a breakpoint, which would swallow its `SIGTRAP`.
     let can_step = spin.addresses().map(|address| (address, false)).collect();
-    let seen = SingleStepper { thread, can_step }.examine(steps);
+    let result = act(SingleStepper { thread, can_step });
     ptrace::block_signals(thread, blocked);
-    seen
+    result
 }
 
 struct SingleStepper {
@@ -108,6 +124,30 @@ impl SingleStepper {
         Ok(self.follow(round, round.len())?
             && ptrace::vector_registers(self.thread) == vectors
             && self.follow(round, least + 1)?)
+    }
+
+    /// Steps to the `nth` atomic instruction from here, counting from 1, but through at most one loop iteration.
+    fn go_to_atomic(mut self, nth: u32) -> Result<(), Stop> {
+        let start = self.cpu_state();
+        // If there is a breakpoint here, it has already been hit.
+        self.can_step.remove(&start.instruction);
+        let (mut last, mut atomics) = (start, 0);
+        for _ in 0..STEPS_TO_ATOMIC_MAX {
+            let Some(next) = self.step(last)? else { break };
+            atomics += u32::from(self.is_atomic(next.instruction));
+            if atomics == nth || next.instruction == start.instruction {
+                break;
+            }
+            last = next;
+        }
+        Ok(())
+    }
+
+    fn is_atomic(&self, address: u64) -> bool {
+        let code = Memory::of(self.thread).read_available(Address(address), INSTRUCTION_BYTES_MAX);
+        let instruction = Decoder::new(64, &code, DecoderOptions::NONE).decode();
+        instruction.has_lock_prefix()
+            || instruction.mnemonic() == Mnemonic::Xchg && instruction.op0_kind() == OpKind::Memory
     }
 
     /// Single-steps `steps` instructions from the end of a loop iteration. Returns false if the states differ from
@@ -180,6 +220,10 @@ pub(crate) struct Spin {
     /// The number of breakpoint hits since the last pause.
     hits: u32,
     pauses: u32,
+    /// The atomic instruction before which the thread pauses next, or 0 for none. System calls do not reset it, because
+    /// releasing a contended mutex makes one.
+    atomic: u32,
+    pub(super) starvation: Starvation,
 }
 
 impl Spin {
@@ -189,8 +233,11 @@ impl Spin {
             return;
         }
         let executable = executable(thread);
-        let own = loops.iter().filter(|one| one.executable == executable);
-        self.expected.iter_mut().zip(own).for_each(|(address, one)| *address = one.address);
+        let own = loops.iter().filter_map(|one| match one.place {
+            LoopPlace::Instruction(address) if one.executable == executable => Some(address),
+            _ => None,
+        });
+        self.expected.iter_mut().zip(own).for_each(|(slot, address)| *slot = address);
         self.arm(thread);
     }
 
@@ -241,10 +288,16 @@ impl Spin {
         self.hits >= HITS_MAX
     }
 
-    /// Records a pause in a spin loop and returns its duration.
-    pub(super) fn pause_ns(&mut self) -> u64 {
+    /// Moves a spinning thread to the point of its next pause, and returns the duration in nanoseconds. Returns `Err` if
+    /// another stop intervenes.
+    pub(super) fn pause(&mut self, thread: pid_t) -> Result<u64, Stop> {
+        let nth = self.atomic;
+        self.atomic = (nth + 1) % (ATOMICS_MAX + 1);
+        if nth > 0 {
+            single_step(thread, self, |stepper| stepper.go_to_atomic(nth))?;
+        }
         (self.hits, self.pauses) = (0, self.pauses.saturating_add(1));
-        PAUSE_NS << (self.pauses - 1).min(DOUBLINGS_MAX)
+        Ok(PAUSE_NS << (self.pauses - 1).min(DOUBLINGS_MAX))
     }
 
     /// Records that the thread reached a system call. Returns the suspected loop if it turned out to be a spin loop.
@@ -253,7 +306,11 @@ impl Spin {
         self.hits = 0;
         let (address, from_ns) = self.trial?;
         self.end_trial(thread);
-        has_waited.then(|| SpinLoop { executable: executable(thread), address, from_ns })
+        has_waited.then(|| SpinLoop {
+            executable: executable(thread),
+            place: LoopPlace::Instruction(address),
+            from_ns,
+        })
     }
 
     pub(super) fn has_breakpoints(&self) -> bool {
@@ -261,7 +318,7 @@ impl Spin {
     }
 }
 
-fn executable(thread: pid_t) -> PathBuf {
+pub(crate) fn executable(thread: pid_t) -> PathBuf {
     std::fs::read_link(format!("/proc/{thread}/exe")).unwrap_or_default()
 }
 

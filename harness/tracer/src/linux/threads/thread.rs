@@ -163,6 +163,10 @@ impl Thread {
         Memory::of(self.id)
     }
 
+    pub(crate) fn descriptors(&self) -> &Rc<DescriptorTable> {
+        &self.descriptors
+    }
+
     /// Duplicates one of the thread's file descriptors into the tracer. Returns `None` if it is not open.
     pub(crate) fn copy_descriptor(&self, descriptor: c_int) -> Option<File> {
         self.descriptors.copy(descriptor)

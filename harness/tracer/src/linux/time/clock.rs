@@ -106,6 +106,7 @@ impl Clock {
     /// Handles a syscall that reads a clock.
     pub(crate) fn read(&self, thread: &Thread, reading: ClockReading) -> Handling {
         let memory = thread.memory();
+        self.page.extend_streak(thread.call.frame().stack_pointer);
         let now_ns = self.page.read_ns();
         let wall_ns = self.page.show_ns(libc::CLOCK_REALTIME, now_ns);
         match reading {
@@ -141,6 +142,7 @@ impl Clock {
             }
             _ => return false,
         }
+        self.page.extend_streak(registers.rsp);
         let counter = self.page.read_ns().wrapping_mul(TICKS_PER_NS);
         registers.rax = counter & u64::from(u32::MAX);
         registers.rdx = counter >> 32;

@@ -8,8 +8,9 @@
 //! is not scheduled until tracer time catches up. The [`clock`] module tracks both.
 //!
 //! Most clock reads need no ptrace stop, because they use a shared [`page`]. Neither [`sleep`] nor [`timers`] reach the
-//! kernel, which runs in real time.
+//! kernel, which runs in real time. Computation takes no time, except in a [`calibration`] loop.
 
+pub(crate) mod calibration;
 pub(crate) mod clock;
 pub(crate) mod page;
 pub(crate) mod sleep;

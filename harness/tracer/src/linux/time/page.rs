@@ -3,6 +3,9 @@
 //!
 //! A clock read takes a few nanoseconds and needs no ptrace stop. Each read advances program time by [`CLOCK_READ_NS`], so
 //! that loops that poll the clock terminate. Past a limit set by the tracer, a read also yields to other threads.
+//!
+//! The page also counts *streaks*: consecutive reads of one clock at one stack depth, without a syscall in between. A long
+//! streak stops the thread, so that the tracer can check for a [calibration loop](super::calibration).
 
 use std::arch::global_asm;
 use std::io;
@@ -35,12 +38,22 @@ pub(super) const LIMIT_NS: u64 = 1_100_000;
 /// The simulated cost of one clock read. Must match the constant in the assembly below.
 pub(crate) const CLOCK_READ_NS: u64 = 200;
 
-// The page holds four words: the time since the start of the run, the initial wall clock, the initial monotonic clock,
-// and the yield limit. The three functions are at offsets 0, 0x100 and 0x180, and clobber no callee-saved registers.
+/// The read of a streak at which the thread first stops. Shorter streaks are too common to examine.
+pub(super) const STREAK_READS_MIN: u64 = 8;
+/// The indexes of the words that hold a streak's identity, its length, and the length at which it next stops.
+const STREAK_KEY: usize = 4;
+const STREAK_READS: usize = 5;
+const STREAK_STOP: usize = 6;
+
+// The page holds seven words: the time since the start of the run, the initial wall clock, the initial monotonic clock,
+// the yield limit, and the streak. The three functions are at offsets 0, 0x100 and 0x180, and clobber no callee-saved
+// registers.
 global_asm!(
     ".globl squall_tracer_clocks",
     ".globl squall_tracer_clocks_end",
     "squall_tracer_clocks:", // clock_gettime(edi: clock, rsi: time)
+    "mov ecx, edi",
+    "call 5f",
     "movabs rax, 0x200000000000",
     "mov ecx, 200",
     "lock xadd [rax], rcx",
@@ -81,6 +94,20 @@ global_asm!(
     "mov [rsi+8], rdx",
     "xor eax, eax",
     "ret",
+    "5: movabs rax, 0x200000000000", // the equivalent of `extend_streak` (ecx: clock)
+    "xor rcx, rsp",
+    "cmp rcx, [rax+32]",
+    "je 6f",
+    "mov [rax+32], rcx",
+    "mov qword ptr [rax+40], 0",
+    "mov qword ptr [rax+48], {streak_reads_min}",
+    "6: inc qword ptr [rax+40]",
+    "mov rcx, [rax+40]",
+    "cmp rcx, [rax+48]",
+    "jne 8f",
+    "mov eax, 24", // sched_yield
+    "syscall",
+    "8: ret",
     ".skip 0x100 - (. - squall_tracer_clocks)", // time(rdi: output pointer)
     "movabs rax, 0x200000000000",
     "mov ecx, 200",
@@ -96,6 +123,8 @@ global_asm!(
     "mov [rdi], rax",
     "7: ret",
     ".skip 0x180 - (. - squall_tracer_clocks)", // gettimeofday(rdi: time, rsi: time zone)
+    "xor ecx, ecx",
+    "call 5b",
     "movabs rax, 0x200000000000",
     "mov ecx, 200",
     "lock xadd [rax], rcx",
@@ -116,6 +145,7 @@ global_asm!(
     "7: xor eax, eax",
     "ret",
     "squall_tracer_clocks_end:",
+    streak_reads_min = const STREAK_READS_MIN,
 );
 
 unsafe extern "C" {
@@ -127,7 +157,7 @@ unsafe extern "C" {
 #[derive(Debug)]
 pub(crate) struct TimePage {
     descriptor: OwnedFd,
-    words: &'static [AtomicU64; 4],
+    words: &'static [AtomicU64; 7],
     pub(super) wall_offset_ns: i64,
     /// The monotonic clock's value at the start of the run. Negative if the machine booted much later.
     pub(super) monotonic_start_ns: i64,
@@ -156,7 +186,7 @@ impl TimePage {
         }
         // SAFETY: the memory is aligned and zeroed, and stays mapped until this value is dropped. Both sides use
         // atomics.
-        let words = unsafe { &*memory.cast::<[AtomicU64; 4]>() };
+        let words = unsafe { &*memory.cast::<[AtomicU64; 7]>() };
         Ok(Self { descriptor, words, wall_offset_ns: 0, monotonic_start_ns })
     }
 
@@ -190,6 +220,33 @@ impl TimePage {
         assert!(clock_reads > 0, "clock reads are counted from 1");
         let limit_ns = self.now_ns().saturating_add(clock_reads * CLOCK_READ_NS);
         self.words[3].fetch_min(limit_ns, Ordering::Relaxed) > limit_ns
+    }
+
+    /// Counts a clock read that the tracer emulates. It starts a new streak unless the previous read had the same `key`.
+    pub(super) fn extend_streak(&self, key: u64) {
+        if self.words[STREAK_KEY].swap(key, Ordering::Relaxed) != key {
+            self.words[STREAK_READS].store(0, Ordering::Relaxed);
+            self.stop_streak_at(STREAK_READS_MIN);
+        }
+        self.words[STREAK_READS].fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn end_streak(&self) {
+        self.words[STREAK_KEY].store(0, Ordering::Relaxed);
+        self.words[STREAK_READS].store(0, Ordering::Relaxed);
+    }
+
+    pub(super) fn streak_reads(&self) -> u64 {
+        self.words[STREAK_READS].load(Ordering::Relaxed)
+    }
+
+    pub(super) fn stop_streak_at(&self, reads: u64) {
+        self.words[STREAK_STOP].store(reads, Ordering::Relaxed);
+    }
+
+    /// Returns true if the current streak has just reached the length at which it must be examined.
+    pub(crate) fn is_streak_due(&self) -> bool {
+        self.streak_reads() == self.words[STREAK_STOP].load(Ordering::Relaxed).max(STREAK_READS_MIN)
     }
 
     /// Returns true if the thread stopped in a clock read that passed the yield limit.

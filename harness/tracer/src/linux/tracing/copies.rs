@@ -24,6 +24,11 @@ impl DescriptorTable {
         Self { process, handle: OnceCell::new() }
     }
 
+    /// Duplicates the process's open descriptors, one at a time.
+    pub(crate) fn copies(&self) -> impl Iterator<Item = File> {
+        open_numbers(self.process).into_iter().filter_map(|number| self.copy(number))
+    }
+
     /// Duplicates a descriptor into the tracer. Returns `None` if it is not open in the process.
     pub(crate) fn copy(&self, descriptor: c_int) -> Option<File> {
         let handle = match self.handle.get() {
@@ -93,10 +98,15 @@ pub(crate) fn may_wait(descriptor: &File, flags: c_int) -> bool {
 
 /// Reads a `SOL_SOCKET` option. Returns zeros if the descriptor is not a socket.
 pub(crate) fn option(socket: &File, name: c_int) -> [u64; 2] {
+    option_at(socket, libc::SOL_SOCKET, name)
+}
+
+/// Like [`option`], but for an option at any level.
+pub(crate) fn option_at(socket: &File, level: c_int, name: c_int) -> [u64; 2] {
     let (mut value, mut length) = ([0_u64; 2], 16);
     let place = value.as_mut_ptr().cast();
     // SAFETY: `length` is the size of `value`.
-    unsafe { libc::getsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, name, place, &raw mut length) };
+    unsafe { libc::getsockopt(socket.as_raw_fd(), level, name, place, &raw mut length) };
     value
 }
 

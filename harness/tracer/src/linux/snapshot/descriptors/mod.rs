@@ -4,23 +4,25 @@
 
 mod epoll;
 mod pipe;
+mod position;
 pub(super) mod table;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
 use libc::{c_int, pid_t};
 
 use self::pipe::Pipe;
+use self::position::Position;
 use self::table::Table;
 use super::kernel::{checked, control, field, read_text};
 use super::sockets::Sockets;
 use super::sources::{FileId, Files, Source, UnlinkedFiles, id_of};
 use super::store::Store;
-use super::{MachineConfig, Placement, refuse};
+use super::{MachineConfig, Placement, obstacle, refuse};
 use crate::linux::files::paths::path_of;
 use crate::linux::time::timers::TFD_IOC_SET_TICKS;
 use crate::linux::tracing::copies::{open_flags, own};
@@ -96,44 +98,27 @@ impl Collector {
     }
 
     pub(super) fn save(
-        self,
+        &self,
         machine_config: &MachineConfig,
         unlinked: &mut UnlinkedFiles,
         store: &mut Store,
     ) -> io::Result<OpenFiles> {
         let mut saved = OpenFiles::default();
-        for (index, found) in self.found.iter().enumerate() {
-            let Found { file, placement, .. } = found;
-            let (metadata, path, flags) = (file.metadata()?, fs::read_link(path_of(file))?, open_flags(file));
-            let form = metadata.file_type();
-            let is_plain_device = form.is_char_device() && libc::major(metadata.rdev()) == MEM_MAJOR;
-            let kind = if flags & libc::O_ASYNC != 0 {
-                return refuse("a descriptor that sends signals");
-            } else if form.is_socket() {
-                saved.sockets.add(FileIndex(index), found, &machine_config.nics[placement.nic])?;
-                Kind::Socket
-            } else if form.is_fifo() && path.is_relative() {
-                saved.pipes.entry(metadata.ino()).or_default().read(file, flags)?;
-                Kind::Pipe(metadata.ino())
-            } else if path.is_relative() {
-                Kind::Counter(Counter::read(file, &path.to_string_lossy())?)
-            } else {
-                let source = Source::new(&path, id_of(&metadata));
-                match source {
-                    Source::Unlinked(_) if form.is_file() => unlinked.keep_open(file, &metadata, store)?,
-                    Source::Named(_) if form.is_file() || form.is_dir() || is_plain_device => {}
-                    _ => return refuse(format!("opened {}", path.display())),
-                }
-                // An `O_PATH` descriptor has no offset.
-                Kind::File {
-                    machine: placement.machine,
-                    source,
-                    position: (&mut &*file).stream_position().unwrap_or(0),
-                }
-            };
-            saved.all.push((kind, flags));
+        let owner = |found: &Found| {
+            obstacle::of_process(&machine_config.machines[found.placement.machine], found.process)
+        };
+        for found in &self.found {
+            saved.add(found, machine_config, unlinked, store).map_err(owner(found))?;
+        }
+        if let Some(FileIndex(index)) = saved.sockets.find_reordered() {
+            return refuse("closed one of several sockets that share a port")
+                .map_err(owner(&self.found[index]));
         }
         Ok(saved)
+    }
+
+    pub(super) fn into_files(self) -> impl Iterator<Item = File> {
+        self.found.into_iter().map(|found| found.file)
     }
 }
 
@@ -149,7 +134,7 @@ enum Kind {
     File {
         machine: usize,
         source: Source,
-        position: u64,
+        position: Position,
     },
     /// One end of a pipe, identified by the pipe's inode number.
     Pipe(u64),
@@ -158,6 +143,46 @@ enum Kind {
 }
 
 impl OpenFiles {
+    fn add(
+        &mut self,
+        found: &Found,
+        machine_config: &MachineConfig,
+        unlinked: &mut UnlinkedFiles,
+        store: &mut Store,
+    ) -> io::Result<()> {
+        let Found { file, placement, .. } = found;
+        let (metadata, path, flags) = (file.metadata()?, fs::read_link(path_of(file))?, open_flags(file));
+        let form = metadata.file_type();
+        let is_plain_device = form.is_char_device() && libc::major(metadata.rdev()) == MEM_MAJOR;
+        let kind = if flags & libc::O_ASYNC != 0 {
+            return refuse("a descriptor that sends signals");
+        } else if form.is_socket() {
+            self.sockets.add(FileIndex(self.all.len()), found, &machine_config.nics[placement.nic])?;
+            Kind::Socket
+        } else if form.is_fifo() && path.is_relative() {
+            self.pipes.entry(metadata.ino()).or_default().read(file, flags)?;
+            Kind::Pipe(metadata.ino())
+        } else if path.is_relative() {
+            Kind::Counter(Counter::read(file, &path.to_string_lossy())?)
+        } else if is_message_queue(file) {
+            return refuse("a POSIX message queue");
+        } else {
+            let source = Source::new(&path, id_of(&metadata));
+            match source {
+                Source::Unlinked(_) if form.is_file() => unlinked.keep_open(file, &metadata, store)?,
+                Source::Named(_) if form.is_file() || form.is_dir() || is_plain_device => {}
+                _ => return refuse(format!("opened {}", path.display())),
+            }
+            Kind::File {
+                machine: placement.machine,
+                source,
+                position: Position::read(file, &path, form.is_dir())?,
+            }
+        };
+        self.all.push((kind, flags));
+        Ok(())
+    }
+
     /// Recreates all open files except sockets, which have already been restored.
     pub(super) fn open(
         &self,
@@ -171,10 +196,8 @@ impl OpenFiles {
         for (index, (kind, flags)) in (0..).map(FileIndex).zip(&self.all) {
             let file = match kind {
                 Kind::File { machine, source, position } => {
-                    let mut file = files.open(source, &machine_config.machines[*machine], *flags)?;
-                    if *position > 0 {
-                        file.seek(SeekFrom::Start(*position))?;
-                    }
+                    let file = files.open(source, &machine_config.machines[*machine], *flags)?;
+                    position.restore(&file)?;
                     file
                 }
                 Kind::Pipe(inode) => pipes.get_mut(inode).expect("each end has its pipe").open(*flags)?,
@@ -250,7 +273,12 @@ impl Counter {
     }
 }
 
+fn is_message_queue(file: &File) -> bool {
+    // SAFETY: both pointers are null, so the call only checks the descriptor.
+    unsafe { libc::syscall(libc::SYS_mq_getsetattr, file.as_raw_fd(), 0_usize, 0_usize) == 0 }
+}
+
 /// Reads the `fdinfo` of one of the tracer's descriptors.
-fn details_of(file: &File) -> io::Result<String> {
+pub(super) fn details_of(file: &File) -> io::Result<String> {
     read_text(format!("/proc/thread-self/fdinfo/{}", file.as_raw_fd()))
 }

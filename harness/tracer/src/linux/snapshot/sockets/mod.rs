@@ -18,6 +18,7 @@ use super::kernel::{about, checked, count, read_text, shows};
 use super::refuse;
 use crate::linux::NetworkInterface;
 use crate::linux::network::addresses;
+use crate::linux::network::marks::Mark;
 use crate::linux::tracing::copies::open_socket;
 
 #[derive(Default)]
@@ -33,6 +34,8 @@ struct Socket {
     local: Vec<u8>,
     peer: Vec<u8>,
     state: State,
+    /// The socket's position among those that share its port, counting from 1, or 0 if it has none.
+    rank: u32,
 }
 
 enum State {
@@ -58,6 +61,7 @@ impl Sockets {
         if (is_listening || kind != libc::SOCK_STREAM) && shows(file, libc::POLLIN) {
             return refuse("unaccepted connections or unread datagrams");
         }
+        options::check(file)?;
         let (options, local) = (Options::read(file), addresses::query(libc::getsockname, file));
         let state = match (family, property(libc::SO_PROTOCOL)?) {
             (libc::AF_UNIX, _) => State::Unix(nic.enter(|| unix::Socket::read(found, &local, is_listening))?),
@@ -73,21 +77,43 @@ impl Sockets {
                 State::Plain
             }
             (_, libc::IPPROTO_UDP) => return refuse("joined a multicast group"),
-            _ => return refuse("a socket that is not a TCP, UDP or Unix socket"),
+            (libc::AF_NETLINK, _) => return refuse("a netlink socket"),
+            (_, libc::IPPROTO_MPTCP) => return refuse("a Multipath TCP connection"),
+            (_, protocol) => {
+                return refuse(format!("a socket of address family {family} and protocol {protocol}"));
+            }
         };
         // Unlike `getpeername`, this also works while the connection is being established.
         let peer = options::get(file, libc::SOL_SOCKET, libc::SO_PEERNAME, local.len()).unwrap_or_default();
         let (machine, nic) = (placement.machine, placement.nic);
-        self.0.insert(index, Socket { machine, nic, family, kind, options, local, peer, state });
+        let rank = if peer.is_empty() { Mark::of(file).rank } else { 0 };
+        self.0.insert(index, Socket { machine, nic, family, kind, options, local, peer, state, rank });
         Ok(())
+    }
+
+    /// Returns a socket whose position among those that share its port is unknown. The kernel reorders them when one is
+    /// closed.
+    pub(super) fn find_reordered(&self) -> Option<FileIndex> {
+        let mut groups = BTreeMap::<_, (FileIndex, Vec<u32>)>::new();
+        for (index, socket) in self.0.iter().filter(|(_, socket)| socket.rank > 0) {
+            let (_, ranks) =
+                groups.entry((socket.nic, socket.kind, &socket.local)).or_insert((*index, Vec::new()));
+            ranks.push(socket.rank);
+        }
+        let has_gap =
+            |ranks: &[u32]| ranks.len() > 1 && (1..=ranks.len() as u32).any(|rank| !ranks.contains(&rank));
+        groups.into_values().find_map(|(index, ranks)| has_gap(&ranks).then_some(index))
     }
 
     /// Recreates the sockets. Call [`complete`](Self::complete) after applying their [bindings](Self::bindings).
     pub(super) fn create(&self, nics: &[NetworkInterface]) -> io::Result<Opened> {
         let (mut opened, mut pairs) = (Opened::new(), unix::Pairs::default());
         // Restore connections last, because only they can bind to a port that is in use.
+        // Sockets that share a port keep their order, which determines the one that a sender reaches.
         let mut in_order: Vec<_> = self.0.iter().collect();
-        in_order.sort_by_key(|(_, socket)| matches!(socket.state, State::Connection(_)));
+        in_order.sort_by_key(|(_, socket)| {
+            (matches!(socket.state, State::Connection(_)), socket.rank == 0, socket.rank)
+        });
         for (index, socket) in in_order {
             opened.insert(*index, nics[socket.nic].enter(|| socket.create(&mut pairs))?);
         }

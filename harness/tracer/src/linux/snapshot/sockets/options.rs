@@ -7,24 +7,41 @@ use std::os::fd::AsRawFd;
 use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET, c_int};
 
 use crate::linux::snapshot::kernel::checked;
+use crate::linux::snapshot::refuse;
 
-const KEPT: [(c_int, c_int); 26] = [
+const KEPT: [(c_int, c_int); 47] = [
     (IPPROTO_IP, libc::IP_TOS),
     (IPPROTO_IP, libc::IP_FREEBIND),
     (IPPROTO_IP, libc::IP_PKTINFO),
     (IPPROTO_IP, libc::IP_RECVERR),
     (IPPROTO_IP, libc::IP_RECVTOS),
+    (IPPROTO_IP, libc::IP_TTL),
+    (IPPROTO_IP, libc::IP_MINTTL),
+    (IPPROTO_IP, libc::IP_MTU_DISCOVER),
+    (IPPROTO_IP, libc::IP_RECVTTL),
+    (IPPROTO_IP, libc::IP_RECVORIGDSTADDR),
+    (IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT),
     (IPPROTO_IPV6, libc::IPV6_V6ONLY),
     (IPPROTO_IPV6, libc::IPV6_RECVPKTINFO),
+    (IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS),
+    (IPPROTO_IPV6, libc::IPV6_MTU_DISCOVER),
+    (IPPROTO_IPV6, libc::IPV6_TCLASS),
+    (IPPROTO_IPV6, libc::IPV6_RECVERR),
+    (IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT),
+    (IPPROTO_IPV6, libc::IPV6_RECVTCLASS),
     (IPPROTO_TCP, libc::TCP_NODELAY),
     (IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT),
     (IPPROTO_TCP, libc::TCP_INQ),
     (IPPROTO_TCP, libc::TCP_KEEPIDLE),
     (IPPROTO_TCP, libc::TCP_KEEPINTVL),
+    (IPPROTO_TCP, libc::TCP_KEEPCNT),
+    (IPPROTO_TCP, libc::TCP_SYNCNT),
+    (IPPROTO_TCP, libc::TCP_LINGER2),
     (IPPROTO_UDP, libc::UDP_SEGMENT),
     (IPPROTO_UDP, libc::UDP_GRO),
     (SOL_SOCKET, libc::SO_REUSEADDR),
     (SOL_SOCKET, libc::SO_REUSEPORT),
+    (SOL_SOCKET, libc::SO_MARK),
     (SOL_SOCKET, libc::SO_BROADCAST),
     (SOL_SOCKET, libc::SO_LINGER),
     (SOL_SOCKET, libc::SO_OOBINLINE),
@@ -35,6 +52,11 @@ const KEPT: [(c_int, c_int); 26] = [
     (SOL_SOCKET, libc::SO_SNDTIMEO),
     (SOL_SOCKET, libc::SO_RCVBUF),
     (SOL_SOCKET, libc::SO_SNDBUF),
+    (SOL_SOCKET, libc::SO_BINDTODEVICE),
+    (SOL_SOCKET, libc::SO_DONTROUTE),
+    (SOL_SOCKET, libc::SO_TIMESTAMP),
+    (SOL_SOCKET, libc::SO_TIMESTAMPNS),
+    (SOL_SOCKET, libc::SO_ZEROCOPY),
 ];
 const VALUE_BYTES_MAX: usize = 16;
 
@@ -63,6 +85,28 @@ impl Options {
         }
         Ok(())
     }
+}
+
+/// Fails if a socket has an option whose effect cannot be saved.
+pub(super) fn check(socket: &File) -> io::Result<()> {
+    if number(socket, SOL_SOCKET, libc::SO_PEEK_OFF).is_ok_and(|offset| offset >= 0) {
+        return refuse("a socket with SO_PEEK_OFF");
+    }
+    if number(socket, IPPROTO_UDP, libc::UDP_CORK).is_ok_and(|is_corked| is_corked != 0) {
+        return refuse("a socket with UDP_CORK");
+    }
+    let mut instructions: libc::socklen_t = 0;
+    // SAFETY: with a length of 0, the call writes only the filter's length.
+    unsafe {
+        libc::getsockopt(
+            socket.as_raw_fd(),
+            SOL_SOCKET,
+            libc::SO_GET_FILTER,
+            std::ptr::null_mut(),
+            &raw mut instructions,
+        )
+    };
+    if instructions > 0 { refuse("a socket filter") } else { Ok(()) }
 }
 
 pub(super) fn get(socket: &File, level: c_int, name: c_int, bytes_max: usize) -> io::Result<Vec<u8>> {

@@ -1,0 +1,68 @@
+//! The socket's side of TCP keepalive. The simulator decides when a connection has been silent for too long.
+//!
+//! The kernel's timer runs in real time, so `SO_KEEPALIVE` is only recorded in the socket's [`Mark`]. The options that
+//! set the timeout reach the kernel, where they have no effect without it.
+
+use std::fs::File;
+use std::os::fd::AsRawFd;
+
+use libc::{IPPROTO_TCP, c_int};
+
+use crate::linux::calls::requests::{OptionAccess, SocketOption};
+use crate::linux::threads::thread::{Handling, Thread};
+use crate::linux::tracing::copies::option_at;
+
+use super::addresses::set_option;
+use super::marks::Mark;
+
+/// How often, and at what real-time interval, the tracer checks whether the kernel has timed a connection out.
+const CHECKS_MAX: u32 = 500;
+const CHECK_INTERVAL_MS: c_int = 20;
+
+/// Handles a syscall that sets or gets `SO_KEEPALIVE`. Setting has no effect unless the machine has its own network.
+pub(crate) fn handle(thread: &Thread, request: SocketOption, has_own_network: bool) -> Handling {
+    let Some(socket) = thread.copy_descriptor(request.descriptor) else {
+        return Ok(thread.fail(libc::EBADF));
+    };
+    let (memory, mark) = (thread.memory(), Mark::of(&socket));
+    match request.access {
+        OptionAccess::Set { length: ..4 } => return Ok(thread.fail(libc::EINVAL)),
+        OptionAccess::Set { .. } if !has_own_network => {}
+        OptionAccess::Set { .. } => {
+            Mark { has_keepalive: memory.read_u32(request.value)? != 0, ..mark }.apply(&socket)
+        }
+        OptionAccess::Get { length } => {
+            let count = memory.read_u32(length)?.min(4);
+            memory.write(request.value, &u32::from(mark.has_keepalive).to_ne_bytes()[..count as usize])?;
+            memory.write(length, &count.to_ne_bytes())?;
+        }
+    }
+    Ok(thread.skip(0))
+}
+
+/// Returns the seconds of silence after which a connection times out. Returns `None` if keepalive is off, or if there is
+/// unsent data, in which case Linux sends no keepalive probes.
+pub(super) fn timeout_s(socket: &File) -> Option<u64> {
+    let [idle_s, interval_s, probes] = [libc::TCP_KEEPIDLE, libc::TCP_KEEPINTVL, libc::TCP_KEEPCNT]
+        .map(|name| option_at(socket, IPPROTO_TCP, name)[0]);
+    let mut unsent: c_int = 0;
+    // SAFETY: this request writes one integer.
+    unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut unsent) };
+    (Mark::of(socket).has_keepalive && unsent == 0).then_some(idle_s + interval_s * probes)
+}
+
+/// Makes a connection fail with `ETIMEDOUT`. Only the kernel's timer can set that error, so this runs the timer with its
+/// shortest settings and leaves the probe unanswered. It blocks until the connection has been idle for one real second.
+pub(super) fn time_out(socket: &File) {
+    set_option(socket, IPPROTO_TCP, libc::TCP_KEEPCNT, 1);
+    set_option(socket, libc::SOL_SOCKET, libc::SO_KEEPALIVE, 1);
+    for _ in 0..CHECKS_MAX {
+        // Once the idle time has passed, setting it fires the timer.
+        set_option(socket, IPPROTO_TCP, libc::TCP_KEEPIDLE, 1);
+        let mut failure = libc::pollfd { fd: socket.as_raw_fd(), events: 0, revents: 0 };
+        // SAFETY: there is one entry.
+        if unsafe { libc::poll(&raw mut failure, 1, CHECK_INTERVAL_MS) } > 0 {
+            return;
+        }
+    }
+}
