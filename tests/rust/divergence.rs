@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use squall::determinism::{self, Difference, Divergence, NotDeterministic};
 use squall::node::BuiltInCluster;
+use squall::trial::RunResult;
 use squall::trial::{Outcome, Plan, RunOptions, Simulator, SystemUnderTest};
 use squall::workloads::key_value::KeyValueStep;
 use squall::workloads::{KeyValue, append};
@@ -92,4 +93,21 @@ fn equal_runs_are_returned_and_a_difference_without_a_visible_event_is_reported(
     let found = determinism::rerun(&cluster, &workload, &plan, &first, options).expect_err("another digest");
     assert_eq!(found.difference, Difference::Hidden);
     assert!(found.to_string().contains("leaves no trace"), "{found}");
+}
+
+#[test]
+fn an_interrupted_search_is_not_reported_as_the_difference() {
+    let (cluster, workload) = (paxos(3), append(2));
+    let plan = trial(cluster.clone(), workload.clone()).nemesis("none").duration_ms(300).plan(1);
+    let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
+    // Only programs have a digest of their system calls.
+    let whole = RunResult { calls_digest: 1, ..cluster.run(&workload, &plan, options).into() };
+    let runs = AtomicUsize::new(0);
+    let run = |_: &_| match runs.fetch_add(1, Ordering::Relaxed) {
+        0 | 1 => whole.clone(),
+        _ => RunResult { is_repeatable: false, lines: Vec::new(), ..whole.clone() },
+    };
+    let first = RunResult { digest: "another".into(), ..whole.clone() };
+    let text = determinism::confirm(&run, options, first, true).1.expect("the digests differ").to_string();
+    assert!(text.contains("was not located") && !text.contains("select!"), "{text}");
 }

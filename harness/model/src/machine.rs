@@ -387,3 +387,55 @@ impl fmt::Display for Loss {
         }
     }
 }
+
+/// A system call that has returned, or a piece of a program's output.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LoggedCall {
+    pub kind: LoggedKind,
+    /// One line with the thread, the call, its result and the first bytes of `data`.
+    pub text: String,
+    /// The path or the transferred bytes, if `text` does not show them all. Long data is truncated.
+    pub data: Vec<u8>,
+    /// A hash of the program's action: the thread, the call, its path and the data written.
+    pub action: u64,
+    /// A hash of the program's input: the result and the data read.
+    pub input: u64,
+}
+
+/// The role of a [`LoggedCall`] when two runs are compared.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LoggedKind {
+    Call,
+    /// A system call that equal runs may make a different number of times.
+    Incidental,
+    Output,
+}
+
+impl LoggedCall {
+    /// The maximum number of data bytes in `text`.
+    const SHOWN_BYTES_MAX: usize = 80;
+    /// The maximum length of `data`.
+    const DATA_BYTES_MAX: usize = 64 << 10;
+
+    /// Creates an entry whose text is `head`, followed by the first bytes of `data`.
+    pub fn new(kind: LoggedKind, head: &str, data: &[u8], action: u64, input: u64) -> Self {
+        let (text, data) = match data.split_at_checked(Self::SHOWN_BYTES_MAX) {
+            _ if data.is_empty() => (head.into(), Vec::new()),
+            Some((first, [_, ..])) => (
+                alloc::format!("{head} \"{}\"... #{:08x}", first.escape_ascii(), (action ^ input) >> 32),
+                data[..data.len().min(Self::DATA_BYTES_MAX)].to_vec(),
+            ),
+            _ => (alloc::format!("{head} \"{}\"", data.escape_ascii()), Vec::new()),
+        };
+        Self { kind, text, data, action, input }
+    }
+
+    /// Returns the memory that the entry uses.
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>() + self.text.len() + self.data.len()
+    }
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 use squall_checker::Verdict;
 
 use crate::clocks::{Stopwatch, Timestamp};
-use crate::determinism::{ConfirmedRun, NotDeterministic};
+use crate::determinism::{ConfirmedRun, Mismatch};
 use crate::experiment::{Experiment, TestedSystem};
 use crate::explanation::{PROOF_FILE, find_explanation, passing_plan};
 use crate::report::{Shrinking, link_to_shrunk_run, run_page};
@@ -41,7 +41,7 @@ pub struct FinishedRun {
     pub plan: RunSpec,
     pub outcome: RunResult,
     /// How the rerun differed from the first run, if it did.
-    pub difference: Option<Box<NotDeterministic>>,
+    pub difference: Option<Box<Mismatch>>,
     began: Timestamp,
     pub elapsed_ms: u64,
 }
@@ -88,7 +88,7 @@ impl FinishedRun {
     /// Runs a plan, and reruns it if it fails or `is_repeated` is set.
     pub fn execute(experiment: &Experiment, plan: RunSpec, is_repeated: bool) -> Self {
         let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
-        let run = experiment.confirm(&plan, experiment.execute(&plan), is_repeated);
+        let run = experiment.execute_confirmed(&plan, is_repeated);
         Self { began, ..Self::new(experiment.system(), plan, run, stopwatch.wall_ms()) }
     }
 

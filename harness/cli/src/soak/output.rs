@@ -146,6 +146,11 @@ fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
         ));
     }
     lines.extend(summary.common_remarks.iter().map(|note| ("in all seeds", note.clone())));
+    if !summary.not_deterministic.is_empty() {
+        let seeds: Vec<String> = summary.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect();
+        let text = format!("the same plan produced different runs for these seeds: {}", seeds.join(", "));
+        lines.push(("determinism", text));
+    }
     if summary.outside_model > 0 {
         let seeds = pluralize(summary.outside_model, "seed");
         lines.push(("fault model", format!("{seeds} had faults that the mode is not guaranteed to survive")));

@@ -4,11 +4,9 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use super::call_record::CallRecord;
 use super::options::RunOptions;
 use super::rules::TrialRules;
-
-/// The maximum number of system calls to record. Later ones are dropped.
-const CALLS_MAX: usize = 1_000_000;
 
 /// How a run is executed and observed, as opposed to the plan that determines what happens in it.
 #[derive(Clone, Debug, Default)]
@@ -43,37 +41,6 @@ pub enum SnapshotUse {
 impl From<RunOptions> for RunContext {
     fn from(options: RunOptions) -> Self {
         Self { options, ..Self::default() }
-    }
-}
-
-/// A system call that has returned.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct RecordedCall {
-    /// The simulated time, in microseconds.
-    pub time_us: u64,
-    /// The one-based number of the node that made the system call.
-    pub node: u64,
-    /// A description of the program, thread, system call and result.
-    pub text: String,
-}
-
-/// A run's system calls, in order. The point where two runs' records diverge shows where host nondeterminism leaked in.
-#[derive(Clone, Debug, Default)]
-pub struct CallRecord(Arc<Mutex<Vec<RecordedCall>>>);
-
-impl CallRecord {
-    /// Records system calls that `program` on `node` has just made.
-    pub fn add(&self, node: u64, program: &str, lines: &[String]) {
-        let time_us = u64::try_from(squall_libc_shim::elapsed().as_micros()).expect("simulated time fits");
-        let mut calls = self.0.lock().expect("no panic while it is in use");
-        let lines = lines.iter().take(CALLS_MAX - calls.len());
-        calls.extend(lines.map(|line| RecordedCall { time_us, node, text: format!("{program} {line}") }));
-    }
-
-    /// Drains and returns the recorded system calls.
-    pub fn take(&self) -> Vec<RecordedCall> {
-        std::mem::take(&mut self.0.lock().expect("no panic while it is in use"))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Runs: their plans, phases, clients, histories and results.
 
 mod built_in_settings;
+mod call_record;
 mod client_clock;
 mod client_executor;
 mod client_task;
@@ -57,7 +58,8 @@ pub use system_under_test::SystemUnderTest;
 pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};
 #[doc(hidden)]
 pub use {
-    context::{CallRecord, Debugger, DebuggerStop, RecordedCall, RunContext, SnapshotUse},
+    call_record::{CallLog, CallRecord, PlacedCall, RecordedCall},
+    context::{Debugger, DebuggerStop, RunContext, SnapshotUse},
     counterfactual::{Comparison, Counterfactual, Retiming},
     crash_point_kinds::CrashPointKinds,
     mode::{ModeTraits, SystemMode},

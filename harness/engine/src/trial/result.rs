@@ -128,6 +128,9 @@ pub struct ServerActivity {
     /// True if the run booted from scratch because the servers cannot be snapshotted. A note reports the reason.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lacks_snapshot: bool,
+    /// True if the run booted from scratch, after the same plan had run differently with a snapshot.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub differs_from_snapshot: bool,
     /// The crash point kinds that were seen. Tracked only in runs with a crash point trigger.
     #[serde(skip_serializing_if = "CrashPointKinds::is_empty")]
     pub calls_seen: CrashPointKinds,

@@ -23,7 +23,7 @@ use squall_model::protocols::Mode;
 
 use crate::clocks::thread_cpu_time;
 use crate::compat::experiment::ReleasedConfig;
-use crate::determinism::{ConfirmedRun, confirm};
+use crate::determinism::{ConfirmedRun, ObservedRun, Subject, conclude, confirm};
 use crate::explanation::prove;
 use squall_engine::trial::InvalidStep;
 use squall_engine::trial::{Minima, RunOptions, Simulator, SnapshotUse, limits};
@@ -163,7 +163,7 @@ impl Experiment {
     }
 
     /// Runs one seed of a batch. Servers may start from a boot snapshot, so the result must be
-    /// [confirmed](Self::confirm).
+    /// confirmed by a run from boot.
     #[doc(hidden)]
     pub fn execute_seed(&self, plan: &RunSpec) -> RunResult {
         self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Boot, ..self.options.into() })
@@ -192,52 +192,64 @@ impl Experiment {
         self.execute_in(plan, &self.options.traced().into())
     }
 
-    /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`]. For
-    /// programs, counterfactual runs then confirm the cause of the failure.
-    pub fn confirm(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
+    /// Runs a plan. If it will be repeated to check determinism, also records its programs' system calls and output.
+    pub(crate) fn observe(&self, plan: &RunSpec, snapshots: SnapshotUse, is_repeated: bool) -> ObservedRun {
+        let context = RunContext { snapshots, ..self.options.into() };
+        ObservedRun::new(&|context| self.execute_in(plan, context), context, is_repeated)
+    }
+
+    /// Runs a plan and [confirms the result](Self::run_again). For programs, counterfactual runs then confirm the cause
+    /// of a failure.
+    pub(crate) fn execute_confirmed(&self, plan: &RunSpec, is_repeated: bool) -> ConfirmedRun {
+        let first = self.observe(plan, SnapshotUse::None, is_repeated);
         let (mut outcome, difference) = self.run_again(plan, first, is_repeated);
-        if difference.is_none() && !outcome.uses_snapshots {
+        if difference.is_none() {
             self.prove(plan, &mut outcome);
         }
         (outcome, difference)
     }
 
-    /// Like [`confirm`](Self::confirm), but without counterfactual runs.
-    pub(crate) fn run_again(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
-        if first.uses_snapshots && (is_repeated || first.verdict() >= Verdict::Unknown) {
+    /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`].
+    pub(crate) fn run_again(&self, plan: &RunSpec, first: ObservedRun, is_repeated: bool) -> ConfirmedRun {
+        let verdict = first.outcome.verdict();
+        if first.outcome.uses_snapshots && (is_repeated || verdict >= Verdict::Unknown) {
             return self.confirm_from_boot(plan, first);
         }
-        let reference =
-            self.system.traits().reference_simulator.filter(|_| first.verdict() == Verdict::Invalid);
+        let reference = self.system.traits().reference_simulator.filter(|_| verdict == Verdict::Invalid);
         let options = RunOptions { simulator: reference.unwrap_or(self.options.simulator), ..self.options };
         confirm(&|context| self.execute_in(plan, context), options, first, is_repeated)
     }
 
     /// Confirms a run that used snapshots by rerunning it from boot. If the two differ, the run from boot is
     /// authoritative.
-    fn confirm_from_boot(&self, plan: &RunSpec, mut resumed: RunResult) -> ConfirmedRun {
-        let has_failed = resumed.verdict() == Verdict::Invalid;
-        let booted = if has_failed { self.execute_traced(plan) } else { self.execute(plan) };
-        if (&booted.digest, booted.verdict()) == (&resumed.digest, resumed.verdict()) {
-            return (booted, None);
+    fn confirm_from_boot(&self, plan: &RunSpec, mut resumed: ObservedRun) -> ConfirmedRun {
+        let run = &|context: &RunContext| self.execute_in(plan, context);
+        let booted = resumed.repeat(run, self.options);
+        if booted.is_same_run(&resumed) {
+            return (booted.outcome, None);
         }
-        if !booted.is_repeatable || !resumed.is_repeatable {
+        if !booted.is_comparable(&resumed) {
             // A failure still counts even if it may not be reproducible.
-            if has_failed && booted.verdict() != Verdict::Invalid {
-                resumed
-                    .findings
-                    .add_notes(["this run used a snapshot and could not be reproduced from boot".into()]);
-                return (resumed, None);
+            if resumed.outcome.verdict() == Verdict::Invalid && booted.outcome.verdict() != Verdict::Invalid {
+                let note = "this run used a snapshot and could not be reproduced from boot";
+                resumed.outcome.findings.add_notes([note.into()]);
+                return (resumed.outcome, None);
             }
             return self.run_again(plan, booted, false);
         }
-        self.give_up_snapshots(plan);
+        let mut mismatch = Box::new(resumed.mismatch(&booted));
+        drop(resumed);
         // The servers may be nondeterministic even without snapshots.
-        let (mut outcome, difference) = self.run_again(plan, booted, true);
-        outcome
-            .findings
-            .add_notes(["the run from a snapshot differed from this one, which booted the servers".into()]);
-        (outcome, difference)
+        let again = booted.repeat(run, self.options);
+        if !again.is_same_run(&booted) {
+            let (outcome, difference) = conclude(run, self.options, booted, again);
+            return (outcome, difference.or(Some(mismatch)));
+        }
+        self.give_up_snapshots(plan);
+        let mut outcome = again.outcome;
+        outcome.activity.get_or_insert_default().differs_from_snapshot = true;
+        mismatch.subject = Subject::Snapshot;
+        (outcome, Some(mismatch))
     }
 
     /// Disables snapshots for all later runs, because `plan` behaved differently when resumed from a snapshot.

@@ -16,6 +16,7 @@ impl ActivityTally {
             all.leader_changes = Some(all.leader_changes.unwrap_or(0).saturating_add(changes));
         }
         all.lacks_snapshot |= seed.lacks_snapshot;
+        all.differs_from_snapshot |= seed.differs_from_snapshot;
         all.calls_seen.add(&seed.calls_seen);
         all.calls_crashed.add(&seed.calls_crashed);
         all.crashes = all.crashes.saturating_add(seed.crashes);
@@ -24,6 +25,13 @@ impl ActivityTally {
         all.maintenance_done = all.maintenance_done.saturating_add(seed.maintenance_done);
         all.actions_begun = all.actions_begun.saturating_add(seed.actions_begun);
         all.actions_done = all.actions_done.saturating_add(seed.actions_done);
+    }
+
+    /// Returns a warning if a seed ran differently with a snapshot than from boot.
+    pub(super) fn snapshot_warning(&self) -> Option<String> {
+        let warning = "a run from a snapshot differed from its run from boot, so results from snapshots may be wrong; \
+                       set `snapshots_mib = 0` in [limits]";
+        self.0?.differs_from_snapshot.then(|| warning.into())
     }
 
     /// Formats the totals as a note, or returns `None` if the soak ran no servers.

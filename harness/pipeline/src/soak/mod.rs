@@ -33,7 +33,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
 use squall_checker::Verdict;
 use squall_engine::trial::record::RunLine;
-use squall_engine::trial::{RunResult, RunSpec};
+use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 use tested_causes::TestedCauses;
 
 pub use crate::seed_text::{parse_seed, parse_seeds};
@@ -73,7 +73,7 @@ pub struct SoakSettings {
     pub finished: FinishedSeeds,
     /// The number of threads that run seeds.
     pub jobs: usize,
-    /// True if every seed is run twice and the digests are compared.
+    /// True if every seed is run twice and the runs are compared.
     pub check_determinism: bool,
     /// The limit on failures that are recorded in full.
     pub quota: FailureQuota,
@@ -166,7 +166,7 @@ fn run_seed(settings: &SoakSettings, tested: &TestedCauses, seed: u64) -> SeedRe
     let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
     let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
     let plan = experiment.spec(seed);
-    let outcome = experiment.execute_seed(&plan);
+    let first = experiment.observe(&plan, SnapshotUse::Boot, settings.check_determinism);
     let cpu_us = thread_cpu_us_since(cpu_began);
     let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
     let wall_ms = stopwatch.wall_ms();
@@ -177,13 +177,17 @@ fn run_seed(settings: &SoakSettings, tested: &TestedCauses, seed: u64) -> SeedRe
             cpu_us,
         )
     };
-    let mut report = SeedResult { record: record_of(&outcome), failure: None };
+    let outcome = &first.outcome;
+    let mut report = SeedResult { record: record_of(outcome), failure: None };
     let resumed = outcome.uses_snapshots.then(|| (outcome.digest.clone(), outcome.verdict()));
-    let (mut recorded, difference) = experiment.run_again(&plan, outcome, settings.check_determinism);
-    if resumed.is_some_and(|resumed| resumed != (recorded.digest.clone(), recorded.verdict())) {
+    let (mut recorded, difference) = experiment.run_again(&plan, first, settings.check_determinism);
+    let is_snapshot_wrong = recorded.activity.is_some_and(|activity| activity.differs_from_snapshot);
+    if is_snapshot_wrong
+        || resumed.is_some_and(|resumed| resumed != (recorded.digest.clone(), recorded.verdict()))
+    {
         report.record = record_of(&recorded);
     }
-    let can_test = difference.is_none() && !recorded.uses_snapshots;
+    let can_test = (difference.is_none() || is_snapshot_wrong) && !recorded.uses_snapshots;
     if let Some(difference) = difference {
         report.record.line.note_difference(&difference.to_string());
     }

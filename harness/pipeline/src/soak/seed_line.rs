@@ -25,6 +25,8 @@ const OPERATIONS_MAX: usize = 32;
 const NOTES_MAX: usize = 4;
 /// The maximum length of a message in a seed record, in characters.
 const SENTENCE_MAX: usize = 500;
+/// The maximum length of the difference between two runs, in characters.
+const DIFFERENCE_MAX: usize = 8_000;
 
 /// A seed record: the run summary, plus the statistics needed for the soak summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,7 +102,7 @@ impl SeedLine {
 
     /// Records that two runs of the plan differed. `difference` describes how.
     pub fn note_difference(&mut self, difference: &str) {
-        self.differs = Some(sentence(difference));
+        self.differs = Some(truncated(difference, DIFFERENCE_MAX));
     }
 
     /// Returns true if both records have the same seed, verdict and digest.
@@ -112,7 +114,11 @@ impl SeedLine {
 
 /// Truncates a string to [`SENTENCE_MAX`] characters.
 fn sentence(text: &str) -> String {
-    match text.char_indices().nth(SENTENCE_MAX) {
+    truncated(text, SENTENCE_MAX)
+}
+
+fn truncated(text: &str, chars_max: usize) -> String {
+    match text.char_indices().nth(chars_max) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

@@ -444,6 +444,7 @@ impl SoakTally {
                 .flatten()
                 .cloned()
                 .chain(self.assertions.unmet().iter().map(ToString::to_string))
+                .chain(self.activity.snapshot_warning())
                 .chain(self.activity.note().filter(|_| verdicts.unknown < verdicts.all()))
                 .collect(),
         }

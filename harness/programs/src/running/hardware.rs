@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
 
 use squall_engine::facts::{ChangedBy, ServerEventKind, WaitReason};
-use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
+use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId, VALUE_RECEIVED};
 use squall_engine::nemesis::{ServerFault, TriggerEvent};
 use squall_engine::sim::{MachineEvents, Pause, ServerMachines, Timing};
 use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
@@ -20,7 +20,7 @@ use crate::cluster::leader::Traffic;
 use crate::cluster::operator::OperatorQueue;
 use crate::running::disk_faults::DiskFaults;
 use crate::running::program_run::ProgramRun;
-use crate::running::progress::lock;
+use crate::running::progress::{Stage, lock};
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::logged_program::LoggedProgram;
 
@@ -43,6 +43,8 @@ pub(crate) struct Hardware {
     is_traced: bool,
     /// True if a trigger is waiting for a log line.
     awaits_lines: bool,
+    /// True if a trigger is waiting for a message with a written value.
+    awaits_values: bool,
     /// True if a trigger is waiting for a crash point.
     awaits_crash_points: bool,
     /// The names of the configured maintenance tasks.
@@ -106,6 +108,8 @@ impl Hardware {
             file_system: cluster.map(|cluster| cluster.disk),
             is_traced: options.trace,
             awaits_lines: triggers().any(|on| matches!(on.event, TriggerEvent::Line { .. })),
+            awaits_values: triggers()
+                .any(|on| matches!(&on.event, TriggerEvent::Named(name) if name == VALUE_RECEIVED)),
             awaits_crash_points: triggers().any(|on| on.event.is_crash_point()),
             tasks: lifecycle.map(|own| own.maintenance.tasks()).unwrap_or_default(),
             actions: lifecycle.map(|own| own.operator.actions()).unwrap_or_default(),
@@ -249,6 +253,13 @@ impl Hardware {
     /// Records an event that may trigger a fault.
     pub(crate) fn note_event(&self, node: u32, event: &'static str) {
         self.machines().entry(node as usize - 1).or_default().trigger_events.push(event);
+    }
+
+    /// Searches a message from another server for written values, if a trigger is waiting for one.
+    pub(crate) fn note_payload(&self, node: u32, bytes: &[u8]) {
+        if self.awaits_values && !squall_engine::facts::traceable::find(bytes).is_empty() {
+            self.note_event(node, VALUE_RECEIVED);
+        }
     }
 
     /// Returns the number of operator actions that have started, and the number that have succeeded.
@@ -482,6 +493,9 @@ impl ServerMachines for Hardware {
     }
 
     fn pause(&self, pause: Pause) -> bool {
+        if pause == Pause::Running {
+            self.run.progress().stage = Stage::Work;
+        }
         let Some(session) = &self.run.session else { return true };
         let stops = self.run.progress().calls;
         lock(session).pause(pause, stops)

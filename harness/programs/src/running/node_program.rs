@@ -175,7 +175,9 @@ impl NodeProgram {
                 }
                 let name = StreamLog::name(self.log.as_ref());
                 StreamLog::add_calls(name, &calls);
-                self.run.calls.iter().for_each(|all| all.add(self.node, name, &calls));
+                if let Some(record) = &self.run.calls {
+                    record.add(self.node, name, calls, &streams);
+                }
                 streams
             }
             Some(Running::Real(program)) => {

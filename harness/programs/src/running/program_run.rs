@@ -9,7 +9,8 @@ use std::time::Duration;
 use squall_engine::facts::{ChangedBy, StoredChange, StoredValues};
 use squall_engine::trial::{CallRecord, Counterfactual, DebuggerStop, RunContext, RunResult};
 use squall_tracer::{
-    ContainerFiles, Cutoff, LaunchError, Preemption, Spared, SpinLoop, THREADS_MAX, take_cpu_time,
+    ContainerFiles, Cutoff, LaunchError, Preemption, Spared, SpinLoop, THREADS_MAX, are_programs_interrupted,
+    take_cpu_time,
 };
 
 use crate::network::labels::label_messages;
@@ -79,6 +80,7 @@ impl ProgramRun {
         attempt: impl Fn(&Arc<Self>) -> T,
     ) -> T {
         let (mut loops, mut cpu_us) = (Vec::new(), 0);
+        let discard_calls = context.calls.as_ref().map(CallRecord::savepoint);
         loop {
             let run = Self::new(session.cloned(), is_in_real_time, context, loops.clone(), cpu_us);
             let result = attempt(&run);
@@ -91,7 +93,7 @@ impl ProgramRun {
                 _ => return result,
             }
             cpu_us = run.cpu_us.load(Ordering::Relaxed);
-            context.calls.iter().for_each(|calls| drop(calls.take()));
+            discard_calls.iter().for_each(|discard| discard());
         }
     }
 
@@ -260,8 +262,7 @@ impl ProgramRun {
 
     /// Adds the findings and statistics collected from the programs to the run result.
     pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
-        let was_interrupted =
-            self.preemption.get().is_some() || self.cutoff.get() == Some(&Cutoff::Interrupt);
+        let was_interrupted = self.preemption.get().is_some() || are_programs_interrupted();
         outcome.is_repeatable = self.real_time.is_none() && !was_interrupted;
         outcome.files_read = std::mem::take(&mut lock(&self.files_read));
         outcome.stored_values = lock(&self.stored_values).take();

@@ -4,6 +4,7 @@
 
 use squall_engine::facts::Stream;
 use squall_engine::sim::log_output;
+use squall_tracer::LoggedCall;
 
 /// The maximum log line length in bytes. Longer lines are split.
 const LINE_BYTES_MAX: usize = 2_000;
@@ -65,9 +66,9 @@ impl StreamLog {
     }
 
     /// Logs the system calls made by the program `name`.
-    pub(crate) fn add_calls(name: &str, calls: &[String]) {
+    pub(crate) fn add_calls(name: &str, calls: &[LoggedCall]) {
         for call in calls {
-            tracing::trace!(target: "call", "{name} {call}");
+            tracing::trace!(target: "call", "{name} {}", call.text);
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::hash::Hash;
 use std::sync::Arc;
 
-use squall_tracer::{Command, Cutoff, End, LaunchError, Program};
+use squall_tracer::{Command, Cutoff, End, LaunchError, LoggedCall, Program};
 
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::replay_log::{Answer, Slot, charge};
@@ -86,14 +86,15 @@ impl LoggedProgram {
         now_ns: u64,
         wall_offset_ns: i64,
         skips_stalls: bool,
-    ) -> ([Vec<u8>; 2], Vec<String>) {
+    ) -> ([Vec<u8>; 2], Vec<LoggedCall>) {
         let turn = self.ask((now_ns, wall_offset_ns, skips_stalls), |program| {
             program.set_wall_offset_ns(wall_offset_ns);
             program.skip_stalls(skips_stalls);
             program.run(now_ns);
             let streams = [program.take_output(), program.take_errors()];
-            charge(streams.iter().map(Vec::len).sum());
-            Some((Status::of(program), streams, program.take_logged_calls()))
+            let calls = program.take_logged_calls();
+            charge(streams.iter().map(Vec::len).chain(calls.iter().map(LoggedCall::bytes)).sum());
+            Some((Status::of(program), streams, calls))
         });
         let Some((status, streams, calls)) = turn else { return Default::default() };
         self.status = status;

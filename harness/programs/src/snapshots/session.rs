@@ -8,7 +8,7 @@ use std::time::Duration;
 use siphasher::sip::SipHasher13;
 use squall_checker::Verdict;
 use squall_engine::sim::{Pause, elapsed};
-use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
+use squall_engine::trial::{RunContext, RunResult, RunSpec, SnapshotUse};
 
 use crate::snapshots::cache::{CacheKey, Checkpoints, SnapshotCache};
 use crate::snapshots::replay_log::{REPLAY_LOG, Recording, ReplayLog};
@@ -58,10 +58,10 @@ impl Session {
     pub(crate) fn new<T>(
         cache: &Arc<SnapshotCache>,
         plan: &RunSpec<T>,
-        wanted: SnapshotUse,
+        context: &RunContext,
         servers: u32,
     ) -> Option<Self> {
-        if wanted == SnapshotUse::None || cache.bytes_max == 0 {
+        if context.snapshots == SnapshotUse::None || cache.bytes_max == 0 {
             return None;
         }
         let mut session = Self {
@@ -83,8 +83,8 @@ impl Session {
         if cache.closed_by().is_some() {
             return Some(session);
         }
-        let (boot, mut found) = (boot_label(plan, servers), None);
-        if wanted == SnapshotUse::Checkpoints {
+        let (boot, mut found) = (boot_label(plan, context, servers), None);
+        if context.snapshots == SnapshotUse::Checkpoints {
             let label = CacheKey::Key(plan.key);
             found = cache.get(label);
             // A counterfactual run is a side branch, so no other run resumes from it.
@@ -249,13 +249,18 @@ impl Drop for Session {
 }
 
 /// Returns the cache key for a plan's boot snapshot, if the boot can be shared with other plans.
-fn boot_label<T>(RunSpec { config, .. }: &RunSpec<T>, servers: u32) -> Option<CacheKey> {
+fn boot_label<T>(
+    RunSpec { config, .. }: &RunSpec<T>,
+    context: &RunContext,
+    servers: u32,
+) -> Option<CacheKey> {
     let mut hasher = SipHasher13::new();
     (
         config.rules.boot_key()?,
         config.rules.stalls_anywhere,
         config.clients.min(servers),
         config.boot_timeout_ms(),
+        context.calls.is_some(),
     )
         .hash(&mut hasher);
     Some(CacheKey::Boot(hasher.finish()))

@@ -3,8 +3,11 @@
 //! The log also covers syscalls that are not normally trapped. Enabling it affects neither scheduling nor the digest.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::ops::RangeInclusive;
 
-use libc::pid_t;
+use libc::{c_long, pid_t};
+use squall_model::machine::{LoggedCall, LoggedKind};
 
 use crate::linux::random::mix;
 use crate::linux::threads::thread::Thread;
@@ -14,8 +17,25 @@ use crate::linux::tracing::ptrace;
 use super::requests::Request;
 use super::{Call, arguments_of};
 
-/// The maximum number of buffer bytes shown in a log line. Longer buffers are also hashed.
-const SHOWN_BYTES_MAX: usize = 80;
+/// The maximum number of syscalls that are logged between two drains, and the maximum size of their data.
+const LINES_MAX: usize = 1_000_000;
+const DATA_BYTES_MAX: usize = 64 << 20;
+/// The results from `ERESTART_RESTARTBLOCK` to `ERESTARTSYS`, which the tracer's own interrupts can cause at any time.
+const RESTARTS: RangeInclusive<i64> = -516..=-512;
+/// Syscalls whose number may vary between equal runs. An interrupt shortens a directory listing, and memory management
+/// depends on the length of any input, and on how the kernel merges mappings.
+const INCIDENTAL: [c_long; 10] = [
+    libc::SYS_brk,
+    libc::SYS_clock_gettime,
+    libc::SYS_getdents,
+    libc::SYS_getdents64,
+    libc::SYS_madvise,
+    libc::SYS_mmap,
+    libc::SYS_mprotect,
+    libc::SYS_mremap,
+    libc::SYS_munmap,
+    libc::SYS_restart_syscall,
+];
 /// Tags that represent non-syscall events in the digest.
 const NEW_THREAD: u64 = 1;
 const BLOCKED_CALL: u64 = 3;
@@ -31,7 +51,8 @@ pub(crate) struct CallRecord {
 /// The syscalls logged since the log was last drained.
 #[derive(Clone, Debug, Default)]
 struct Log {
-    lines: Vec<String>,
+    lines: Vec<LoggedCall>,
+    data_bytes: usize,
     /// Each thread's in-progress syscall, keyed by the thread ID that the program sees.
     begun: BTreeMap<pid_t, Call>,
 }
@@ -81,8 +102,10 @@ impl CallRecord {
     }
 
     /// Drains the log and returns its lines.
-    pub(crate) fn take_lines(&mut self) -> Vec<String> {
-        self.log.as_mut().map(|log| std::mem::take(&mut log.lines)).unwrap_or_default()
+    pub(crate) fn take_lines(&mut self) -> Vec<LoggedCall> {
+        let Some(log) = &mut self.log else { return Vec::new() };
+        log.data_bytes = 0;
+        std::mem::take(&mut log.lines)
     }
 
     /// Logs a thread's syscall-entry or syscall-exit stop.
@@ -100,21 +123,49 @@ impl CallRecord {
     pub(crate) fn log_result(&mut self, thread: &Thread, result: i64) {
         let Some(log) = &mut self.log else { return };
         let Some(call) = log.begun.remove(&thread.own_id) else { return };
-        let bytes = content(&call, thread.memory(), result.max(0) as u64);
-        let shown = match bytes.split_at_checked(SHOWN_BYTES_MAX) {
-            _ if bytes.is_empty() => String::new(),
-            Some((first, [_, ..])) => {
-                let hash = bytes.iter().fold(0, |hash, byte| mix(!hash ^ u64::from(*byte)));
-                format!(" \"{}\"... #{:08x}", first.escape_ascii(), hash as u32)
+        if log.lines.len() < LINES_MAX {
+            let mut line = describe(thread, &call, result);
+            log.data_bytes += line.data.len();
+            if log.data_bytes > DATA_BYTES_MAX {
+                line.data = Vec::new();
             }
-            _ => format!(" \"{}\"", bytes.escape_ascii()),
-        };
-        let [a, b, c, ..] = arguments_of(&call.registers);
-        log.lines.push(format!(
-            "[{}] {}({a:#x}, {b:#x}, {c:#x}) = {result}{shown}",
-            thread.own_id,
-            call.name()
-        ));
+            log.lines.push(line);
+        }
+    }
+}
+
+fn describe(thread: &Thread, call: &Call, result: i64) -> LoggedCall {
+    let (number, arguments) = (call.number(), arguments_of(&call.registers));
+    let data = content(call, thread.memory(), result.max(0) as u64);
+    let is_input = matches!(call.request, Request::Read(_))
+        || matches!(number, libc::SYS_readlink | libc::SYS_readlinkat);
+    let (given, received) = if is_input { (None, Some(&data)) } else { (Some(&data), None) };
+    let values: Vec<u32> = value_arguments(call).iter().map(|index| arguments[*index] as u32).collect();
+    let hasher = BuildHasherDefault::<DefaultHasher>::new();
+    let is_incidental = INCIDENTAL.contains(&number) || RESTARTS.contains(&result);
+    let [a, b, c, ..] = arguments;
+    LoggedCall::new(
+        if is_incidental { LoggedKind::Incidental } else { LoggedKind::Call },
+        &format!("[{}] {}({a:#x}, {b:#x}, {c:#x}) = {result}", thread.own_id, call.name()),
+        &data,
+        hasher.hash_one((thread.own_id, number, values, given)),
+        hasher.hash_one((result, received)),
+    )
+}
+
+/// Returns the indexes of the arguments that are compared between runs. Other registers hold addresses or leftovers.
+fn value_arguments(call: &Call) -> &'static [usize] {
+    match call.number() {
+        libc::SYS_pread64 | libc::SYS_pwrite64 | libc::SYS_preadv | libc::SYS_pwritev => &[0, 3],
+        libc::SYS_fallocate => &[0, 1, 2, 3],
+        libc::SYS_lseek | libc::SYS_tgkill => &[0, 1, 2],
+        libc::SYS_fchmod | libc::SYS_flock | libc::SYS_ftruncate | libc::SYS_kill | libc::SYS_shutdown => {
+            &[0, 1]
+        }
+        libc::SYS_chmod | libc::SYS_getrandom | libc::SYS_truncate => &[1],
+        libc::SYS_close | libc::SYS_fdatasync | libc::SYS_fsync => &[0],
+        _ if matches!(call.request, Request::Read(_) | Request::Write(_)) => &[0],
+        _ => &[],
     }
 }
 
@@ -127,18 +178,24 @@ fn content(call: &Call, memory: Memory, count: u64) -> Vec<u8> {
         | libc::SYS_pread64
         | libc::SYS_readv
         | libc::SYS_preadv
+        | libc::SYS_preadv2
         | libc::SYS_recvfrom
         | libc::SYS_recvmsg
         | libc::SYS_write
         | libc::SYS_pwrite64
         | libc::SYS_writev
         | libc::SYS_pwritev
+        | libc::SYS_pwritev2
         | libc::SYS_sendto
         | libc::SYS_sendmsg => transferred(call, memory, count),
         libc::SYS_readlink => memory.read_available(b, count),
         libc::SYS_readlinkat => memory.read_available(c, count),
         libc::SYS_open
         | libc::SYS_stat
+        | libc::SYS_lstat
+        | libc::SYS_chdir
+        | libc::SYS_creat
+        | libc::SYS_rmdir
         | libc::SYS_access
         | libc::SYS_mkdir
         | libc::SYS_unlink
@@ -147,6 +204,9 @@ fn content(call: &Call, memory: Memory, count: u64) -> Vec<u8> {
         | libc::SYS_openat2
         | libc::SYS_newfstatat
         | libc::SYS_statx
+        | libc::SYS_faccessat
+        | libc::SYS_faccessat2
+        | libc::SYS_renameat2
         | libc::SYS_mkdirat
         | libc::SYS_unlinkat
         | libc::SYS_renameat => memory.read_text(b).unwrap_or_default(),
