@@ -16,6 +16,7 @@ import socket
 import sys
 import threading
 import time
+from collections.abc import Iterator
 
 libc = ctypes.CDLL(None)
 libc.shmat.restype = ctypes.c_void_p
@@ -171,14 +172,37 @@ def signals_and_threads():
 
 
 @kind
-def further():
-    if sys.argv[1] == "watches":
-        libc.inotify_init()
-    # Snapshots do not capture a socket's IP_TTL option.
+def seals_and_settings() -> Iterator[object]:
+    sealed, unsealed = (os.memfd_create("own", os.MFD_ALLOW_SEALING) for _ in range(2))
+    os.write(sealed, b"old")
+    os.fchmod(sealed, 0o640)
+    mapped = mmap.mmap(sealed, 3)
+    fcntl.fcntl(sealed, fcntl.F_ADD_SEALS, fcntl.F_SEAL_GROW | 0x10)  # F_SEAL_FUTURE_WRITE
     own = socket.socket()
     own.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, 7)
+    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    libc.prctl(29, 777)  # PR_SET_TIMERSLACK
+    libc.syscall(251, 1, 0, 3 << 13)  # ioprio_set
+    scanned, entries = os.open("c", os.O_RDONLY), ctypes.create_string_buffer(4096)
+    libc.getdents64(scanned, entries, 4096)
     yield
-    assert sys.argv[1] != "needs-its-ttl" or own.getsockopt(socket.IPPROTO_IP, socket.IP_TTL) == 7
+    mapped[:] = b"new"
+    seals = [fcntl.fcntl(file, fcntl.F_GET_SEALS) for file in (sealed, unsealed)]
+    settings = own.getsockopt(socket.IPPROTO_IP, socket.IP_TTL), os.sched_getscheduler(0), libc.prctl(30), libc.syscall(252, 1, 0)
+    yield seals, os.fstat(sealed).st_mode, settings, libc.getdents64(scanned, entries, 4096)
+
+
+@kind
+def further() -> Iterator[None]:
+    if sys.argv[1] == "watches":
+        libc.inotify_init()
+    # Snapshots do not capture the PID in SO_PEERCRED.
+    own, _other = socket.socketpair()
+    yield
+    knows_peer = own.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED) == os.getpid()
+    assert sys.argv[1] != "needs-its-peer" or knows_peer
+    if sys.argv[1] == "prints-its-peer":
+        print(f"knows its peer: {knows_peer}")
     yield
 
 

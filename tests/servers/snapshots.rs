@@ -61,7 +61,7 @@ fn the_benchmark_compares_seeds_with_crashes_in_both_ways() {
 
 #[test]
 fn a_failure_that_only_a_snapshot_causes_does_not_count() {
-    let Some(server) = stateful("needs-its-ttl", "") else { return };
+    let Some(server) = stateful("needs-its-peer", "") else { return };
     let lines = soak(&server, "--jobs 1");
     assert_in_order(&lines[1].to_string(), &["the run from a snapshot differed"]);
     assert_in_order(
@@ -85,6 +85,55 @@ fn servers_that_cannot_be_saved_boot_each_time_and_the_soak_says_why() {
             &server.file("summary.json"),
             &["boots the servers from scratch", reason, "some seeds had no snapshot"],
         );
+    }
+}
+
+#[test]
+fn a_snapshot_that_changes_a_run_shows_in_the_summary_and_the_exit_code() {
+    for (mode, options, difference) in [
+        ("needs-its-peer", "", "from boot"),
+        ("prints-its-peer", "--check-determinism", "knows its peer: False"),
+    ] {
+        let Some(server) = stateful(mode, "") else { return };
+        let (code, text) = server.squall(&format!("soak --seeds 0..2 --jobs 1 {NO_FAULTS} {options}"));
+        assert_eq!(code, 5, "{text}");
+        let warning = "results from snapshots may be wrong";
+        assert_in_order(&text, &["with snapshot", difference, "2 seeds of", warning, "for these seeds: 0x1"]);
+        assert_in_order(&server.file("summary.json"), &[warning]);
+    }
+}
+
+#[test]
+fn a_resumed_run_makes_the_same_system_calls() {
+    let Some(server) = stateful("plain", "") else { return };
+    let lines = soak(&server, "--jobs 1 --check-determinism");
+    assert!(count_resumed(&lines) == 2 && lines.iter().all(|line| line["differs"].is_null()), "{lines:?}");
+}
+
+#[test]
+fn state_that_would_be_lost_prevents_the_snapshot_and_its_owner_is_named() {
+    for (mode, state) in [
+        ("scan", "an unfinished scan of the directory /squall/data"),
+        ("closed-queue", "a POSIX message queue"),
+        ("unlinked-queue", "a POSIX message queue"),
+        ("mapped-lock", "a mapped file with a lock"),
+        ("nested-epoll", "pending events in an epoll"),
+        ("lost-directory", "a deleted working directory"),
+        ("private-thread", "a thread with its own"),
+        ("peek", "a socket with SO_PEEK_OFF"),
+        ("cork", "a socket with UDP_CORK"),
+        ("filter", "a socket filter"),
+    ] {
+        let server = Replicas::of_command(1, &format!("{SAMPLES}/unsavable.py {mode}"), "");
+        let Some(server) = server.filter(|_| can_take_snapshots()) else { return };
+        let (_, text) = server.squall("soak --seeds 0..1 --nemesis none --clients 2 --duration 50ms");
+        let program = format!("`python3 -uS unsavable.py {mode}`");
+        let owner = if mode == "closed-queue" {
+            format!("n1, which runs {program},")
+        } else {
+            format!("{program} on n1")
+        };
+        assert_in_order(&text, &[&format!("from scratch, because {owner} has {state}")]);
     }
 }
 

@@ -7,6 +7,8 @@ use std::path::Path;
 
 use libc::{c_int, c_short};
 
+use crate::linux::Sandbox;
+
 /// Converts a negative syscall result into an error that includes the syscall's name.
 pub(super) fn checked(call: &str, result: impl Into<i64>) -> io::Result<i64> {
     match result.into() {
@@ -70,6 +72,20 @@ pub(super) fn shows(file: &File, events: c_short) -> bool {
 pub(super) fn on_temporary_thread<T: Send>(act: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     std::thread::scope(|scope| {
         std::thread::Builder::new().spawn_scoped(scope, act)?.join().expect("the thread does not panic")
+    })
+}
+
+/// Runs `act` in one of a machine's namespaces, such as `ns/ipc`.
+pub(super) fn in_namespace<T: Send>(
+    machine: &Sandbox,
+    name: &str,
+    act: impl FnOnce() -> io::Result<T> + Send,
+) -> io::Result<T> {
+    let namespace = File::open(machine.boot().about(name))?;
+    on_temporary_thread(|| {
+        // SAFETY: the call takes no pointers.
+        checked("setns", unsafe { libc::setns(namespace.as_raw_fd(), 0) })?;
+        act()
     })
 }
 

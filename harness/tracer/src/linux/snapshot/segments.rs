@@ -1,16 +1,18 @@
 //! Saves and restores a machine's System V shared memory. Segments outlive their processes, and PostgreSQL uses them to
 //! detect whether an old server is still running.
 
-use std::fs::File;
-use std::io;
 use std::os::fd::AsRawFd;
+use std::path::Path;
+use std::{fs, io};
 
 use libc::c_int;
 
-use super::kernel::{checked, number, on_temporary_thread, read_text};
+use super::kernel::{checked, in_namespace, number, read_text};
 use super::refuse;
 use super::store::{Content, Store};
 use crate::linux::Sandbox;
+use crate::linux::files::paths::path_of;
+use crate::linux::tracing::copies::own;
 
 /// The maximum number of segments to create and remove while trying to obtain the original segment ID.
 const ATTEMPTS_MAX: usize = 10_000;
@@ -26,11 +28,14 @@ pub(super) struct Segment {
 }
 
 pub(super) fn save(machine: &Sandbox, store: &mut Store) -> io::Result<Vec<Segment>> {
-    on_machine(machine, || {
+    in_namespace(machine, "ns/ipc", || {
         for (table, what) in [("sem", "System V semaphores"), ("msg", "System V message queues")] {
             if read_text(format!("/proc/sysvipc/{table}"))?.lines().count() > 1 {
                 return refuse(what);
             }
+        }
+        if has_message_queues()? {
+            return refuse("a POSIX message queue");
         }
         let mut segments = Vec::new();
         for line in read_text("/proc/sysvipc/shm")?.lines().skip(1) {
@@ -54,7 +59,7 @@ pub(super) fn restore(segments: &[Segment], machine: &Sandbox, store: &Store) ->
     if segments.is_empty() {
         return Ok(());
     }
-    on_machine(machine, || segments.iter().try_for_each(|segment| segment.restore(store)))
+    in_namespace(machine, "ns/ipc", || segments.iter().try_for_each(|segment| segment.restore(store)))
 }
 
 impl Segment {
@@ -88,11 +93,26 @@ fn attached(id: c_int, length: usize, act: impl FnOnce(&mut [u8])) -> io::Result
     Ok(())
 }
 
-fn on_machine<T: Send>(machine: &Sandbox, act: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    let namespace = File::open(machine.boot().about("ns/ipc"))?;
-    on_temporary_thread(|| {
-        // SAFETY: the call takes no pointers.
-        checked("setns", unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWIPC) })?;
-        act()
-    })
+/// Returns true if the current IPC namespace has a POSIX message queue. A queue outlives its descriptors, and only a
+/// mount of its file system lists it. Mounting needs a mount namespace, which the current thread enters for good.
+fn has_message_queues() -> io::Result<bool> {
+    const FSCONFIG_CMD_CREATE: c_int = 6;
+    /// Both `FSOPEN_CLOEXEC` and `FSMOUNT_CLOEXEC`.
+    const CLOEXEC: c_int = 1;
+    if !Path::new("/proc/sys/fs/mqueue").exists() {
+        return Ok(false);
+    }
+    // SAFETY: the only pointer that is not null is the NUL-terminated name. `own` receives new descriptors.
+    let mount = unsafe {
+        checked("unshare", libc::unshare(libc::CLONE_NEWNS))?;
+        let context = own(libc::syscall(libc::SYS_fsopen, c"mqueue".as_ptr(), CLOEXEC));
+        let context = context.ok_or_else(io::Error::last_os_error)?;
+        checked(
+            "fsconfig",
+            libc::syscall(libc::SYS_fsconfig, context.as_raw_fd(), FSCONFIG_CMD_CREATE, 0_usize, 0_usize, 0),
+        )?;
+        own(libc::syscall(libc::SYS_fsmount, context.as_raw_fd(), CLOEXEC, 0))
+            .ok_or_else(io::Error::last_os_error)?
+    };
+    Ok(fs::read_dir(path_of(&mount))?.next().is_some())
 }

@@ -2,14 +2,14 @@
 //! snapshot: deleted files, `memfd_create` files and shared anonymous memory.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{File, Metadata};
+use std::fs::{File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use libc::c_int;
 
-use super::kernel::about;
+use super::kernel::{about, control};
 use super::store::{Content, Store, joined};
 use crate::linux::Sandbox;
 use crate::linux::files::paths::path_of;
@@ -22,6 +22,11 @@ pub(super) fn id_of(file: &Metadata) -> FileId {
     (file.dev(), file.ino())
 }
 
+/// Returns true if a path reported by `/proc` belongs to a deleted file.
+pub(super) fn is_removed(path: &Path) -> bool {
+    path.as_os_str().as_encoded_bytes().ends_with(b" (deleted)")
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Source {
     /// A canonical path inside the sandbox.
@@ -32,8 +37,7 @@ pub(super) enum Source {
 impl Source {
     /// Classifies a path reported by `/proc` as a named or a deleted file.
     pub(super) fn new(path: &Path, id: FileId) -> Self {
-        let is_removed = path.as_os_str().as_encoded_bytes().ends_with(b" (deleted)");
-        if is_removed { Self::Unlinked(id) } else { Self::Named(path.into()) }
+        if is_removed(path) { Self::Unlinked(id) } else { Self::Named(path.into()) }
     }
 }
 
@@ -47,6 +51,9 @@ struct Unlinked {
     /// True if the whole file was saved through a descriptor. Otherwise only the mapped `pages` were saved.
     is_whole: bool,
     pages: BTreeSet<u64>,
+    /// The permissions and the seals, which only a descriptor reveals.
+    permissions: Option<Permissions>,
+    seals: Option<c_int>,
 }
 
 impl UnlinkedFiles {
@@ -61,6 +68,8 @@ impl UnlinkedFiles {
         if !kept.is_whole {
             kept.parts.push(store.keep_file(&File::open(path_of(file))?, metadata.len())?);
             (kept.length, kept.is_whole) = (metadata.len(), true);
+            kept.permissions = Some(metadata.permissions());
+            kept.seals = control(file, libc::F_GET_SEALS, 0).ok();
         }
         Ok(())
     }
@@ -105,9 +114,9 @@ impl Files<'_> {
     /// files.
     pub(super) fn complete(&mut self, store: &Store) -> io::Result<()> {
         for (id, saved) in &self.saved.0 {
+            let flags = libc::MFD_CLOEXEC | libc::MFD_ALLOW_SEALING;
             // SAFETY: the name is NUL-terminated, and the call returns a new descriptor.
-            let in_memory =
-                || unsafe { own(libc::memfd_create(c"shared".as_ptr(), libc::MFD_CLOEXEC).into()) };
+            let in_memory = || unsafe { own(libc::memfd_create(c"shared".as_ptr(), flags).into()) };
             let file = self.made.remove(id).or_else(in_memory).ok_or_else(io::Error::last_os_error)?;
             // A file that still has another link has already been restored.
             if file.metadata()?.nlink() == 0 {
@@ -115,6 +124,22 @@ impl Files<'_> {
                 saved.parts.iter().try_for_each(|part| store.fill_file(part, &file))?;
             }
             self.made.insert(*id, file);
+        }
+        Ok(())
+    }
+
+    /// Restores permissions and seals. This comes last, because they may forbid a program's existing mappings.
+    pub(super) fn protect(&self) -> io::Result<()> {
+        for (id, saved) in &self.saved.0 {
+            let file = &self.made[id];
+            if let Some(permissions) = &saved.permissions {
+                file.set_permissions(permissions.clone())?;
+            }
+            if let Some(seals) = saved.seals
+                && control(file, libc::F_GET_SEALS, 0)? != seals
+            {
+                control(file, libc::F_ADD_SEALS, seals)?;
+            }
         }
         Ok(())
     }

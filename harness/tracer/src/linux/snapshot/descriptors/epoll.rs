@@ -51,11 +51,16 @@ pub(super) fn may_remember_order(entries: &[Entry]) -> bool {
     entries.iter().filter(|entry| !entry.reports_once()).count() > 1
 }
 
-/// Records which entries are ready. The query runs in the tracee, because signalfd readiness depends on the calling
+/// Returns true if an entry is ready. The query runs in the tracee, because signalfd readiness depends on the calling
 /// process.
-pub(super) fn find_ready(remote: &mut Remote, number: c_int, entries: &mut [Entry]) -> io::Result<()> {
+pub(super) fn has_events(remote: &mut Remote, number: c_int) -> io::Result<bool> {
     let asked = remote.place_words(&[number as u64 | (libc::POLLIN as u64) << 32]);
-    if remote.call(libc::SYS_poll, &[asked, 1, 0])? == 0 {
+    Ok(remote.call(libc::SYS_poll, &[asked, 1, 0])? > 0)
+}
+
+/// Records which entries are ready.
+pub(super) fn find_ready(remote: &mut Remote, number: c_int, entries: &mut [Entry]) -> io::Result<()> {
+    if !has_events(remote, number)? {
         return Ok(());
     }
     let marks: BTreeSet<u64> = entries.iter().map(|entry| entry.data).collect();
@@ -106,7 +111,7 @@ pub(super) fn restore(
 }
 
 impl Entry {
-    fn reports_once(&self) -> bool {
+    pub(super) fn reports_once(&self) -> bool {
         self.events & (libc::EPOLLET | libc::EPOLLONESHOT) != 0
     }
 

@@ -1,5 +1,6 @@
 //! Saves and restores a process's address space: its mappings and the pages that are not backed by a file.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
@@ -13,7 +14,7 @@ use crate::linux::snapshot::descriptors::table::FdChannel;
 use crate::linux::snapshot::kernel::{bytes_of, number, read_text};
 use crate::linux::snapshot::refuse;
 use crate::linux::snapshot::remote::Remote;
-use crate::linux::snapshot::sources::{Source, UnlinkedFiles};
+use crate::linux::snapshot::sources::{FileId, Source, UnlinkedFiles};
 use crate::linux::snapshot::store::{Content, Store, joined};
 use crate::linux::time::page::{SPARE_CODE, SPARE_DATA};
 use crate::linux::tracing::memory::{Address, Memory};
@@ -50,6 +51,7 @@ pub(super) struct AddressSpace {
 struct Area {
     addresses: Range<u64>,
     backing: Backing,
+    file: FileId,
     offset: u64,
     is_shared: bool,
     flags: String,
@@ -73,6 +75,7 @@ enum Backing {
 impl AddressSpace {
     pub(super) fn save(
         remote: &mut Remote,
+        locked: &BTreeSet<FileId>,
         unlinked: &mut UnlinkedFiles,
         store: &mut Store,
     ) -> io::Result<Self> {
@@ -84,6 +87,9 @@ impl AddressSpace {
             Memory::of(process).read_into(Address(at), room).or_else(|_| forced.read_exact_at(room, at))
         };
         let mut areas = areas_of(process, "smaps")?;
+        if areas.iter().any(|area| locked.contains(&area.file)) {
+            return refuse("a mapped file with a lock that no descriptor holds");
+        }
         for area in &mut areas {
             let (Range { start, end }, offset) = (area.addresses.clone(), area.offset);
             match area.backing {
@@ -184,6 +190,7 @@ impl Area {
         Ok(Self {
             addresses: start..end,
             backing,
+            file: id,
             offset,
             is_shared,
             flags,
@@ -261,7 +268,11 @@ impl Area {
         let protection = self.arguments(PROTECTIONS).sum();
         remote.queue(libc::SYS_mmap, &[start, length, protection, flags, FdChannel::ARRIVAL, self.offset])?;
         self.arguments(ADVICE)
-            .try_for_each(|advice| remote.queue(libc::SYS_madvise, &[start, length, advice]))
+            .try_for_each(|advice| remote.queue(libc::SYS_madvise, &[start, length, advice]))?;
+        if self.has("sl") {
+            remote.queue(libc::SYS_mseal, &[start, length])?;
+        }
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ mod memory;
 mod settings;
 mod thread;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -19,12 +20,15 @@ use self::settings::Settings;
 use self::thread::{StopState, ThreadImage};
 use super::descriptors::Opened;
 use super::descriptors::table::Table;
-use super::kernel::{number, read_text};
-use super::refuse;
+use super::kernel::{checked, number, read_text};
 use super::remote::Remote;
-use super::sources::{Files, UnlinkedFiles};
+use super::sources::{FileId, Files, UnlinkedFiles, is_removed};
 use super::store::Store;
+use super::{obstacle, refuse};
 use crate::linux::Sandbox;
+
+/// `KCMP_VM`, `KCMP_FILES` and `KCMP_FS`. After a restore, threads share all of these, and processes share none.
+const RESOURCES: [libc::c_int; 3] = [1, 2, 3];
 
 /// A program's saved processes, ordered by their PID in the sandbox.
 pub(super) struct ProcessTree(Vec<Process>);
@@ -49,36 +53,27 @@ pub(super) struct RestoreContext<'a> {
 }
 
 impl ProcessTree {
-    /// Saves the processes that own the given descriptor tables.
+    /// Saves the processes that own the given descriptor tables. `locked` has the files whose locks no descriptor
+    /// holds.
     pub(super) fn save(
         tables: Vec<Table>,
         machine: &Sandbox,
+        locked: &BTreeSet<FileId>,
         unlinked: &mut UnlinkedFiles,
         store: &mut Store,
     ) -> io::Result<Self> {
-        let mut processes = Vec::new();
-        for mut table in tables {
-            let id = table.process;
-            for view in ["root", "ns/mnt", "ns/user", "ns/pid_for_children", "ns/ipc"] {
-                if fs::read_link(format!("/proc/{id}/{view}"))? != fs::read_link(machine.boot().about(view))?
-                {
-                    return refuse("its own root directory or namespace");
+        let mut processes: Vec<Process> = Vec::new();
+        for table in tables {
+            let (id, owner) = (table.process, obstacle::of_process(machine, Some(table.process)));
+            for other in &processes {
+                if shared_resources(id, other.table.process)? > 0 {
+                    return refuse(
+                        "memory, descriptors or a working directory in common with another process",
+                    )
+                    .map_err(owner);
                 }
             }
-            let threads = threads_of(id)?;
-            let (settings, memory) = StopState::read(id)?.lend(id, |remote| {
-                table.complete(remote)?;
-                Ok((Settings::read(remote)?, AddressSpace::save(remote, unlinked, store)?))
-            })?;
-            processes.push(Process {
-                process_ids: ProcessIds::read(id)?,
-                zombies: Zombie::children_of(id, &threads)?,
-                executable: fs::read_link(format!("/proc/{id}/exe"))?,
-                threads: threads.into_iter().map(ThreadImage::save).collect::<io::Result<_>>()?,
-                table,
-                memory,
-                settings,
-            });
+            processes.push(Process::save(table, machine, locked, unlinked, store).map_err(owner)?);
         }
         processes.sort_by_key(|process| process.process_ids.number);
         Ok(Self(processes))
@@ -101,6 +96,56 @@ impl ProcessTree {
         }
         Ok(())
     }
+}
+
+impl Process {
+    fn save(
+        mut table: Table,
+        machine: &Sandbox,
+        locked: &BTreeSet<FileId>,
+        unlinked: &mut UnlinkedFiles,
+        store: &mut Store,
+    ) -> io::Result<Self> {
+        let id = table.process;
+        for view in ["root", "ns/mnt", "ns/user", "ns/pid_for_children", "ns/ipc"] {
+            if fs::read_link(format!("/proc/{id}/{view}"))? != fs::read_link(machine.boot().about(view))? {
+                return refuse("its own root directory or namespace");
+            }
+        }
+        for (link, what) in [("cwd", "working directory"), ("exe", "executable")] {
+            if is_removed(&fs::read_link(format!("/proc/{id}/{link}"))?) {
+                return refuse(format!("a deleted {what}"));
+            }
+        }
+        let threads = threads_of(id)?;
+        for thread in &threads {
+            if shared_resources(id, *thread)? < RESOURCES.len() {
+                return refuse("a thread with its own descriptors or working directory");
+            }
+        }
+        let (settings, memory) = StopState::read(id)?.lend(id, |remote| {
+            table.complete(remote)?;
+            Ok((Settings::read(remote)?, AddressSpace::save(remote, locked, unlinked, store)?))
+        })?;
+        Ok(Self {
+            process_ids: ProcessIds::read(id)?,
+            zombies: Zombie::children_of(id, &threads)?,
+            executable: fs::read_link(format!("/proc/{id}/exe"))?,
+            threads: threads.into_iter().map(ThreadImage::save).collect::<io::Result<_>>()?,
+            table,
+            memory,
+            settings,
+        })
+    }
+}
+
+/// Counts the [`RESOURCES`] that two threads share.
+fn shared_resources(one: pid_t, other: pid_t) -> io::Result<usize> {
+    // SAFETY: the call takes no pointers.
+    let order = |resource: libc::c_int| {
+        checked("kcmp", unsafe { libc::syscall(libc::SYS_kcmp, one, other, resource, 0, 0) })
+    };
+    RESOURCES.into_iter().map(|resource| Ok(usize::from(order(resource)? == 0))).sum()
 }
 
 fn threads_of(process: pid_t) -> io::Result<Vec<pid_t>> {

@@ -8,6 +8,9 @@ use crate::linux::snapshot::kernel::{field, read_text};
 use crate::linux::snapshot::remote::Remote;
 use crate::linux::tracing::ptrace::{self, SigInfo, Stop};
 
+const IOPRIO_WHO_PROCESS: u64 = 1;
+const IOPRIO_CLASS_SHIFT: u32 = 13;
+
 /// A stopped thread's registers and signal masks. This is the only state that injecting syscalls clobbers.
 pub(super) struct StopState {
     registers: user_regs_struct,
@@ -61,6 +64,10 @@ pub(super) struct ThreadImage {
     vector_registers: Vec<u8>,
     name: [u64; 2],
     niceness: i64,
+    scheduling_policy: u64,
+    scheduling_priority: [u64; 1],
+    io_priority: u64,
+    timer_slack_ns: u64,
     signal_stack: [u64; 3],
     pending: Vec<SigInfo>,
     /// The parent-death signal (`PR_SET_PDEATHSIG`).
@@ -88,6 +95,10 @@ impl ThreadImage {
                 name,
                 // The raw syscall returns 20 minus the nice value, so that no result looks like an error.
                 niceness: 20 - remote.call(libc::SYS_getpriority, &[0, 0])? as i64,
+                scheduling_policy: remote.call(libc::SYS_sched_getscheduler, &[0])?,
+                scheduling_priority: remote.ask(libc::SYS_sched_getparam, |place| [0, place])?,
+                io_priority: remote.call(libc::SYS_ioprio_get, &[IOPRIO_WHO_PROCESS, 0]).unwrap_or(0),
+                timer_slack_ns: remote.call(libc::SYS_prctl, &[libc::PR_GET_TIMERSLACK as u64])?,
                 signal_stack: remote.ask(libc::SYS_sigaltstack, |place| [0, place])?,
                 pending: ptrace::pending_signals(id, false),
                 parent_death_signal,
@@ -104,6 +115,12 @@ impl ThreadImage {
             remote.queue(libc::SYS_prctl, &[libc::PR_SET_NAME as u64, name])?;
             remote.queue(libc::SYS_prctl, &[libc::PR_SET_PDEATHSIG as u64, self.parent_death_signal])?;
             remote.queue(libc::SYS_setpriority, &[0, 0, self.niceness as u64])?;
+            let priority = remote.place_words(&self.scheduling_priority);
+            remote.queue(libc::SYS_sched_setscheduler, &[0, self.scheduling_policy, priority])?;
+            if self.io_priority >> IOPRIO_CLASS_SHIFT != 0 {
+                remote.queue(libc::SYS_ioprio_set, &[IOPRIO_WHO_PROCESS, 0, self.io_priority])?;
+            }
+            remote.queue(libc::SYS_prctl, &[libc::PR_SET_TIMERSLACK as u64, self.timer_slack_ns])?;
             remote.queue(libc::SYS_set_tid_address, &[self.clear_child_tid])?;
             remote.queue(libc::SYS_set_robust_list, &self.robust_list)?;
             let stack = remote.place_words(&self.signal_stack);
