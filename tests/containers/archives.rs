@@ -7,9 +7,11 @@ use std::process::Command;
 
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::json;
-use tar::EntryType::{GNULongName, Link, Regular, Symlink};
+use sha2::{Digest, Sha256};
+use tar::EntryType::{Fifo, GNULongName, Link, Regular, Symlink};
 
-use super::project::{Layer, Project, archive, base, service};
+use super::project::{Layer, Project, archive, base, printed, service};
+use crate::common::command::wrapped;
 
 fn project(script: &str, layers: Vec<Layer>) -> Option<Project> {
     Project::new(json!({"a": service(script, json!({}))}), layers)
@@ -124,4 +126,63 @@ fn an_image_comes_from_a_compressed_archive_or_once_from_an_engine() {
     project.run(0, "");
     project.run(0, "");
     assert_eq!(fs::read_to_string(project.path("asked")).unwrap(), "image\nsave\nimage\n");
+}
+
+#[test]
+fn a_pinned_digest_selects_the_image_and_the_run_names_its_source() {
+    let Some(project) = project("true", Vec::new()) else { return };
+    let blob = |bytes: Vec<u8>| {
+        let digest = format!("{:x}", Sha256::digest(&bytes));
+        project.write(&format!("images/blobs/sha256/{digest}"), bytes);
+        json!({"digest": format!("sha256:{digest}")})
+    };
+    let layer = blob(base().bytes());
+    let configuration =
+        json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": [layer["digest"]]}});
+    let mut manifest =
+        blob(json!({"config": blob(configuration.to_string().into()), "layers": [layer]}).to_string().into());
+    manifest["annotations"] = json!({"org.opencontainers.image.ref.name": "app:1"});
+    let unknown = json!({"mediaType": "application/xml", "digest": "sha256:0"});
+    project.write("images/index.json", json!({"manifests": [unknown, manifest]}).to_string());
+    project.write("images/oci-layout", "{}");
+    let pinned = format!("app:latest@{}", manifest["digest"].as_str().unwrap());
+    let cases = [
+        ("app", 0, "images from images.tar: app"),
+        (&pinned, 0, "images from images: app:latest@"),
+        ("app@sha256:1", 2, "no manifest with that digest"),
+        ("app:1@sha256:1", 2, "no manifest with that digest"),
+        ("app:latest@sha256:1", 0, "images.tar, whose pinned digests cannot be verified"),
+    ];
+    for (image, code, words) in cases {
+        project.set_only_services(json!({"a": {"image": image, "command": ["sleep", "1000"]}}));
+        let text = project.run(code, "");
+        assert!(text.contains(words), "{text}");
+    }
+}
+
+#[test]
+fn a_named_pipe_of_an_image_works_before_and_after_a_power_loss() {
+    let layer = Layer::new().entry(Fifo, "run/pipe", b"", |_| ());
+    let script = "test -p /run/pipe || exit 1; exec 3<>/run/pipe; echo text >&3; read line <&3; echo $line; sleep 1000";
+    let Some(project) = project(script, vec![layer]) else { return };
+    project.run(0, "at 100ms: crash a losing unsynced for 100ms");
+    assert_eq!(project.output("a"), ["text", "text"]);
+}
+
+#[test]
+fn the_cache_reports_lack_of_space_and_drops_abandoned_directories() {
+    let Some(project) = project("true", Vec::new()) else { return };
+    let limited = ["sh", "-c", "trap '' XFSZ; ulimit -f 8; exec \"$@\"", "sh"];
+    let mut command = wrapped(&limited, &project.command("run compose.json"));
+    assert!(printed(2, command.env_remove("SQUALL_IMAGES")).contains("make room for the cache"));
+
+    let unfinished = "cache/images-1/.unfinished-x/1";
+    project.write(unfinished, "");
+    let other_process = fs::File::open(project.path("cache/images-1")).unwrap();
+    other_process.lock_shared().unwrap();
+    project.run(0, "");
+    assert!(project.path(unfinished).exists());
+    other_process.unlock().unwrap();
+    project.run(0, "");
+    assert!(!project.path(unfinished).exists());
 }

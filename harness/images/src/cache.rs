@@ -11,6 +11,9 @@ use crate::layer::Layers;
 use crate::manifests::{Listed, Platform};
 use crate::tree::set_mode;
 
+/// The name prefix of the directories in which images are saved and unpacked.
+pub(crate) const UNFINISHED: &str = ".unfinished-";
+
 /// Returns Squall's per-user cache directory, which may not exist yet.
 pub fn cache_directory() -> Option<PathBuf> {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
@@ -31,6 +34,23 @@ pub(crate) fn directory() -> Result<PathBuf, String> {
         .map_err(|error| format!("cannot create the cache {}: {error}; {remedy}", cache.display()))
 }
 
+/// Takes the shared lock that a process holds while it unpacks. If no other process holds it, first removes the
+/// directories that killed processes have left. On a file system without locks, they remain.
+pub(crate) fn lock(cache: &Path) -> Option<fs::File> {
+    let lock = fs::File::open(cache).ok()?;
+    if lock.try_lock().is_ok() {
+        for entry in fs::read_dir(cache).into_iter().flatten().flatten() {
+            if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
+                // After an error, the next process tries again.
+                let _ = fs::remove_dir_all(entry.path());
+            }
+        }
+        lock.unlock().ok()?;
+    }
+    lock.lock_shared().ok()?;
+    Some(lock)
+}
+
 /// Unpacks an image unless it is already cached, and returns its cache directory.
 pub(crate) fn unpack(cache: &Path, bundle: &Bundle, listed: &Listed) -> io::Result<PathBuf> {
     let bytes = bundle.description(&listed.configuration)?;
@@ -39,12 +59,12 @@ pub(crate) fn unpack(cache: &Path, bundle: &Bundle, listed: &Listed) -> io::Resu
         return Ok(directory);
     }
     let digests = digests_of_layers(&bytes, listed)?;
-    let unfinished = tempfile::Builder::new().prefix(".unfinished-").tempdir_in(cache)?;
+    let unfinished = tempfile::Builder::new().prefix(UNFINISHED).tempdir_in(cache)?;
     let (contents, image) = (unfinished.path(), unfinished.path().join("image"));
     let mut layers = Layers::new(contents);
     for (number, (name, digest)) in (1..).zip(listed.layers.iter().zip(&digests)) {
         let applied = bundle.file(name).and_then(unpacked).and_then(|layer| layers.apply(layer, digest));
-        applied.map_err(|error| io::Error::other(format!("layer {number}: {error}")))?;
+        applied.map_err(|error| io::Error::new(error.kind(), format!("layer {number}: {error}")))?;
     }
     let tree = layers.finish()?;
     fs::create_dir(&image)?;

@@ -19,7 +19,7 @@ pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBu
     if let Some(directory) = known.filter(|directory| directory.exists()) {
         return Ok(directory);
     }
-    let scratch = tempfile::Builder::new().prefix(".unfinished-").tempdir_in(cache)?;
+    let scratch = tempfile::Builder::new().prefix(cache::UNFINISHED).tempdir_in(cache)?;
     let archive = scratch.path().join("image.tar");
     run(Command::new(engine).args(["save", "--output"]).arg(&archive).args(["--", name]))?;
     let bundle = Bundle::open(&archive, cache)?;

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::manifests::Platform;
+use crate::origin::Origin;
 use crate::tree::{Kind, Tree};
 
 /// File names inside an image's cache directory.
@@ -26,6 +27,7 @@ pub struct Image {
     pub owners: Arc<BTreeMap<PathBuf, (u32, u32)>>,
     /// The default settings for containers started from this image.
     pub settings: Settings,
+    pub origin: Origin,
 }
 
 #[derive(Debug, Deserialize)]
@@ -69,7 +71,7 @@ pub struct HealthCheck {
 
 impl Image {
     /// Reads an image from its directory in the cache.
-    pub(crate) fn read(directory: PathBuf) -> io::Result<Self> {
+    pub(crate) fn read(directory: PathBuf, origin: Origin) -> io::Result<Self> {
         let configuration: Configuration = serde_json::from_slice(&fs::read(directory.join(CONFIGURATION))?)?;
         let entries: Vec<_> = serde_json::from_slice(&fs::read(directory.join(TREE))?)?;
         let tree = Tree::from_entries(entries);
@@ -79,6 +81,7 @@ impl Image {
             tree,
             owners: Arc::new(owners),
             settings: configuration.config.unwrap_or_default(),
+            origin,
         })
     }
 

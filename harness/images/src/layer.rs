@@ -50,7 +50,7 @@ impl<'a> Layers<'a> {
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             self.add(Path::new(&name), &mut entry).map_err(|error| {
                 let name: String = name.chars().take(SHOWN_CHARS_MAX).collect();
-                io::Error::other(format!("the entry {name:?}: {error}"))
+                io::Error::new(error.kind(), format!("the entry {name:?}: {error}"))
             })?;
             left.set(DESCRIPTION_BYTES_MAX);
         }
@@ -81,6 +81,7 @@ impl<'a> Layers<'a> {
         let described = |kind| Entry { kind, owner, mode, modified_s: small(header.mtime()) };
         let new = match header.entry_type() {
             EntryType::Directory => described(Kind::Directory),
+            EntryType::Fifo => described(Kind::Pipe),
             EntryType::Symlink => described(Kind::Link(target)),
             EntryType::Link => {
                 let other =

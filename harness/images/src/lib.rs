@@ -14,6 +14,7 @@ mod frames;
 mod image;
 mod layer;
 mod manifests;
+mod origin;
 mod search;
 mod tree;
 
@@ -21,4 +22,5 @@ pub use accounts::Login;
 #[doc(hidden)]
 pub use cache::cache_directory;
 pub use image::{HealthCheck, Image, Settings};
+pub use origin::Origin;
 pub use search::Images;

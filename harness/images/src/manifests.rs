@@ -10,6 +10,13 @@ use crate::bundle::Bundle;
 
 /// The annotation keys that may hold an image's name.
 const NAMES: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
+/// The media types of manifests and indexes. The OCI layout specification requires that others be ignored.
+const MEDIA_TYPES: [&str; 4] = [
+    "application/vnd.oci.image.manifest.v1+json",
+    "application/vnd.oci.image.index.v1+json",
+    "application/vnd.docker.distribution.manifest.v2+json",
+    "application/vnd.docker.distribution.manifest.list.v2+json",
+];
 /// The maximum nesting depth of image indexes.
 const DEPTH_MAX: usize = 4;
 
@@ -22,6 +29,12 @@ pub(crate) struct Listed {
     pub(crate) configuration: String,
     #[serde(rename = "Layers")]
     pub(crate) layers: Vec<String>,
+    /// The digests of the image's manifest and of the indexes that lead to it.
+    #[serde(skip)]
+    digests: Vec<String>,
+    /// False for an archive from `docker save`, which may omit or rewrite the registry's manifests.
+    #[serde(skip)]
+    keeps_digests: bool,
 }
 
 impl Listed {
@@ -29,15 +42,27 @@ impl Listed {
         self.names.as_deref().unwrap_or_default()
     }
 
+    /// Returns true if `name` refers to this image. If it pins a digest, its tag is ignored, as in Docker.
     pub(crate) fn has_name(&self, name: &str) -> bool {
-        self.names().iter().any(|own| short(own) == short(name))
+        let has_digest = |(_, pinned)| self.digests.iter().any(|own| own == pinned);
+        name.split_once('@').is_some_and(has_digest)
+            || self.names().iter().any(|own| short(own) == short(name))
     }
 }
 
-/// Strips the default prefixes and tag that engines add to an image name. Also strips the registry digest, which
-/// archives do not preserve.
+/// Returns the image that a name with a pinned digest probably refers to, in an archive that has lost its digests. That
+/// is the one with the name's explicit tag, or else the only one without a tag, since saving by digest drops the tag.
+pub(crate) fn unverified_match<'a>(all: &'a [Listed], name: &str) -> Option<&'a Listed> {
+    let (name, _) = name.split_once('@')?;
+    let has_tag = name.rsplit('/').next()?.contains(':');
+    let candidates = || all.iter().filter(|one| !one.keeps_digests);
+    let mut untagged = candidates().filter(|one| one.names().is_empty());
+    let only_untagged = untagged.next().filter(|_| untagged.next().is_none());
+    candidates().find(|one| has_tag && one.has_name(name)).or(only_untagged)
+}
+
+/// Strips the default prefixes and tag that engines add to an image name.
 fn short(name: &str) -> &str {
-    let name = name.split_once('@').map_or(name, |(name, _)| name);
     let prefixes = ["docker.io/", "localhost/", "library/"].into_iter();
     let name = prefixes.fold(name, |name, prefix| name.strip_prefix(prefix).unwrap_or(name));
     name.strip_suffix(":latest").unwrap_or(name)
@@ -53,6 +78,8 @@ struct Manifest {
 
 #[derive(Deserialize)]
 struct Descriptor {
+    #[serde(rename = "mediaType")]
+    media_type: Option<String>,
     digest: String,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
@@ -81,14 +108,27 @@ impl Descriptor {
 /// platform.
 fn fitting(manifests: Option<Vec<Descriptor>>) -> Vec<Descriptor> {
     let can_run = |one: &Descriptor| one.platform.as_ref().is_none_or(Platform::can_run);
-    let (own, others): (Vec<_>, Vec<_>) = manifests.into_iter().flatten().partition(can_run);
+    let is_known =
+        |one: &Descriptor| one.media_type.as_deref().is_none_or(|kind| MEDIA_TYPES.contains(&kind));
+    let (own, others): (Vec<_>, Vec<_>) = manifests.into_iter().flatten().filter(is_known).partition(can_run);
     if own.is_empty() { others } else { own }
 }
 
 pub(crate) fn list(bundle: &Bundle) -> io::Result<Vec<Listed>> {
-    if bundle.file("manifest.json").is_ok() {
-        return read(bundle, "manifest.json");
+    if bundle.file("manifest.json").is_err() {
+        return list_index(bundle);
     }
+    let mut all: Vec<Listed> = read(bundle, "manifest.json")?;
+    // Newer engines add an index, which is needed only for its digests.
+    for indexed in list_index(bundle).unwrap_or_default() {
+        if let Some(same) = all.iter_mut().find(|one| one.configuration == indexed.configuration) {
+            same.digests.extend(indexed.digests);
+        }
+    }
+    Ok(all)
+}
+
+fn list_index(bundle: &Bundle) -> io::Result<Vec<Listed>> {
     if bundle.file("index.json").is_err() {
         return Err(io::Error::other("it has neither manifest.json nor index.json"));
     }
@@ -99,11 +139,13 @@ pub(crate) fn list(bundle: &Bundle) -> io::Result<Vec<Listed>> {
 /// Resolves an OCI index entry to the image that it refers to.
 fn follow(bundle: &Bundle, mut entry: Descriptor) -> io::Result<Listed> {
     let names = Some(NAMES.iter().filter_map(|key| entry.annotations.remove(*key)).collect());
+    let mut digests = Vec::new();
     for _ in 0..DEPTH_MAX {
+        digests.push(entry.digest.clone());
         let Manifest { manifests, config, layers } = read(bundle, &entry.file())?;
         if let Some(config) = config {
             let layers = layers.iter().flatten().map(Descriptor::file).collect();
-            return Ok(Listed { names, configuration: config.file(), layers });
+            return Ok(Listed { names, configuration: config.file(), layers, digests, keeps_digests: true });
         }
         let Some(next) = fitting(manifests).into_iter().next() else { break };
         entry = next;

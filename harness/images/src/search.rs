@@ -11,6 +11,7 @@ use crate::cache;
 use crate::engine::{self, ENGINES};
 use crate::image::Image;
 use crate::manifests::{self, Listed};
+use crate::origin::Origin;
 
 /// The recognized archive file extensions.
 const ARCHIVES: [&str; 4] = [".tar", ".tar.gz", ".tgz", ".tar.zst"];
@@ -38,39 +39,56 @@ impl Images {
     /// If the image is missing or corrupt. The message suggests a fix.
     pub fn get(&mut self, name: &str, how_to_get: &str) -> Result<Arc<Image>, String> {
         if !self.found.contains_key(name) {
-            let directory = self.find(name, how_to_get)?;
-            let image = Image::read(directory.clone())
+            let (directory, origin) = self.find(name, how_to_get)?;
+            let image = Image::read(directory.clone(), origin)
                 .map_err(|error| format!("the cache is corrupt: {error}; remove {}", directory.display()))?;
             self.found.insert(name.to_owned(), image.into());
         }
         Ok(Arc::clone(&self.found[name]))
     }
 
-    fn find(&mut self, name: &str, how_to_get: &str) -> Result<PathBuf, String> {
+    /// Returns the image's directory in the cache, and its origin.
+    fn find(&mut self, name: &str, how_to_get: &str) -> Result<(PathBuf, Origin), String> {
         let (cache, own) = (cache::directory()?, self.directory.join(name));
+        let _lock = cache::lock(&cache);
         let is_path = is_bundle(&own) || own.is_file() && name.starts_with(['.', '/']);
+        let (places, project) = (if is_path { vec![own] } else { self.places() }, self.directory.clone());
+        let origin = |source: &Path, is_unverified| {
+            let source = source.strip_prefix(&project).unwrap_or(source).display().to_string();
+            Origin { name: name.into(), source, is_unverified }
+        };
         let mut seen = String::new();
-        for path in if is_path { vec![own] } else { self.places() } {
-            let unusable = |error: io::Error| {
-                // The error may quote untrusted text from the archive.
-                let error = error.to_string().replace(char::is_control, " ");
-                format!(
-                    "cannot use {}: {error}; save the image again, for example with `docker save`",
-                    path.display()
-                )
-            };
-            let (bundle, all) = self.open(&path, &cache).map_err(unusable)?;
+        for path in &places {
+            let unusable = |error| unusable(path, &cache, &error);
+            let (bundle, all) = self.open(path, &cache).map_err(unusable)?;
             if let Some(listed) = all.iter().find(|one| one.has_name(name) || is_path && all.len() == 1) {
-                return cache::unpack(&cache, bundle, listed).map_err(unusable);
+                return Ok((cache::unpack(&cache, bundle, listed).map_err(unusable)?, origin(path, false)));
             }
             let names: Vec<_> = all.iter().flat_map(Listed::names).collect();
-            seen += &format!("\n  {} has {names:?}", path.display());
+            let pinned = if name.contains('@') { ", but no manifest with that digest" } else { "" };
+            seen += &format!("\n  {} has {names:?}{pinned}", path.display());
         }
         for engine in ENGINES.into_iter().filter(|_| !is_path) {
             match engine::fetch(engine, name, &cache) {
-                Ok(directory) => return Ok(directory),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Ok(directory) => return Ok((directory, origin(Path::new(engine), false))),
+                // The engine is not installed.
+                Err(error) if error.kind() == io::ErrorKind::NotFound && error.raw_os_error().is_some() => {}
+                Err(error) if is_full(&error) => return Err(unusable(Path::new(name), &cache, &error)),
                 Err(error) => seen += &format!("\n  {engine}: {error}"),
+            }
+        }
+        for path in &places {
+            let (bundle, all) = &self.bundles[path];
+            let Some(listed) = manifests::unverified_match(all, name) else { continue };
+            let directory =
+                cache::unpack(&cache, bundle, listed).map_err(|error| unusable(path, &cache, &error))?;
+            // One image cannot stand for two digests.
+            let is_rival = |(other, image): (&String, &Arc<Image>)| {
+                other.split_once('@').is_some_and(|(_, digest)| !name.ends_with(digest))
+                    && image.root().starts_with(&directory)
+            };
+            if !self.found.iter().any(is_rival) {
+                return Ok((directory, origin(path, true)));
             }
         }
         Err(format!(
@@ -105,6 +123,23 @@ impl Images {
         };
         named.chain(beside.filter(|path| path.exists())).flat_map(bundles).collect()
     }
+}
+
+fn is_full(error: &io::Error) -> bool {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
+}
+
+/// Describes an error in reading or unpacking `source`, with a remedy.
+fn unusable(source: &Path, cache: &Path, error: &io::Error) -> String {
+    let remedy = if is_full(error) {
+        format!("make room for the cache {}, or set SQUALL_CACHE to another directory", cache.display())
+    } else {
+        "save the image again, for example with `docker save`".into()
+    };
+    // The error may quote untrusted text from the archive.
+    let error = error.to_string().replace(char::is_control, " ");
+    format!("cannot use {}: {error}; {remedy}", source.display())
 }
 
 fn is_bundle(path: &Path) -> bool {

@@ -37,6 +37,8 @@ pub(crate) enum Kind {
     Link(PathBuf),
     /// A regular file. The number identifies its stored contents.
     File(usize),
+    /// A named pipe.
+    Pipe,
 }
 
 impl Entry {
@@ -132,16 +134,19 @@ impl Tree {
             assert!(path.parent().is_none_or(is_directory), "the parent of every entry is a directory");
             let created = match &entry.kind {
                 Kind::Directory => fs::create_dir(place(path)),
+                Kind::Pipe => pipe(&place(path)),
                 Kind::Link(target) => link(target, place(path)),
                 Kind::File(number) => fs::hard_link(contents.join(number.to_string()), place(path)),
             };
-            created.map_err(|error| io::Error::other(format!("cannot create {path:?}: {error}")))?;
+            created
+                .map_err(|error| io::Error::new(error.kind(), format!("cannot create {path:?}: {error}")))?;
         }
         for (path, entry) in &self.0 {
             // Keep the cache readable and removable by the user, and strip setuid and setgid bits from files.
             match entry.kind {
                 Kind::Directory => set_mode(&place(path), entry.mode & 0o3777 | 0o700)?,
                 Kind::File(_) => set_mode(&place(path), entry.mode & 0o777 | 0o400)?,
+                Kind::Pipe => set_mode(&place(path), entry.mode & 0o777 | 0o600)?,
                 Kind::Link(_) => {}
             }
             let time = FileTime::from_unix_time(entry.modified_s.into(), 0);
@@ -156,6 +161,17 @@ fn check_length(path: &Path) -> io::Result<()> {
         return Err(io::Error::other(format!("a path is longer than {PATH_BYTES_MAX} bytes")));
     }
     Ok(())
+}
+
+#[cfg(target_os = "linux")]
+fn pipe(path: &Path) -> io::Result<()> {
+    use rustix::fs::{CWD, FileType, Mode, mknodat};
+    Ok(mknodat(CWD, path, FileType::Fifo, Mode::RUSR, 0)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn pipe(_path: &Path) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(unix)]

@@ -103,6 +103,12 @@ pub(super) fn of_roles(mut roles: Vec<Role>) -> Result<Vec<Member>, ConfigError>
     Ok(members)
 }
 
+/// Returns notes that say where the machines' images came from.
+pub(super) fn image_notes(members: &[Member]) -> Vec<String> {
+    let containers = members.iter().filter_map(|member| member.role.container.as_ref());
+    squall_images::Origin::describe(containers.map(|container| &container.image.origin))
+}
+
 /// Returns a machine's name: its role name, plus its number if the role has several machines or the name is reserved in
 /// plans.
 fn machine_name(Role { name, count, .. }: &Role, number: u32) -> String {
