@@ -60,6 +60,14 @@ impl Command {
         self
     }
 
+    /// Removes an environment variable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_env(mut self, name: &str) -> Self {
+        self.environment.retain(|(known, _)| known != name);
+        self
+    }
+
     /// Appends a directory to a search path variable, such as `PATH`.
     #[must_use]
     pub fn append_path(mut self, name: &str, directory: &std::path::Path) -> Self {

@@ -27,7 +27,10 @@ pub mod limits {
     pub const BATCH_ENTRIES_MAX: u64 = 10_000;
     /// The highest configurable number of in-flight proposals per leader.
     pub const IN_FLIGHT_MAX: u64 = 10_000;
-    /// The upper limit for all timeouts and latencies, in simulated milliseconds.
+    /// The upper limit for the recovery timeout, in simulated milliseconds.
+    #[doc(hidden)]
+    pub const RECOVERY_MS_MAX: u64 = 600_000;
+    /// The upper limit for all other timeouts and latencies, in simulated milliseconds.
     pub const WAIT_MS_MAX: u64 = 60_000;
     /// The maximum number of operations in a run.
     pub const OPERATIONS_MAX: u64 = 200_000;

@@ -293,7 +293,7 @@ impl RunSettings {
             ("duration_ms", self.duration_ms, 1, limits::DURATION_MS_MAX),
             ("timeout_ms", self.timeout_ms, 1, limits::WAIT_MS_MAX),
             ("script_timeout_ms", self.script_timeout_ms(), 1, limits::WAIT_MS_MAX),
-            ("recovery_ms", self.recovery_ms, 1, limits::WAIT_MS_MAX),
+            ("recovery_ms", self.recovery_ms, 1, limits::RECOVERY_MS_MAX),
             ("gap_max_ms", self.gap_max_ms, 0, limits::DURATION_MS_MAX),
             ("latency_min_ms", self.latency_min_ms, 1, limits::WAIT_MS_MAX),
             ("latency_max_ms", self.latency_max_ms, self.latency_min_ms, limits::WAIT_MS_MAX),

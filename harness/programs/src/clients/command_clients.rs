@@ -12,14 +12,14 @@ use squall_workloads::OpError;
 use squall_workloads::test_commands::{CommandEnd, CommandKind, CommandSpec, HEALTH, RunCommand};
 
 use crate::clients::Clients;
+use crate::clients::health_client::HealthClient;
 use crate::cluster::ports::PortKind;
 use crate::running::program_run::ProgramRun;
+use crate::running::progress::Stage;
 use crate::servers::machine::{Machine, MachineProgram};
 
 /// The retry interval for a command that is waiting for other commands.
 const RETRY: Duration = Duration::from_millis(5);
-/// How long a health query waits before it reports a machine as unhealthy.
-const HEALTH_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A command killed by a signal gets this exit code plus the signal number, as in a shell.
 const KILLED: i32 = 128;
 
@@ -58,8 +58,6 @@ pub(crate) struct SchedulerState {
     was_killed: bool,
     /// The first command that has failed.
     pub(crate) failure: Option<(Arc<str>, CommandEnd)>,
-    /// The error from the most recent health query, or `None` if it succeeded.
-    pub(crate) health_error: Option<String>,
     pub(crate) notes: Vec<String>,
 }
 
@@ -209,17 +207,21 @@ pub(crate) struct CommandClients {
     scheduler: CommandScheduler,
     programs: Arc<ProgramRun>,
     tickets: BTreeMap<RequestId, ScheduledCommand>,
-    /// Pending cluster health queries, each with its deadline.
-    health_queries: Vec<(RequestId, Duration)>,
+    /// Set in the `health` workload.
+    health: Option<HealthClient>,
 }
 
 impl CommandClients {
-    pub(crate) fn new(scheduler: &CommandScheduler, programs: &Arc<ProgramRun>) -> Self {
+    pub(crate) fn new(
+        scheduler: &CommandScheduler,
+        programs: &Arc<ProgramRun>,
+        health: Option<HealthClient>,
+    ) -> Self {
         Self {
             scheduler: scheduler.clone(),
             programs: Arc::clone(programs),
             tickets: BTreeMap::new(),
-            health_queries: Vec::new(),
+            health,
         }
     }
 
@@ -228,6 +230,7 @@ impl CommandClients {
         let (mut scheduler, now) = (self.scheduler.lock(), squall_engine::sim::elapsed());
         let formed = *scheduler.formed.get_or_insert(now);
         match scheduler.rules {
+            _ if self.health.as_ref().is_some_and(HealthClient::waits_for_pages) => false,
             SchedulerRules { setup_max: Some(time), .. } if formed + time <= now => true,
             SchedulerRules { waits_for_setup: true, .. } => self.programs.is_set_up(),
             // Requests reach this point only after all roles are ready.
@@ -256,8 +259,8 @@ impl Clients for CommandClients {
 
     fn request(&mut self, id: RequestId, op: RunCommand, machine: &mut Machine) -> Result<(), OpError> {
         let name = op.0.unwrap_or_else(|| "look".into());
-        if &*name == HEALTH {
-            self.health_queries.push((id, machine.now.steady + HEALTH_QUERY_TIMEOUT));
+        if let Some(health) = self.health.as_mut().filter(|_| &*name == HEALTH) {
+            health.query(id);
             return Ok(());
         }
         let kind = CommandKind::of(&name);
@@ -267,6 +270,9 @@ impl Clients for CommandClients {
         if kind.is_none_or(|kind| kind == CommandKind::First) && !self.is_ready(machine) {
             return Err(OpError::Definite("the system is not set up".into()));
         }
+        self.programs.progress().stage = Stage::Work;
+        // A container's own command may run for the whole test, which says nothing about the container's readiness.
+        machine.health(|health| health.has_answered |= !machine.cluster().has_test_directory());
         let mut scheduler = self.scheduler.lock();
         scheduler.has_begun = true;
         let is_repeatable = |kind: CommandKind| kind.is_driver() || kind == CommandKind::Anytime;
@@ -296,17 +302,10 @@ impl Clients for CommandClients {
             ended.extend(ticket.advance(machine, &mut has_acted).transpose().map(|end| (ticket.id, end)));
         }
         self.tickets.retain(|id, _| !ended.contains_key(id));
-        self.health_queries.retain(|(id, until)| {
-            let health_error = machine.readiness().health_error(machine.cluster());
-            self.scheduler.lock().health_error.clone_from(&health_error);
-            let answer = match health_error {
-                None => Ok(CommandEnd { code: 0, errors: String::new() }),
-                Some(words) if *until <= machine.now.steady => Err(OpError::Definite(words)),
-                Some(_) => return true,
-            };
-            ended.insert(*id, answer);
-            false
-        });
+        if let Some(health) = &mut self.health {
+            has_acted |= health.visit_pages(machine);
+            ended.extend(health.take_results(machine));
+        }
         (ended.into_iter().collect(), has_acted)
     }
 

@@ -3,11 +3,10 @@
 //! An `eventually_` or `finally_` command may destroy the state it checks, so it must run last. The plan therefore runs
 //! once per such command, and the first failing branch determines the outcome.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use squall_checker::{Check, CheckKind, ProcessId, Verdict, Violation, ViolationKind};
-use squall_engine::facts::Finding;
 use squall_engine::trial::RunContext;
 use squall_engine::trial::{RunOptions, RunResult, RunSettings, RunSpec};
 use squall_workloads::test_commands::{
@@ -18,17 +17,23 @@ use squall_workloads::{ClientScript, Decide, Encoded, IssueContext, ScriptSize, 
 
 use crate::ServerSystem;
 use crate::clients::command_clients::{CommandClients, CommandScheduler, SchedulerRules};
+use crate::clients::health_client::{Health, HealthClient, HealthWatch, PAGES_WAIT_MS};
 use crate::running::assertions::merge_assertions;
 use crate::running::program_run::ProgramRun;
+use crate::running::progress::lock;
 
 /// The time for servers to converge between the last fault and a `finally_` command, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 5_000;
 /// How long to wait for `setup_complete` when probing a cluster, beyond the default 10 s, in simulated milliseconds.
-const PROBE_EXTRA_MS: u64 = 20_000;
+pub(super) const PROBE_EXTRA_MS: u64 = 20_000;
 
-/// The note attached to every run of the `health` workload.
-const WITHOUT_HISTORY: &str =
-    "no history was checked, only exits, assertions and health checks; `squall init` writes a client";
+/// The observations of a branch that are not part of its result.
+#[derive(Debug, Default)]
+pub(super) struct BranchEnd {
+    /// True if a program has signalled `setup_complete`.
+    is_set_up: bool,
+    pub(super) watch: HealthWatch,
+}
 
 /// The test commands to execute in one branch of a run.
 #[derive(Clone, Debug)]
@@ -40,8 +45,7 @@ struct Branch {
     rules: RunRules,
     /// True if the commands wait for `setup_complete`.
     waits_for_setup: bool,
-    /// How soon the machines must be healthy after the faults end.
-    recovery_max: Duration,
+    watch: Arc<Mutex<HealthWatch>>,
 }
 
 impl Branch {
@@ -87,33 +91,17 @@ impl ServerSystem {
             outcome.is_repeatable &= other.is_repeatable;
             merge_assertions(&mut outcome, &other);
         }
+        outcome.findings.add_notes(self.exempt_testers_note());
         outcome
     }
 
-    /// Runs the `health` workload. Faults wait for `setup_complete`, unless health checks show that all machines are
-    /// ready.
-    fn run_health(
-        &self,
-        health: &TestCommands,
-        plan: &RunSpec<CommandStep>,
-        context: &RunContext,
-    ) -> RunResult {
-        let unchecked =
-            (1..=self.cluster.nodes).map(|node| self.cluster.role(node)).filter(|role| role.check.is_none());
-        let mut unchecked: Vec<_> = unchecked.map(|role| role.name.as_str()).collect();
-        unchecked.dedup();
-        let setup_ms = match self.cluster.signals_setup.get() {
-            Some(signals) => signals.then(|| self.cluster.command_timeout.as_secs() * 1_000),
-            None => (!unchecked.is_empty()).then_some(PROBE_EXTRA_MS),
-        };
-        let mut outcome = self.run_branch(health, (None, None), setup_ms, plan, context).0;
-        outcome.findings.add(Finding::note(WITHOUT_HISTORY.to_owned()));
-        if !unchecked.is_empty() {
-            outcome
-                .findings
-                .add(Finding::note(format!("there is no health check for {}", unchecked.join(", "))));
-        }
-        outcome
+    /// Names the exempt machines if several have test commands, since some of them may be part of the system.
+    fn exempt_testers_note(&self) -> Option<String> {
+        let exempt = self.cluster.testers().into_iter().filter(|node| *node > self.cluster.nodes);
+        let names: Vec<_> = exempt.map(|node| self.cluster.name(node)).collect();
+        let remedy = "`roles.NAME.faults = true` in a cluster file changes that";
+        (names.len() > 1)
+            .then(|| format!("no fault reaches {}, which run the test commands; {remedy}", names.join(", ")))
     }
 
     /// Probes whether the cluster signals `setup_complete`, by running it briefly without commands or faults.
@@ -131,22 +119,22 @@ impl ServerSystem {
         let options =
             RunOptions { simulator: squall_engine::trial::Simulator::EventLoop, ..RunOptions::default() };
         let context = RunContext { purpose: Some("waits for setup_complete"), ..options.into() };
-        self.run_branch(commands, (None, None), Some(PROBE_EXTRA_MS), &idle, &context).1
+        self.run_branch(commands, (None, None), Some(PROBE_EXTRA_MS), &idle, &context).1.is_set_up
     }
 
     /// Runs a plan with the given first and last commands. If `setup_ms` is set, commands wait up to that long for
-    /// `setup_complete`. Returns the outcome and whether the signal arrived.
-    fn run_branch(
+    /// `setup_complete`.
+    pub(super) fn run_branch(
         &self,
         commands: &TestCommands,
         (first, last): (Option<Arc<str>>, Option<Arc<str>>),
         setup_ms: Option<u64>,
         plan: &RunSpec<CommandStep>,
         context: &RunContext,
-    ) -> (RunResult, bool) {
-        let is_set_up = std::cell::Cell::new(false);
+    ) -> (RunResult, BranchEnd) {
+        let last_end = std::cell::Cell::default();
         let outcome = self.make(plan, context, |programs| {
-            let (outcome, has_signalled) = self.attempt_branch(
+            let (outcome, end) = self.attempt_branch(
                 programs,
                 commands,
                 (first.clone(), last.clone()),
@@ -154,10 +142,10 @@ impl ServerSystem {
                 plan,
                 context,
             );
-            is_set_up.set(has_signalled);
+            last_end.set(end);
             outcome
         });
-        (outcome, is_set_up.get())
+        (outcome, last_end.take())
     }
 
     fn attempt_branch(
@@ -168,7 +156,7 @@ impl ServerSystem {
         setup_ms: Option<u64>,
         plan: &RunSpec<CommandStep>,
         context: &RunContext,
-    ) -> (RunResult, bool) {
+    ) -> (RunResult, BranchEnd) {
         let has_test_machine = self.cluster.has_test_machine();
         let is_signal_open = self.cluster.has_roles && self.cluster.signals_setup.get().is_none();
         let scheduler = CommandScheduler::new(SchedulerRules {
@@ -179,13 +167,24 @@ impl ServerSystem {
         });
         let mut rules = commands.run_rules();
         (rules.spares_last_server, rules.keeps_server) = (has_test_machine, has_test_machine);
+        let is_health = commands.name() == HEALTH;
+        if !(is_health || has_test_machine || self.cluster.has_test_directory()) {
+            rules.server_mask =
+                self.cluster.testers().iter().map(|node| 1 << (node - 1)).reduce(|all, one| all | one);
+        }
         // Without driver commands, no operations are issued during faults.
         rules.is_one_operation_enough = commands.has_drivers();
         let mut plan = plan.clone();
         if let Some(minima) = plan.minima.as_mut().filter(|_| !commands.has_drivers()) {
             (minima.ok, minima.ok_percent, minima.concurrent_percent) = (0, 0, 0);
         }
-        rules.start_extra_ms = setup_ms.unwrap_or(0);
+        let watch = HealthWatch::new(
+            &self.cluster,
+            Duration::from_millis(plan.config.recovery_ms),
+            !plan.faults.is_empty(),
+        );
+        let pages_ms = if is_health && !watch.pages.is_empty() { PAGES_WAIT_MS } else { 0 };
+        rules.start_extra_ms = setup_ms.unwrap_or(0).max(pages_ms);
         let branch = Branch {
             commands: commands.clone(),
             first,
@@ -193,11 +192,11 @@ impl ServerSystem {
             scheduler: scheduler.clone(),
             rules,
             waits_for_setup: setup_ms.is_some(),
-            recovery_max: Duration::from_millis(plan.config.recovery_ms),
+            watch: Arc::new(Mutex::new(watch)),
         };
-        let of_clients = scheduler.clone();
+        let (of_clients, watch) = (scheduler.clone(), Arc::clone(&branch.watch));
         let mut outcome = self.run(programs, &branch, &plan, context, move |programs| {
-            CommandClients::new(&of_clients, programs)
+            CommandClients::new(&of_clients, programs, is_health.then(|| HealthClient::new(&watch)))
         });
         let mut state = scheduler.lock();
         outcome.findings.add_notes(state.notes.drain(..));
@@ -207,7 +206,8 @@ impl ServerSystem {
         {
             outcome.findings.0.insert(0, failed_command(&name, &end).into());
         }
-        (outcome, state.has_begun && programs.is_set_up())
+        let watch = std::mem::take(&mut *lock(&branch.watch));
+        (outcome, BranchEnd { is_set_up: state.has_begun && programs.is_set_up(), watch })
     }
 }
 
@@ -265,20 +265,23 @@ impl Workload for Branch {
 
     fn is_in_progress(&self, process: Option<ProcessId>) -> bool {
         self.scheduler.lock().has_command_of(process)
+            || matches!(lock(&self.watch).health, Health::Observed(_))
     }
 
     fn liveness_violation(&self, hang: Violation, had_faults: bool) -> Violation {
-        let state = self.scheduler.lock();
-        match (CheckKind::named(&hang.check), &state.health_error) {
+        let (state, watch) = (self.scheduler.lock(), lock(&self.watch));
+        match (CheckKind::named(&hang.check), &watch.health) {
             (Some(CheckKind::Start), _) if self.waits_for_setup && !state.has_begun => {
                 let reason = "no program has signalled setup_complete, for which the test commands wait";
                 Violation { message: format!("{}; {reason}", hang.message), ..hang }
             }
-            (Some(CheckKind::Recovery), Some(error)) => {
+            (Some(CheckKind::Recovery), Health::Recovering(error) | Health::Failed(error)) => {
                 let since = if had_faults { "after all faults had ended" } else { "without any fault" };
-                let time = self.recovery_max;
-                let message =
-                    format!("the machines were not healthy within {time:?} {since}, because {error}");
+                let time = watch.recovery_max;
+                let message = match watch.recovered_at {
+                    Some(_) => format!("the machines did not stay healthy {since}, because {error}"),
+                    None => format!("the machines were not healthy within {time:?} {since}, because {error}"),
+                };
                 Violation::of(CheckKind::Health, ViolationKind::Unhealthy, message)
             }
             _ => hang,

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use squall_engine::nemesis::{ServerNames, ToleratedCorruption};
+use squall_engine::trial::limits::RECOVERY_MS_MAX;
 use squall_workloads::guarantees::Capabilities;
 use squall_workloads::test_commands::{TestCommands, test_commands};
 
@@ -17,9 +18,9 @@ use crate::cluster::container::TESTS;
 use crate::cluster::description::Description;
 use crate::cluster::disk_keys::FileSystem;
 use crate::cluster::leader::LeaderDetection;
-use crate::cluster::lifecycle::Lifecycle;
+use crate::cluster::lifecycle::{Lifecycle, ReadyCheck};
 use crate::cluster::machine_keys::{Date, Limits};
-use crate::cluster::members::Member;
+use crate::cluster::members::{self, Member};
 use crate::cluster::placeholders::{ConfigError, Placeholders, Placement};
 use crate::cluster::ports::{PortKind, Ports};
 use crate::cluster::role::Role;
@@ -146,10 +147,11 @@ impl ClusterFile {
     fn described(mut description: Description, directory: PathBuf) -> Result<Self, ConfigError> {
         let compose = description.compose.as_ref().map(|name| directory.join(name));
         let services = compose.as_deref().map(compose::roles).transpose();
-        let (services, notes) =
+        let (services, mut notes) =
             services.map_err(|words| ConfigError("compose".into(), words))?.unwrap_or_default();
         let warnings = description.warnings();
         let members = description.take_members(services, &directory)?;
+        notes.extend(members::image_notes(&members));
         let (lifecycle, has_roles) =
             (description.take_lifecycle(&members, &directory)?, description.has_roles());
         let (client_ports, timeout_ms) = (description.client_ports()?, description.timeout_ms()?);
@@ -238,7 +240,7 @@ impl ClusterFile {
         Placeholders { node, servers: self.servers, placements: &self.placements, ports }
     }
 
-    pub(super) fn client_command(&self) -> Option<&CommandLine> {
+    pub(crate) fn client_command(&self) -> Option<&CommandLine> {
         if let Some(ClientProtocol::Command { command, .. }) = &self.client { Some(command) } else { None }
     }
 
@@ -335,19 +337,33 @@ impl ClusterFile {
 
     /// Returns the project's test commands as a workload, if the `tests` directory or the container images provide any.
     pub fn test_commands(&self) -> Option<TestCommands> {
-        let testers =
-            if self.has_test_machine() { self.machines()..=self.machines() } else { 1..=self.servers };
         let names: std::collections::BTreeSet<_> = match &self.tests {
             Some((_, names)) => names.iter().collect(),
-            None => testers.flat_map(|node| self.role(node).tests()).collect(),
+            None => self.testers().into_iter().flat_map(|node| self.role(node).tests()).collect(),
         };
         (!names.is_empty()).then(|| test_commands(names.into_iter().map(String::as_str)))
+    }
+
+    /// Returns the machines that run the test commands of their containers. A server is among them only if it has a
+    /// command that no machine exempt from faults has.
+    pub(crate) fn testers(&self) -> Vec<u32> {
+        let tests = |node: u32| self.role(node).tests();
+        let exempt = (self.nodes + 1..=self.machines()).filter(|node| !tests(*node).is_empty());
+        let is_missing = |name: &String| !exempt.clone().any(|node| tests(node).contains(name));
+        (1..=self.servers).filter(|node| tests(*node).iter().any(is_missing)).chain(exempt.clone()).collect()
+    }
+
+    /// Returns the longest `time` among the health checks of fault targets, up to the limit for recovery timeouts.
+    pub(crate) fn longest_of_checks_ms(&self, time: fn(&ReadyCheck) -> Duration) -> u64 {
+        let checks = (1..=self.nodes).filter_map(|node| self.role(node).check.as_ref());
+        let longest = checks.map(time).max().unwrap_or_default();
+        u64::try_from(longest.as_millis()).unwrap_or(u64::MAX).min(RECOVERY_MS_MAX)
     }
 
     /// Returns true if all test commands run on the last machine, which is exempt from faults.
     pub(crate) fn has_test_machine(&self) -> bool {
         let last = self.role(self.machines());
-        !last.has_faults && (self.tests.is_some() || !last.tests().is_empty())
+        !last.has_faults && (self.tests.is_some() || self.testers() == [self.machines()])
     }
 
     /// Returns true if the test commands come from a host directory rather than an image.

@@ -49,13 +49,21 @@ pub(crate) struct ReadyCheck {
     pub(crate) retry_policy: RetryPolicy,
     /// The delay between node startup and the first readiness check.
     pub(crate) delay: Duration,
-    /// The time that this check adds to the cluster's default readiness timeout.
+    /// The time that the service declares it needs for each start.
+    pub(crate) start_period: Duration,
+    /// The start period plus the time for all retries. It extends the default readiness and recovery timeouts.
     pub(crate) startup_grace: Duration,
 }
 
 impl ReadyCheck {
     pub(crate) fn new(command: CommandLine) -> Self {
-        Self { command, retry_policy: CHECK, delay: Duration::ZERO, startup_grace: Duration::ZERO }
+        Self {
+            command,
+            retry_policy: CHECK,
+            delay: Duration::ZERO,
+            start_period: Duration::ZERO,
+            startup_grace: Duration::ZERO,
+        }
     }
 }
 

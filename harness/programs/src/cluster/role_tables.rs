@@ -106,20 +106,29 @@ pub(super) fn apply(
         role.after.insert(other.clone(), if ends { Condition::Ended } else { Condition::Ready });
     }
     let mut roles: Vec<Role> = roles.into_values().collect();
-    spare_tester(&mut roles, tables);
+    spare_testers(&mut roles, tables);
     Ok(roles)
 }
 
-/// Exempts the only machine with test commands from faults, if other fault targets exist and `faults` is not set.
-fn spare_tester(roles: &mut [Role], tables: &BTreeMap<String, RoleTable>) {
-    let has_others = roles.iter().any(|role| role.has_faults && role.tests().is_empty());
-    let mut testers: Vec<_> = roles.iter_mut().filter(|role| !role.tests().is_empty()).collect();
-    if let [tester] = &mut testers[..]
-        && has_others
-        && tester.count == 1
-        && !tester.is_client_facing
-    {
-        tester.has_faults = tables.get(&tester.name).and_then(|table| table.faults).unwrap_or(false);
+/// Exempts the machines with test commands from faults, if other fault targets exist and `faults` is not set.
+///
+/// If several machines have test commands, they may be servers whose image includes its tests. A role therefore remains
+/// a target if it publishes a port or a role without test commands depends on it, and all remain targets if the
+/// cluster file chooses the servers itself.
+fn spare_testers(roles: &mut [Role], tables: &BTreeMap<String, RoleTable>) {
+    let (testers, others): (Vec<_>, Vec<_>) = roles.iter_mut().partition(|role| !role.tests().is_empty());
+    if !others.iter().any(|role| role.has_faults) {
+        return;
+    }
+    let is_only_one = matches!(&testers[..], [tester] if tester.count == 1);
+    let are_servers_chosen = tables.values().any(|table| table.clients);
+    for tester in testers.into_iter().filter(|tester| !tester.is_client_facing) {
+        let may_be_server = are_servers_chosen
+            || !tester.published_ports.is_empty()
+            || others.iter().any(|other| other.after.contains_key(&tester.name));
+        if is_only_one || !may_be_server {
+            tester.has_faults = tables.get(&tester.name).and_then(|table| table.faults).unwrap_or(false);
+        }
     }
 }
 
@@ -130,7 +139,7 @@ pub(super) fn choose_client_facing(roles: &mut [Role], has_client: bool) -> Resu
         return Ok(());
     }
     let is_port_optional = !has_client && roles.len() > 1;
-    let mut candidates: Vec<_> = roles.iter_mut().filter(|role| role.has_faults).collect();
+    let candidates: Vec<_> = roles.iter_mut().filter(|role| role.has_faults).collect();
     if candidates.is_empty() {
         return Err(ConfigError(
             "faults".into(),
@@ -141,9 +150,6 @@ pub(super) fn choose_client_facing(roles: &mut [Role], has_client: bool) -> Resu
         let words =
             format!("specify which roles serve clients, as in roles.{}.clients = true", candidates[0].name);
         return Err(ConfigError("[client]".into(), words));
-    }
-    if candidates.iter().any(|role| !role.tests().is_empty()) {
-        candidates.retain(|role| !role.tests().is_empty());
     }
     for role in candidates {
         role.is_client_facing = true;

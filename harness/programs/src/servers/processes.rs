@@ -13,7 +13,7 @@ use crate::cluster::role::Condition;
 use crate::running::exit_reason::ExitReason;
 use crate::servers::helper_command::HelperCommand;
 use crate::servers::machine::{Machine, MachineProgram};
-use crate::servers::readiness::NodeHealth;
+use crate::servers::post_start::PostStart;
 
 /// The delay before restarting an exited process, if the cluster file enables restarts.
 const RESTART: Duration = Duration::from_secs(1);
@@ -51,6 +51,7 @@ pub(crate) struct Processes {
     services: Vec<Process>,
     /// The helper command for the node's current readiness check or `after_start` task.
     task: HelperCommand,
+    post_start: PostStart,
     leader_check: HelperCommand,
     operator: HelperCommand,
     /// The name and command of the maintenance task in progress.
@@ -69,6 +70,7 @@ impl Processes {
                 .map(|_| if has_ended { Process::Done } else { Process::Due(Duration::ZERO) })
                 .collect(),
             task: HelperCommand::default(),
+            post_start: PostStart::default(),
             leader_check: HelperCommand::default(),
             operator: HelperCommand::default(),
             maintenance: None,
@@ -88,11 +90,15 @@ impl Processes {
                 *process = Process::Running(
                     machine.start_service(index).map_err(|error| (ViolationKind::Start, error))?.into(),
                 );
+                if index == 0 {
+                    machine.health(|health| health.exits.note_start(elapsed()));
+                }
             }
             if let Process::Running(running) = process {
                 has_woken |= machine.run(running).1 && index > 0;
             }
         }
+        has_woken |= self.post_start.advance(machine).map_err(|error| (ViolationKind::Start, error))?;
         self.attempt_task(machine);
         self.check_leader(machine);
         has_woken |= self.operate(machine);
@@ -236,7 +242,7 @@ impl Processes {
             let Some((kind, text)) = failure else { continue };
             let has_succeeded = running.program.end() == Some(&End::Exited(0));
             if has_succeeded && index == 0 && machine.may_end() {
-                machine.health(NodeHealth::note_end);
+                machine.health(|health| health.note_end(running.program.last_words()));
                 *process = Process::Done;
                 continue;
             }
@@ -259,6 +265,9 @@ impl Processes {
                 return Some((kind, text + &running.program.stop_node()));
             }
             machine.add_note(&format!("{text}, and was restarted"));
+            if index == 0 {
+                machine.health(|health| health.exits.note_restart(has_succeeded, elapsed()));
+            }
             if !has_succeeded {
                 let output_tail = running.program.output_tail();
                 machine.health(|health| {
@@ -301,6 +310,7 @@ impl Processes {
             .iter()
             .filter_map(next)
             .chain(helper_commands)
+            .chain(self.post_start.continues_at(machine))
             .chain(of_maintenance)
             .chain(of_operator)
             .min()

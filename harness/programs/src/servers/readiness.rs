@@ -19,13 +19,11 @@ use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::lifecycle::Task;
 use crate::cluster::ports::Ports;
 use crate::cluster::role::Condition;
+use crate::servers::exits::{Exits, SETTLING};
 
 /// In a run with faults, a server that has never responded counts as unresponsive after this many requests. Without
 /// faults, one request is enough.
 const SILENT_REQUESTS_MIN: u64 = 8;
-
-/// How long a program must stay up to count as stable when there is no other readiness signal.
-const SETTLING: Duration = Duration::from_secs(5);
 
 /// The readiness state of all servers in a run.
 #[derive(Debug)]
@@ -46,8 +44,6 @@ struct State {
     after_start: Option<UnmetCondition>,
     /// The number of probe writes attempted, or `None` once the cluster has accepted one.
     probe_writes: Option<i64>,
-    /// True once the post-fault health checks have been requested.
-    is_rechecked: bool,
     failing_calls: FailingCalls,
     /// True if the clients connect to a port that the servers may not know about.
     lacks_client_port: bool,
@@ -79,34 +75,38 @@ pub(crate) struct NodeHealth {
     pub(crate) unmet: Option<UnmetCondition>,
     /// Why the post-fault health check is still pending, if it is.
     recheck: Option<UnmetCondition>,
+    /// The start of the server or of the round of checks for which that check was requested.
+    rechecked_start: Option<Duration>,
+    /// The number of `post_start` hooks that have not completed.
+    pub(crate) hooks_left: usize,
     /// The simulated time since which the server has been up, or at which it will restart. `None` before its first
     /// start.
     pub(crate) up_since: Option<Duration>,
     /// How the server failed before its latest restart, phrased to follow the node name.
     pub(crate) last_exit: Option<String>,
-    /// True if the program completed successfully and will not restart.
-    has_ended: bool,
+    pub(crate) exits: Exits,
     /// A description of a program failure on this node, phrased to follow the node name.
     pub(crate) failure: Option<String>,
     /// The server's last log lines, formatted as a message suffix.
     pub(crate) output_tail: String,
     pub(crate) requests: u64,
-    has_answered: bool,
+    pub(crate) has_answered: bool,
     has_served: bool,
     last_error: Option<String>,
 }
 
 impl NodeHealth {
     /// Records that the node's program completed successfully.
-    pub(crate) fn note_end(&mut self) {
-        (self.has_ended, self.unmet, self.recheck) = (true, None, None);
+    pub(crate) fn note_end(&mut self, output_tail: String) {
+        self.exits.note_end(squall_engine::sim::elapsed());
+        (self.unmet, self.recheck, self.hooks_left, self.output_tail) = (None, None, 0, output_tail);
     }
 
     pub(crate) fn meets(&self, condition: Condition) -> bool {
         match condition {
-            Condition::Started => self.up_since.is_some(),
+            Condition::Started => self.up_since.is_some() && self.hooks_left == 0,
             Condition::Ready => self.unmet.is_none(),
-            Condition::Ended => self.has_ended,
+            Condition::Ended => self.exits.has_ended,
         }
     }
 
@@ -114,18 +114,40 @@ impl NodeHealth {
         self.up_since.is_some_and(|since| since + SETTLING <= squall_engine::sim::elapsed())
     }
 
+    /// Returns true if the program has ended, or has stayed up for so long that a crash loop is unlikely.
+    pub(crate) fn is_stable(&self) -> bool {
+        let now = squall_engine::sim::elapsed();
+        self.exits.has_ended || self.up_since.is_some_and(|since| since + self.exits.stable_after() <= now)
+    }
+
+    /// Schedules the health check to run again, unless that was done since both `round_began` and the latest start.
+    pub(crate) fn request_recheck(&mut self, round_began: Duration) {
+        let start = self.up_since.map(|since| since.max(round_began));
+        if !self.exits.has_ended && self.rechecked_start != start {
+            (self.recheck, self.rechecked_start) = (Some(UnmetCondition::Success(None)), start);
+        }
+    }
+
     /// Returns why the node is unhealthy after the faults have ended, or `None` if it is healthy.
-    fn health_error(&self) -> Option<String> {
-        let name = &self.name;
+    pub(crate) fn health_error(&self) -> Option<String> {
+        let (name, is_up) = (&self.name, self.exits.has_ended || self.has_settled());
         match (&self.recheck, &self.last_exit) {
+            (_, Some(exit)) if !is_up => Some(format!("{name} does not stay up: it {exit}")),
             (Some(UnmetCondition::Success(Some(last))), _) => {
                 Some(format!("the check of {name} fails: {last}"))
             }
             (Some(_), _) => Some(format!("the check of {name} has not ended")),
-            _ if self.has_ended || self.has_settled() => None,
-            (None, Some(exit)) => Some(format!("{name} does not stay up: it {exit}")),
-            (None, None) => Some(format!("{name} has only just started")),
+            (None, _) if self.up_since.is_none() => Some(format!("{name} has not started")),
+            (None, _) => (!is_up).then(|| format!("{name} has only just started")),
         }
+    }
+
+    /// Describes the readiness condition that the node has not met, if any.
+    fn unmet_words(&self) -> Option<String> {
+        if self.up_since.is_some() && self.hooks_left > 0 {
+            return Some("a `post_start` hook has not finished".into());
+        }
+        Some(self.unmet.as_ref()?.words(Task::Ready))
     }
 
     /// Records the result of a client request.
@@ -147,7 +169,7 @@ impl NodeHealth {
     /// Returns why the server is not considered ready, or `None` if it is ready.
     fn unmet(&self, has_faults: bool) -> Option<String> {
         match &self.unmet {
-            Some(unmet) => Some(unmet.words(Task::Ready)),
+            Some(_) => self.unmet_words(),
             None if !self.has_answered
                 && self.requests >= if has_faults { SILENT_REQUESTS_MIN } else { 1 } =>
             {
@@ -163,7 +185,8 @@ impl Readiness {
         let lifecycle = &cluster.lifecycle;
         let health = |node| {
             let unmet = Some(UnmetCondition::Listener(cluster.readiness_condition(node, ports)));
-            (node, NodeHealth { name: cluster.name(node).into(), unmet, ..NodeHealth::default() })
+            let hooks_left = cluster.role(node).post_start.len();
+            (node, NodeHealth { name: cluster.name(node).into(), unmet, hooks_left, ..NodeHealth::default() })
         };
         let after_start = lifecycle.after_start.as_ref().map(|_| UnmetCondition::Success(None));
         let probe_writes = (!settings.rules.has_legacy_semantics && !settings.rules.from_boot).then_some(0);
@@ -175,7 +198,6 @@ impl Readiness {
                 nodes: (1..=cluster.placements()).map(health).collect(),
                 after_start,
                 probe_writes,
-                is_rechecked: false,
                 failing_calls: FailingCalls::default(),
                 lacks_client_port: cluster.lacks_client_port(),
             }),
@@ -207,17 +229,6 @@ impl Readiness {
                 .is_some_and(|condition| !health.meets(*condition))
         };
         self.lock().nodes.iter().find(is_awaited).map(|(_, health)| health.name.clone())
-    }
-
-    /// Returns why some node is unhealthy, if any is. The first call schedules all health checks to run again.
-    pub(crate) fn health_error(&self, cluster: &ClusterFile) -> Option<String> {
-        let mut state = self.lock();
-        if !std::mem::replace(&mut state.is_rechecked, true) {
-            for (node, health) in state.nodes.iter_mut().filter(|(_, health)| !health.has_ended) {
-                health.recheck = cluster.role(*node).check.as_ref().map(|_| UnmetCondition::Success(None));
-            }
-        }
-        state.nodes.values().find_map(NodeHealth::health_error)
     }
 
     /// Returns the next probe write, or `None` if the cluster has already accepted one. `write` receives a unique
@@ -364,11 +375,7 @@ impl State {
         let late = format!("never became ready within {timeout:?} (`ready_timeout_s`)");
         let lacking = |health: &NodeHealth| {
             let node = &health.name;
-            Some(format!(
-                "{node} {late}: {}{}",
-                health.unmet.as_ref()?.words(Task::Ready),
-                health.output_tail
-            ))
+            Some(format!("{node} {late}: {}{}", health.unmet_words()?, health.output_tail))
         };
         if !self.are_all_ready() {
             return self.nodes.values().filter_map(lacking).collect();

@@ -79,7 +79,10 @@ fn run_any(
     let (shared, count) = (SharedState::default(), operations.borrow().clients());
     let crash_signals: Vec<Rc<Notify>> = (0..count).map(|_| Rc::default()).collect();
     let (mut nodes, rules, service) = (system.nodes(), operations.borrow().run_rules(), connector.service());
-    if let Some(servers) = service.servers.filter(|_| !rules.spares_last_server) {
+    if let Some(mask) = rules.server_mask {
+        let chosen = (0..u64::BITS).zip(nodes).filter(|(index, _)| mask & (1 << index) != 0);
+        nodes = chosen.map(|(_, node)| node).collect();
+    } else if let Some(servers) = service.servers.filter(|_| !rules.spares_last_server) {
         nodes.truncate(servers as usize);
     }
     let start_ms = service.start_max.map_or(plan.config.rules.start_ms(), |time| time.as_secs() * 1_000);

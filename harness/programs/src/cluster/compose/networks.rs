@@ -1,12 +1,46 @@
-//! Derives a Compose service's host names and IP address.
+//! Derives a Compose service's host names, IP address and published ports.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::cluster::members::check_name;
-use crate::cluster::role::NetworkIdentity;
+use crate::cluster::role::{NetworkIdentity, PublishedPort};
 
-use super::project::{Project, Service};
+use super::project::{Port, Project, Service};
+
+/// The value in `extra_hosts` that stands for the address of the host.
+const HOST_GATEWAY: &str = "host-gateway";
+/// The address that replaces it. RFC 5737 reserves it for documentation, so no machine responds there.
+const HOST_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
+
+/// The usual ports of TLS, SSH, mail, DNS, LDAP, databases, brokers and debuggers.
+const NOT_HTTP: [u16; 27] = [
+    21, 22, 25, 53, 143, 389, 443, 465, 587, 636, 993, 1025, 1433, 1883, 2181, 3306, 4222, 5005, 5432, 5672,
+    6379, 8443, 9042, 9092, 11211, 26379, 27017,
+];
+
+pub(super) fn published_ports(service: &Service) -> Vec<PublishedPort> {
+    let published = |port: &Port| {
+        let fits = match &port.app_protocol {
+            Some(protocol) => protocol.eq_ignore_ascii_case("http"),
+            None => !NOT_HTTP.contains(&port.target),
+        };
+        let is_tcp = port.protocol.as_deref().is_none_or(|protocol| protocol == "tcp");
+        PublishedPort { number: port.target, may_be_http: is_tcp && fits }
+    };
+    service.ports.iter().map(published).collect()
+}
+
+/// Returns a note if services have names for the host.
+pub(super) fn host_note(project: &Project) -> Option<String> {
+    let entries = project.services.values().flat_map(|service| &service.extra_hosts);
+    let entries = entries.filter_map(|entry| entry.split_once(['=', ':']));
+    let names: BTreeSet<_> =
+        entries.filter(|(_, address)| *address == HOST_GATEWAY).map(|(name, _)| name).collect();
+    let names = Vec::from_iter(names).join(", ");
+    (!names.is_empty())
+        .then(|| format!("machines cannot reach the host, so nothing responds at {names} ({HOST_ADDRESS})"))
+}
 
 pub(super) fn network_identity(
     project: &Project,
@@ -45,11 +79,10 @@ pub(super) fn network_identity(
 }
 
 fn hosts_line(entry: &str) -> Result<String, String> {
-    match entry.split_once(['=', ':']) {
-        Some((name, address)) if address.parse::<IpAddr>().is_ok() => Ok(format!("{address} {name}")),
-        _ => Err(format!(
-            "extra_hosts: {entry:?} does not specify an IP address, and machines cannot reach the \
-             host; remove it"
-        )),
+    let (name, address) = entry.split_once(['=', ':']).unwrap_or_default();
+    match address.trim_matches(['[', ']']) {
+        HOST_GATEWAY => Ok(format!("{HOST_ADDRESS} {name}")),
+        address if address.parse::<IpAddr>().is_ok() => Ok(format!("{address} {name}")),
+        _ => Err(format!("extra_hosts: {entry:?} does not specify an IP address; add one")),
     }
 }

@@ -1,0 +1,144 @@
+//! Runs the `health` workload, and reports what it has and has not tested.
+//!
+//! A Compose file does not say whether a service is a worker or a one-off job. If a service exits with code 0 after a
+//! fault, a control run without faults decides: a job finishes there too.
+
+use std::time::Duration;
+
+use squall_checker::{CheckKind, Violation, ViolationKind};
+use squall_engine::facts::Finding;
+use squall_engine::trial::limits::DURATION_MS_MAX;
+use squall_engine::trial::{RunContext, RunOptions, RunResult, RunSpec, Simulator};
+use squall_workloads::test_commands::{CommandStep, TestCommands};
+
+use crate::ServerSystem;
+use crate::clients::command_run::PROBE_EXTRA_MS;
+use crate::clients::health_client::{Health, HealthWatch};
+use crate::clients::pages::Page;
+use crate::cluster::role::CompletionPolicy;
+
+/// The time by which a control run outlasts the run with faults, in simulated milliseconds.
+const CONTROL_EXTRA_MS: u64 = 60_000;
+
+/// The note attached to every run.
+const NOT_TESTED: &str = "only startup and recovery were tested: no client ran, and no history was checked; \
+    `squall init` writes a client for that";
+
+impl ServerSystem {
+    pub(crate) fn run_health(
+        &self,
+        health: &TestCommands,
+        plan: &RunSpec<CommandStep>,
+        context: &RunContext,
+    ) -> RunResult {
+        let (mut outcome, watch) = self.watch_health(health, plan, context);
+        if let (Health::Stable(since), Some(healed_at)) = (&watch.health, watch.healed_at) {
+            // The time spent observing healthy machines is not part of their recovery.
+            let recovery_us =
+                u64::try_from(since.saturating_sub(healed_at).as_micros()).expect("a bounded time");
+            outcome.recovery_us = Some((recovery_us, recovery_us));
+            self.check_finished(health, plan, &watch, &mut outcome);
+            outcome.findings.add_notes(watch.pages.iter().map(page_note));
+        } else {
+            let rejected = watch.pages.iter().filter(|page| page.worked_at.is_none() && page.rejections > 0);
+            outcome.findings.add_notes(rejected.map(|Page { url, .. }| format!("Squall has requested {url} and got no HTTP response; if that harms the service, set the port's `app_protocol`")));
+        }
+        outcome.findings.add(Finding::note(NOT_TESTED.to_owned()));
+        let unchecked = self.unchecked_roles();
+        if !unchecked.is_empty() {
+            outcome
+                .findings
+                .add(Finding::note(format!("there is no health check for {}", unchecked.join(", "))));
+        }
+        outcome
+    }
+
+    /// Returns the names of the roles that are subject to faults and have no health check.
+    fn unchecked_roles(&self) -> Vec<&str> {
+        let roles = (1..=self.cluster.nodes).map(|node| self.cluster.role(node));
+        let mut names: Vec<_> =
+            roles.filter(|role| role.check.is_none()).map(|role| role.name.as_str()).collect();
+        names.dedup();
+        names
+    }
+
+    /// Runs a plan. Faults wait for `setup_complete`, unless health checks show that all machines are ready.
+    fn watch_health(
+        &self,
+        health: &TestCommands,
+        plan: &RunSpec<CommandStep>,
+        context: &RunContext,
+    ) -> (RunResult, HealthWatch) {
+        let setup_ms = match self.cluster.signals_setup.get() {
+            Some(signals) => signals.then(|| self.cluster.command_timeout.as_secs() * 1_000),
+            None => (!self.unchecked_roles().is_empty()).then_some(PROBE_EXTRA_MS),
+        };
+        let (outcome, end) = self.run_branch(health, (None, None), setup_ms, plan, context);
+        (outcome, end.watch)
+    }
+
+    /// Adds a finding for each service that has finished, although nothing declares it a job.
+    fn check_finished(
+        &self,
+        health: &TestCommands,
+        plan: &RunSpec<CommandStep>,
+        watch: &HealthWatch,
+        outcome: &mut RunResult,
+    ) {
+        let injected = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
+        let first_fault = injected.map(|fault| Duration::from_micros(fault.start_us)).min();
+        let mut control = None;
+        for (node, finished) in &watch.finished {
+            if self.cluster.role(*node).ending == CompletionPolicy::Always {
+                continue;
+            }
+            let (name, output_tail) = (self.cluster.name(*node), &finished.output_tail);
+            let control = if first_fault.is_some_and(|time| time <= finished.at) {
+                &*control.get_or_insert_with(|| self.run_control(health, plan, outcome))
+            } else {
+                watch
+            };
+            let exit =
+                format!("the service {name} exited with code 0 after a fault and did not stay up again");
+            outcome.findings.add(match control.health {
+                _ if control.finished.contains_key(node) => {
+                    Finding::note(format!("{name} exited with code 0, and counts as a finished job{output_tail}"))
+                }
+                Health::Stable(_) => {
+                    let message = format!("{exit}, although it keeps running without faults{output_tail}");
+                    Violation::of(CheckKind::Health, ViolationKind::Exit, message).into()
+                }
+                _ => Finding::Undecided {
+                    words: format!("{exit}. It may be a job, but a longer run without faults failed; try `--nemesis none` with a longer `--duration`"),
+                },
+            });
+        }
+        if (1..=self.cluster.nodes).all(|node| watch.finished.contains_key(&node)) {
+            let words = "every service that faults can reach has exited, so none was left to test; check their commands and logs";
+            outcome.findings.0.insert(0, Finding::TooLittle { words: words.into() });
+        }
+    }
+
+    /// Runs the plan without its faults, for longer than `outcome` took, and adds the CPU time to `outcome`.
+    fn run_control(
+        &self,
+        health: &TestCommands,
+        plan: &RunSpec<CommandStep>,
+        outcome: &mut RunResult,
+    ) -> HealthWatch {
+        let mut plan = RunSpec { faults: Vec::new(), lost_messages: Vec::new(), ..plan.clone() };
+        plan.config.duration_ms = (outcome.simulated_us / 1_000 + CONTROL_EXTRA_MS).min(DURATION_MS_MAX);
+        let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
+        let context = RunContext { purpose: Some("checks which services are jobs"), ..options.into() };
+        let (control, watch) = self.watch_health(health, &plan, &context);
+        outcome.cpu_time += control.cpu_time;
+        watch
+    }
+}
+
+fn page_note(Page { url, worked_at, error, .. }: &Page) -> String {
+    match worked_at {
+        Some(_) => format!("the page {url} was checked, but only for a status below 500"),
+        None => format!("the page {url} was not checked, because it never worked: it {error}"),
+    }
+}

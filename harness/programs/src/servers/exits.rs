@@ -1,0 +1,62 @@
+//! Tracks how a service exits on its own, to distinguish a stable service from a crash loop and from a finished job.
+//! All times are simulated, and count from the start of the run.
+
+use std::time::Duration;
+
+/// How long a program must stay up to count as started when there is no other readiness signal.
+pub(crate) const SETTLING: Duration = Duration::from_secs(5);
+/// How long a service must stay up to count as stable. Many programs give up on a dependency after 30 s.
+pub(crate) const STABLE_MIN: Duration = Duration::from_secs(35);
+/// The upper limit of that time for a service that has failed after a longer uptime.
+const STABLE_MAX: Duration = Duration::from_secs(300);
+/// A service that exits with code 0 before it settles, this many times in a row, counts as finished despite `restart`.
+const SHORT_RUNS_MIN: u32 = 3;
+
+/// The exits of one service.
+#[derive(Debug, Default)]
+pub(crate) struct Exits {
+    /// The time of the latest start.
+    started: Duration,
+    /// The uptime before the latest failure.
+    failed_after: Duration,
+    /// The number of consecutive exits with code 0 that came before the service had settled.
+    short_runs: u32,
+    /// The time of the first such exit, or of the exit after which the service was not restarted.
+    finished: Duration,
+    /// True if the program completed successfully and will not restart.
+    pub(crate) has_ended: bool,
+}
+
+impl Exits {
+    pub(crate) fn note_start(&mut self, now: Duration) {
+        self.started = now;
+    }
+
+    /// Records an exit with code 0 after which the service does not restart.
+    pub(crate) fn note_end(&mut self, now: Duration) {
+        (self.has_ended, self.finished) = (true, now);
+    }
+
+    /// Records an exit after which the service restarts.
+    pub(crate) fn note_restart(&mut self, has_succeeded: bool, now: Duration) {
+        let uptime = now.saturating_sub(self.started);
+        self.short_runs = if has_succeeded && uptime < SETTLING { self.short_runs + 1 } else { 0 };
+        if self.short_runs == 1 {
+            self.finished = now;
+        }
+        if !has_succeeded {
+            self.failed_after = uptime;
+        }
+    }
+
+    /// Returns the uptime after which the service counts as stable. It must outlast its latest failure.
+    pub(crate) fn stable_after(&self) -> Duration {
+        (self.failed_after + SETTLING).clamp(STABLE_MIN, STABLE_MAX)
+    }
+
+    /// Returns when the service finished, if it has ended or exits with code 0 right after each start.
+    pub(crate) fn finished_at(&self, now: Duration) -> Option<Duration> {
+        let is_looping = self.short_runs >= SHORT_RUNS_MIN && now < self.started + 2 * SETTLING;
+        (self.has_ended || is_looping).then_some(self.finished)
+    }
+}
