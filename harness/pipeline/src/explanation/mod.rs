@@ -248,6 +248,16 @@ pub(crate) fn main_operations(config: &RunSettings, outcome: &RunResult) -> Vec<
     ids
 }
 
+/// Returns the operations whose ids the first violation mentions, if it is a failed assertion about an application.
+pub(crate) fn operations_of_assertion(config: &RunSettings, outcome: &RunResult) -> Vec<usize> {
+    let violation = outcome.first_violation().filter(|violation| violation.is_from(CheckKind::Application));
+    let mentioned = violation.and_then(|violation| {
+        let run = RecordedRun::new(outcome, u64::from(config.clients));
+        Some(writes::FailedAssertion::new(&run, violation)?.operations_with_ids())
+    });
+    mentioned.unwrap_or_default()
+}
+
 /// Returns each client's invoked operations as strings, in order.
 pub(crate) fn calls_of_clients(config: &RunSettings, outcome: &RunResult) -> Vec<Vec<String>> {
     let mut calls = vec![Vec::new(); config.clients as usize];

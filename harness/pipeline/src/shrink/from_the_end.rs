@@ -9,7 +9,7 @@ use squall_engine::trial::RunSpec;
 
 use super::edits::{self, edited};
 use super::timetable::Timetable;
-use super::{ALL_SIZES, Shrinker};
+use super::{ALL_SIZES, Shrinker, along_the_path};
 
 /// How long a truncated run continues after its last operation or fault, in milliseconds.
 const AFTERMATH_MS: u64 = 100;
@@ -20,6 +20,9 @@ const LAST_FAULTS: [(usize, u64); 9] =
 
 impl Shrinker<'_> {
     pub(super) fn shrink_from_the_end(&mut self) {
+        if self.take_first(along_the_path::candidates(&self.plan, &self.timetable)).is_some() {
+            return;
+        }
         // The culprit is usually one of the first faults after the first witness operation, and short runs are cheap.
         let ends = ends_ms(&self.plan, &self.timetable);
         let picked = (1..=ends.len()).filter(|nth| nth.is_power_of_two() || *nth == ends.len());

@@ -14,6 +14,7 @@
 //!   vanish when any single operation is removed.
 //! - Each round tries the smallest cluster first, while the plan still has many chances to trigger the bug.
 
+mod along_the_path;
 mod candidates;
 mod edits;
 mod from_the_end;

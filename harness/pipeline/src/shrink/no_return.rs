@@ -53,7 +53,8 @@ impl ShrunkPlan {
         else {
             return Vec::new();
         };
-        let Timetable { operations, fired_ms, proof, failed_ms } = Timetable::new(&self.plan, &self.outcome);
+        let Timetable { operations, fired_ms, proof, failed_ms, .. } =
+            Timetable::new(&self.plan, &self.outcome);
         let last_ms = failed_ms.min(self.plan.config.duration_ms).saturating_sub(1);
         let steps = proof.into_iter().map(|(client, position)| operations[client][position]);
         let mut checkpoints: Vec<u64> =

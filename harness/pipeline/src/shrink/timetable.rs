@@ -9,6 +9,8 @@ use squall_engine::nemesis::FaultId;
 use squall_engine::trial::{Actor, RunPhase};
 use squall_engine::trial::{RunResult, RunSpec};
 
+use crate::explanation::operations_of_assertion;
+
 /// The times of an operation, in milliseconds from the start of the chaos phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct StepTimes {
@@ -24,6 +26,10 @@ pub(super) struct Timetable {
     pub(super) operations: Vec<Vec<StepTimes>>,
     /// The time at which each fault fired, in milliseconds from the start of the chaos phase.
     pub(super) fired_ms: BTreeMap<FaultId, u64>,
+    /// The index of the first server that each fault hit.
+    pub(super) hit: BTreeMap<FaultId, u32>,
+    /// The first scripted operation whose id a failed assertion mentions, as (client, position).
+    pub(super) traced: Option<(usize, usize)>,
     /// The scripted operations that witness the first violation, as (client, position).
     pub(super) proof: Vec<(usize, usize)>,
     /// The time by which the violation had occurred: when its last witness operation completed, or else the end of the
@@ -48,15 +54,23 @@ impl Timetable {
         let fired = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
         let fired_ms = |start_us: u64| (start_us * 1_000).saturating_sub(chaos_ns) / 1_000_000;
         let fired_ms = fired.map(|fault| (fault.id, fired_ms(fault.start_us))).collect();
-        let proving = outcome.first_violation().map_or(&[][..], |first| &first.operations);
+        let server = |name: &String| (0..).zip(&outcome.nodes).find(|(_, node)| *node == name);
+        let hit =
+            outcome.faults.iter().filter_map(|fault| Some((fault.id, server(fault.targets.first()?)?.0)));
+        let (mentioned, mut traced) = (operations_of_assertion(&plan.config, outcome), None);
+        let named = outcome.first_violation().map_or(&[][..], |first| &first.operations);
+        let proving: Vec<_> = named.iter().map(|id| id.index()).chain(mentioned.iter().copied()).collect();
         let (mut proof, mut invoked) = (Vec::new(), 0);
         for line in &outcome.lines {
             let Actor::Process(process) = line.process else { continue };
             let client = usize::try_from(process).expect("few processes") % clients;
             let now_ms = line.time.saturating_sub(chaos_ns) / 1_000_000;
             if line.kind == "invoke" {
-                let is_proving = proving.iter().any(|id| id.index() == invoked) && line.time < chaos_end_ns;
+                let is_proving = proving.contains(&invoked) && line.time < chaos_end_ns;
                 proof.extend(is_proving.then_some((client, operations[client].len())));
+                if is_proving && mentioned.first() == Some(&invoked) {
+                    traced = proof.last().copied();
+                }
                 invoked += 1;
             }
             if line.kind == "invoke" && line.time < chaos_end_ns {
@@ -71,7 +85,7 @@ impl Timetable {
         let failed_ms = ends.max().filter(|_| proof.len() == proving.len());
         let failed_ms =
             failed_ms.unwrap_or((outcome.simulated_us * 1_000).saturating_sub(chaos_ns) / 1_000_000);
-        Self { operations, fired_ms, proof, failed_ms }
+        Self { operations, fired_ms, hit: hit.collect(), traced, proof, failed_ms }
     }
 
     /// Returns how many of a client's scripted operations were invoked.

@@ -68,6 +68,14 @@ impl<'a> FailedAssertion<'a> {
         Some(Self { run, check, operations: shown.into_iter().map(|(other, _)| other).collect(), ids })
     }
 
+    /// Returns the history indexes of the operations that have one of the traced ids.
+    pub(in crate::explanation) fn operations_with_ids(&self) -> Vec<usize> {
+        let has_id = |index: &usize| {
+            Id::of(self.run, &self.run.operations[*index]).iter().any(|id| self.ids.contains(id))
+        };
+        self.operations.iter().copied().filter(has_id).collect()
+    }
+
     pub(in crate::explanation) fn observe(&self) -> Observation {
         let (traffic, failed_us) = (Traffic::new(self.run.outcome), self.failed_us());
         let paths: Vec<_> = self.ids.iter().map(|id| (id, id.appearances(&traffic, failed_us))).collect();
