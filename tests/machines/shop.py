@@ -54,6 +54,8 @@ def ask(request):
 
 if role == "api":
     has_restarted, lock = os.path.exists("log"), threading.Lock()
+    if bug == "looping" and has_restarted:
+        sys.exit("the log is locked")
     log = os.open("log", os.O_RDWR | os.O_APPEND | os.O_CREAT)
     os.sync()
     for line in os.read(log, 1 << 20).decode().splitlines():

@@ -30,8 +30,8 @@ fn shop(bug: &str, methods: &str) -> Option<Replicas> {
     let cluster = format!(
         "port = 80
         workload = 'application'
-        recovery_timeout_s = 3
-        roles.api = {{ command = '{SAMPLES}/shop.py api {bug}', clients = true }}
+        recovery_timeout_s = 8
+        roles.api = {{ command = '{SAMPLES}/shop.py api {bug}', clients = true, restart = true }}
         roles.worker = {{ command = '{SAMPLES}/shop.py worker', ready = 'true' }}
         client = {{ kind = 'command', command = 'python3 -S client.py' }}"
     );
@@ -68,7 +68,7 @@ fn a_double_payment_is_found_explained_shrunk_and_replayed() {
         "worker crashes",
         "worker logs: paying 9000",
     ];
-    expect(&buggy, (WORKER_CRASH, "--shrink 60runs"), 1, &explanation);
+    expect(&buggy, (WORKER_CRASH, "--shrink 15runs"), 1, &explanation);
     let plan: serde_json::Value = serde_json::from_str(&buggy.file("shrunk/plan.json")).unwrap();
     let steps: Vec<_> =
         plan["script"].as_array().unwrap().iter().flat_map(|one| one.as_array().unwrap()).collect();
@@ -94,6 +94,8 @@ fn a_final_check_finds_an_order_that_a_power_loss_has_erased() {
 fn an_application_must_recover() {
     let Some(buggy) = shop("stuck", "") else { return };
     expect(&buggy, ("at 1s: crash api for 10ms", ""), 1, &["did not succeed", "no connection"]);
+    let parts = ["api does not stay up", "the log is locked", "api crashes"];
+    expect(&shop("looping", "").unwrap(), ("at 1s: crash api for 10ms", ""), 1, &parts);
 }
 
 #[test]

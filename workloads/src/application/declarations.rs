@@ -114,7 +114,7 @@ impl Function {
         arguments.filter_map(|(name, source)| Some((name.clone(), source.draw(draw, calls_back)?))).collect()
     }
 
-    /// Returns a phrase such as "the invariant seats_are_unique".
+    /// Returns a phrase such as "the invariant paid_once".
     pub fn description(&self) -> String {
         let kind = match self.kind {
             FunctionKind::Setup => "setup function",

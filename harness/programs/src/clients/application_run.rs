@@ -12,10 +12,11 @@ use squall_workloads::application::{
 };
 use squall_workloads::choice::WorkloadSettings;
 
+use crate::ServerSystem;
 use crate::clients::calls::{Call, shortened};
 use crate::clients::lone_client::LoneClient;
 use crate::clients::served_workloads::{Decoded, ServedWorkload};
-use crate::{ClusterFileError, ServerSystem};
+use crate::cluster::cluster_file::ClusterFileError;
 
 /// The number of errors without any success after which an operation makes its run vacuous.
 const ERRORS_MIN: usize = 8;
@@ -75,6 +76,7 @@ fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = &HistoryLine> {
 fn report_unfinished_check(declarations: &Declarations, outcome: &mut RunResult) {
     let is_hang = |finding: &Finding| matches!(finding, Finding::Violation { violation, .. } if violation.is_from(CheckKind::Recovery));
     if matches!(outcome.phases.last(), Some((RunPhase::Quiet, _)))
+        && outcome.findings.violations().count() == 1
         && let Some(position) = outcome.findings.0.iter().position(is_hang)
     {
         let last = calls(outcome).rev().find_map(|line| declarations.find(&line.f).zip(line.error.as_ref()));

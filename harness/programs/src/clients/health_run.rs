@@ -22,7 +22,7 @@ const CONTROL_EXTRA_MS: u64 = 60_000;
 
 /// The note attached to every run.
 const NOT_TESTED: &str = "only startup and recovery were tested: no client ran, and no history was checked; \
-    `squall init` writes a client for that";
+    `squall init --application` writes a client for that";
 
 impl ServerSystem {
     pub(crate) fn run_health(

@@ -11,6 +11,8 @@ pub(crate) const STABLE_MIN: Duration = Duration::from_secs(35);
 const STABLE_MAX: Duration = Duration::from_secs(300);
 /// A service that exits with code 0 before it settles, this many times in a row, counts as finished despite `restart`.
 const SHORT_RUNS_MIN: u32 = 3;
+/// The number of consecutive early failures that make a crash loop.
+const LOOP_FAILURES_MIN: u32 = 5;
 
 /// The exits of one service.
 #[derive(Debug, Default)]
@@ -19,6 +21,8 @@ pub(crate) struct Exits {
     started: Duration,
     /// The uptime before the latest failure.
     failed_after: Duration,
+    /// The number of consecutive failures that came before the service was stable.
+    early_failures: u32,
     /// The number of consecutive exits with code 0 that came before the service had settled.
     short_runs: u32,
     /// The time of the first such exit, or of the exit after which the service was not restarted.
@@ -44,9 +48,15 @@ impl Exits {
         if self.short_runs == 1 {
             self.finished = now;
         }
+        self.early_failures = if !has_succeeded && uptime < STABLE_MIN { self.early_failures + 1 } else { 0 };
         if !has_succeeded {
             self.failed_after = uptime;
         }
+    }
+
+    /// Returns true if the service has failed after each of its recent starts, and has not outlasted its last failure.
+    pub(crate) fn is_in_crash_loop(&self, now: Duration) -> bool {
+        self.early_failures >= LOOP_FAILURES_MIN && now < self.started + self.failed_after + SETTLING
     }
 
     /// Returns the uptime after which the service counts as stable. It must outlast its latest failure.

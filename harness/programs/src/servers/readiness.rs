@@ -11,6 +11,7 @@ use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
 use squall_engine::facts::{Finding, GapCause};
 use squall_engine::trial::{RunPhase, RunResult, RunSettings};
 use squall_workloads::OpError;
+use squall_workloads::application::APPLICATION;
 use squall_workloads::test_commands::HEALTH;
 
 use crate::clients::calls::{Call, Reply};
@@ -34,6 +35,8 @@ pub(crate) struct Readiness {
     operation_timeout: Duration,
     /// True if every server must serve requests. False in the `health` workload, which sends none to the servers.
     must_all_serve: bool,
+    /// True if the clients depend on every service, so that a crash loop explains an outage.
+    needs_all_services: bool,
     state: Mutex<State>,
 }
 
@@ -192,6 +195,7 @@ impl Readiness {
         let probe_writes = (!settings.rules.has_legacy_semantics && !settings.rules.from_boot).then_some(0);
         Self {
             timeout: lifecycle.ready_timeout,
+            needs_all_services: settings.workload == APPLICATION,
             must_all_serve: settings.workload != HEALTH,
             operation_timeout: Duration::from_millis(settings.timeout_ms),
             state: Mutex::new(State {
@@ -274,6 +278,9 @@ impl Readiness {
     pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
         let (state, mut sentences) = (self.lock(), Vec::new());
         outcome.findings.add_notes(state.failing_calls.notes());
+        if self.needs_all_services {
+            state.report_crash_loops(&mut outcome);
+        }
         // No fault was injected and no operation succeeded, so any failure is probably caused by the cluster file.
         let never_formed =
             self.timeout.filter(|_| outcome.phases.iter().all(|(phase, _)| *phase == RunPhase::Start));
@@ -340,6 +347,27 @@ fn never_served(outcome: &RunResult, timeout: Duration) -> Option<String> {
 impl State {
     fn are_all_ready(&self) -> bool {
         self.nodes.values().all(|health| health.unmet.is_none())
+    }
+
+    /// Names the services that are in a crash loop at the end of a failed run. If the failure is an outage, they become
+    /// its first violation.
+    fn report_crash_loops(&self, outcome: &mut RunResult) {
+        let end = Duration::from_micros(outcome.simulated_us);
+        let looping = self.nodes.values().filter(|health| health.exits.is_in_crash_loop(end));
+        let sentences: Vec<_> = looping
+            .filter_map(|health| {
+                Some(format!("{} does not stay up: it {}", health.name, health.last_exit.as_ref()?))
+            })
+            .collect();
+        match outcome.first_violation().filter(|_| !sentences.is_empty()) {
+            Some(outage) if outage.is_from(CheckKind::Recovery) => {
+                let message = format!("the application did not recover, and {}", sentences.join("; "));
+                let violation = Violation::of(CheckKind::Health, ViolationKind::Unhealthy, message);
+                outcome.findings.0.insert(0, violation.into());
+            }
+            Some(_) => outcome.findings.add_notes(sentences),
+            None => {}
+        }
     }
 
     fn has_refused_writes(&self) -> bool {

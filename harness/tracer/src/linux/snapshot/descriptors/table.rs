@@ -214,10 +214,8 @@ pub(in crate::linux::snapshot) fn send_descriptor(
     let message = |rights_at: u64| [0, 0, 0, 0, rights_at, size_of_val(&rights) as u64, 0];
     let sent = message(rights.as_ptr() as u64);
     // SAFETY: both arrays match the layout of the C structs and outlive the call.
-    checked(
-        "sendmsg",
-        unsafe { libc::sendmsg(socket.as_raw_fd(), sent.as_ptr().cast(), libc::MSG_DONTWAIT) } as i64,
-    )?;
+    let result = unsafe { libc::sendmsg(socket.as_raw_fd(), sent.as_ptr().cast(), libc::MSG_DONTWAIT) };
+    checked("sendmsg", result as i64)?;
 
     let room = remote.place_words(&[0; 3]);
     Ok(remote.place_words(&message(room)))

@@ -141,8 +141,8 @@ impl Process {
 
 /// Counts the [`RESOURCES`] that two threads share.
 fn shared_resources(one: pid_t, other: pid_t) -> io::Result<usize> {
-    // SAFETY: the call takes no pointers.
     let order = |resource: libc::c_int| {
+        // SAFETY: the call takes no pointers.
         checked("kcmp", unsafe { libc::syscall(libc::SYS_kcmp, one, other, resource, 0, 0) })
     };
     RESOURCES.into_iter().map(|resource| Ok(usize::from(order(resource)? == 0))).sum()
