@@ -40,6 +40,8 @@ def wake() -> None:
 def registers() -> None:
     """Serves registers over HTTP. The replicas agree only if they see each other's files."""
     listener = socket.create_server(("", 7000))
+    local = socket.create_server(f"/state/run/{time.time()}", family=socket.AF_UNIX)
+    Path("/state/socket-name").write_text(local.getsockname())
     log = open("/bound/log", "ab", buffering=0)
     os.chown("/bound/log", 70, 71)
     while True:
@@ -50,7 +52,7 @@ def registers() -> None:
                 draft.write_text(value)
                 draft.rename(file)
             status = os.stat("/bound/log")
-            assert status.st_uid == 70
+            assert status.st_uid == 70 and Path("/state/socket-name").exists()
             Path("/proc/1/fd/1").write_text(f"{status} {file.exists() and file.stat()}\n")
             log.write(b".")
             response = b"200 OK\r\n\r\n" + file.read_bytes() if file.exists() else b"404 Not Found\r\n\r\n"

@@ -18,7 +18,8 @@ fn lasting(volumes: &str, script: &str) -> Value {
 }
 
 fn programs() -> Vec<Layer> {
-    vec![Layer::new().file("shared_files.py", include_str!("shared_files.py"))]
+    let layer = Layer::new().file("run/empty", "").link(EntryType::Symlink, "state/run", "/run");
+    vec![layer.file("shared_files.py", include_str!("shared_files.py"))]
 }
 
 #[test]
@@ -130,6 +131,21 @@ fn check_snapshot(squall: fn(&Project, &str) -> Command) {
     printed(0, squall(&project, &format!("soak cluster.toml {options}")).env_remove("SQUALL_IMAGES"));
     let seeds = fs::read_to_string(project.path("results/latest/seeds.jsonl")).unwrap();
     assert!(seeds.contains(r#""has_resumed":true"#) && !seeds.contains("differed"), "{seeds}");
+}
+
+#[test]
+fn driver_options_make_a_volume_a_bind_mount_or_a_tmpfs() {
+    let service =
+        lasting("bound:/bound memory:/memory", "echo $(cat /bound/f /memory/f); echo kept >/memory/f; sync");
+    let Some(project) = Project::new(json!({}), Vec::new()) else { return };
+    let volumes = json!({
+        "bound": {"driver_opts": {"type": "none", "o": "bind", "device": "./config"}},
+        "memory": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}},
+    });
+    project.write("compose.json", json!({"services": {"a": service}, "volumes": volumes}).to_string());
+    project.write("config/f", "host");
+    assert!(!project.run(0, POWER_LOSS).contains("driver_opts"));
+    assert_eq!(project.output("a"), ["host", "host"]);
 }
 
 #[test]

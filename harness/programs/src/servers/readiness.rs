@@ -47,6 +47,8 @@ struct State {
     after_start: Option<UnmetCondition>,
     /// The number of probe writes attempted, or `None` once the cluster has accepted one.
     probe_writes: Option<i64>,
+    /// True if a probe write is a call of the client's setup function.
+    has_setup_function: bool,
     failing_calls: FailingCalls,
     /// True if the clients connect to a port that the servers may not know about.
     lacks_client_port: bool,
@@ -202,6 +204,7 @@ impl Readiness {
                 nodes: (1..=cluster.placements()).map(health).collect(),
                 after_start,
                 probe_writes,
+                has_setup_function: settings.workload == APPLICATION,
                 failing_calls: FailingCalls::default(),
                 lacks_client_port: cluster.lacks_client_port(),
             }),
@@ -377,7 +380,11 @@ impl State {
     /// Explains why clients have not started even though all servers are ready.
     fn silence(&self) -> String {
         let missing = if self.has_refused_writes() {
-            "it has not accepted any write"
+            if self.has_setup_function {
+                "the client's setup function has not succeeded"
+            } else {
+                "it has not accepted any write"
+            }
         } else {
             "no request got a response"
         };

@@ -255,6 +255,32 @@ impl Project {
         Ok(())
     }
 
+    /// Replaces the named volumes whose driver options make them a bind mount, or the tmpfs of a single container.
+    fn apply_driver_options(&mut self) {
+        for (name, keys) in &mut self.volumes {
+            let option = |key| keys.get("driver_opts").and_then(|all| all.get(key)?.as_str()).unwrap_or("");
+            let has_flag = |flag| option("o").split(',').any(|own| own == flag);
+            let is_own =
+                |volume: &Volume| volume.kind == VolumeKind::Volume && volume.source.as_ref() == Some(name);
+            let users = self.services.values().filter(|service| service.volumes.iter().any(is_own));
+            let kind = if has_flag("bind") || has_flag("rbind") {
+                VolumeKind::Bind
+            } else if option("type") == "tmpfs" && users.map(Service::count).sum::<u32>() == 1 {
+                VolumeKind::Tmpfs
+            } else {
+                continue;
+            };
+            for volume in
+                self.services.values_mut().flat_map(|service| &mut service.volumes).filter(|one| is_own(one))
+            {
+                let source = Path::new(option("device")).join(std::mem::take(&mut volume.options.subpath));
+                (volume.kind, volume.source) = (kind, Some(source.to_string_lossy().into()));
+                volume.read_only |= has_flag("ro");
+            }
+            keys.remove("driver_opts");
+        }
+    }
+
     fn parse(bytes: &[u8], path: &Path) -> Result<Self, String> {
         // Compose escapes `$` as `$$` so that its output is itself a valid Compose file.
         let text = String::from_utf8_lossy(bytes).replace("$$", "$");
@@ -262,6 +288,7 @@ impl Project {
         let mut project: Self = serde_json::from_str(text.trim_start_matches('\u{feff}'))
             .map_err(|error| format!("{error}; {expected}"))?;
         project.services.retain(|_, service| service.count() > 0);
+        project.apply_driver_options();
         if project.services.is_empty() {
             return Err(format!("it has no services; {expected}"));
         }

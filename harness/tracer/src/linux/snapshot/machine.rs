@@ -1,12 +1,14 @@
 //! Saves and restores a machine's tracer state and kernel state, excluding its programs.
 
 use std::collections::BTreeMap;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use libc::pid_t;
+use libc::{c_int, pid_t};
 
+use super::kernel::checked;
 use super::numbers::PidAllocator;
 use super::segments::{self, Segment};
 use super::sockets::Binding;
@@ -16,6 +18,8 @@ use super::tree::Tree;
 use crate::linux::Sandbox;
 use crate::linux::machine::layout::TRACKED;
 use crate::linux::machine::saved::SavedMachine;
+use crate::linux::machine::steps::text;
+use crate::linux::tracing::copies::own;
 
 pub(super) struct MachineImage {
     known: SavedMachine,
@@ -76,6 +80,9 @@ impl MachineImage {
             tree.restore((&path, &root), bindings, files, store)?;
             devices.insert(tree.device, fs::metadata(path)?.dev());
         }
+        if machine.users().is_some() && !bindings.is_empty() {
+            forget_lookups(&root)?;
+        }
         devices
             .extend(self.devices.iter().filter_map(|(old, path)| Some((*old, device_at(&machine, path)?))));
         machine.lock_times().move_to(&devices);
@@ -87,6 +94,24 @@ impl MachineImage {
         segments::restore(&self.segments, &machine, store)?;
         Ok(machine)
     }
+}
+
+/// Clears the directory cache of a container's root, by remounting it unchanged.
+///
+/// A socket is bound while the other files are still missing. If its path leads through a link such as `/var/run`,
+/// overlayfs would remember that `/var` has no modified files.
+fn forget_lookups(root: &Path) -> io::Result<()> {
+    const FSPICK_CLOEXEC: c_int = 1;
+    const FSCONFIG_CMD_RECONFIGURE: c_int = 7;
+    // SAFETY: the path is NUL-terminated, and the call returns a new descriptor.
+    let mount =
+        unsafe { own(libc::syscall(libc::SYS_fspick, libc::AT_FDCWD, text(root).as_ptr(), FSPICK_CLOEXEC)) };
+    let (mount, null) = (mount.ok_or_else(io::Error::last_os_error)?, std::ptr::null::<u8>());
+    // SAFETY: this command takes neither a key nor a value.
+    let result = unsafe {
+        libc::syscall(libc::SYS_fsconfig, mount.as_raw_fd(), FSCONFIG_CMD_RECONFIGURE, null, null, 0)
+    };
+    checked("fsconfig", result).map(drop)
 }
 
 fn device_at(machine: &Sandbox, path: &Path) -> Option<u64> {
