@@ -123,6 +123,21 @@ MODEL = Tickets()";
     expect(&misspelled, NO_FAULTS, 3, &["client.py:20: NameError"]);
 }
 
+#[test]
+fn an_id_that_the_application_assigns_is_traced_to_overlapping_calls() {
+    let methods = "
+    buy = None
+    @operation
+    def ticket(self):
+        return f'ticket~{self.post(\"/ticket\").json()}='
+    @final_check(within_s=0)
+    def distinct(self, history):
+        tickets = [call.result for call in history.ok()]
+        assert len(set(tickets)) == len(tickets), max(tickets, key=tickets.count)";
+    let Some(buggy) = shop("racy", methods) else { return };
+    expect(&buggy, NO_FAULTS, 1, &["overlapped", "returns ticket~", "returns ticket~"]);
+}
+
 /// The final check examines the history itself, and the last assertion shows that it got that far.
 #[test]
 fn arguments_and_outcomes_reach_the_history() {

@@ -15,6 +15,8 @@ const STALLS_US: [u64; 4] = [30_000, 200_000, 200_000, 200_000];
 /// The maximum extra latency of messages and of fsyncs. Operations take several of each, and must not all time out.
 const NETWORK_MS_MAX: u64 = 250;
 const SYNC_MS_MAX: u64 = 50;
+/// An operation of an application takes many round trips, and would time out with more latency than this.
+const APPLICATION_NETWORK_MS_MAX: u64 = 40;
 /// The maximum number and duration of the faults that occur at random times.
 const OTHER_FAULTS_MAX: u64 = 4;
 const OTHER_MS_MAX: u64 = 20_000;
@@ -27,7 +29,8 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
     // A stall must catch a server in the middle of a write, and latency would leave few of those.
     let needs_load = events.contains(&Event::SyncAfterStall);
     if !needs_load && seed.allows("delay") && nodes.len() > 1 && seed.has(weights::NETWORK_LATENCY) {
-        let max_ms = seed.duration_ms(5..=59, &mut draw).min(NETWORK_MS_MAX);
+        let limit_ms = if seed.facts.is_application { APPLICATION_NETWORK_MS_MAX } else { NETWORK_MS_MAX };
+        let max_ms = seed.duration_ms(5..=59, &mut draw).min(limit_ms);
         seed.add(
             at_ms,
             for_ms,

@@ -153,6 +153,8 @@ impl Outages {
             Spacing::Overlapping => for_ms - seed.duration_ms(10..=79, draw).min(for_ms / 2),
             Spacing::Adjacent => for_ms,
             Spacing::Close => for_ms + seed.duration_ms(5..=79, draw),
+            // The services of an application reconnect with backoff, and must first discard their broken connections.
+            Spacing::Apart if seed.facts.is_application => for_ms + seed.duration_ms(200..=599, draw),
             Spacing::Apart => for_ms + seed.duration_ms(100..=199, draw),
         }
     }

@@ -68,7 +68,11 @@ fn ranked<'a>(failure: &Failure<'a>) -> Vec<Lost<'a>> {
 
 /// Returns the time of the earliest write that a read missed, or 0. The same bug may have lost an earlier write than
 /// the one being explained.
-fn first_missed_us(Failure { run, .. }: &Failure<'_>) -> u64 {
+fn first_missed_us(Failure { run, trace, observation, .. }: &Failure<'_>) -> u64 {
+    // For a failed assertion, the observation has already picked the power loss.
+    if let Some(observation) = observation.as_ref().filter(|one| trace.is_none() && !one.is_inconclusive) {
+        return observation.cause.at_us;
+    }
     let missed = run.outcome.findings.violations().filter_map(MissedWrite::from_violation);
     missed.filter_map(|missed| Some(run.operations.get(missed.write)?.invoked_us)).min().unwrap_or(0)
 }

@@ -192,6 +192,8 @@ impl<'a> Failure<'a> {
             steps.extend(proved.evidence.into_iter().chain(proved.losses));
         }
         steps.sort_by_key(|step| step.at_us);
+        let mut seen = std::collections::BTreeSet::new();
+        steps.retain(|step| seen.insert(step.clone()));
         let mut explanation = cause.into_explanation(nodes, steps);
         if let Some(at_us) = proved_us {
             crashes::add_facts(&mut explanation, self, at_us);

@@ -1,11 +1,12 @@
 //! Explains a failed assertion about an application, by following the ids of the operations that it concerns.
 //!
-//! Squall does not know what the assertion means. It shows where the ids went, and points out two things that are
-//! suspicious in any application: an action that was repeated, and an id that a disk has lost.
+//! Squall does not know what the assertion means. It shows where the ids went, and points out what is suspicious
+//! in any application: an action that was repeated, an id that a power loss has erased, and calls that overlapped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::{CheckKind, Violation};
+use squall_engine::facts::ServerEvent;
 use squall_engine::nemesis::Family;
 use squall_engine::trial::{ExplanationStep, FaultEpisode};
 
@@ -13,9 +14,9 @@ use super::ids::{Action, Appearance, Id};
 use super::path::events_of;
 use super::steps::{Order, Step, abridged};
 use super::traffic::Traffic;
-use super::{Observation, Suspects};
-use crate::explanation::fault_in_words;
+use super::{Observation, Suspects, after};
 use crate::explanation::record::{Ending, RecordedOperation, RecordedRun, STEP_US};
+use crate::explanation::{fault_in_words, shown_detail};
 
 /// The maximum number of ids to follow, and the size up to which all operations of a run are shown.
 const IDS_MAX: usize = 2;
@@ -24,6 +25,9 @@ const OPERATIONS_MAX: usize = 8;
 const REPEATS_MAX: usize = 3;
 /// The maximum number of steps for one id.
 const STEPS_MAX: usize = 24;
+/// The maximum number of lost changes to show, and how long after them a removal may be part of the recovery.
+const LOSSES_MAX: usize = 3;
+const RECOVERY_US: u64 = 5_000_000;
 
 /// The operations and ids that a failed assertion concerns.
 pub(in crate::explanation) struct FailedAssertion<'a> {
@@ -80,16 +84,18 @@ impl<'a> FailedAssertion<'a> {
         let (traffic, failed_us) = (Traffic::new(self.run.outcome), self.failed_us());
         let paths: Vec<_> = self.ids.iter().map(|id| (id, id.appearances(&traffic, failed_us))).collect();
         let observed =
-            paths.iter().find_map(|(id, path)| self.repetition(id, path).or_else(|| loss(id, path)));
+            paths.iter().find_map(|(id, path)| self.repetition(id, path).or_else(|| self.loss(id, path)));
         let mut observation = observed.unwrap_or_else(|| {
-            let text =
-                if self.ids.is_empty() { "the assertion mentions no id that could be traced" } else { "" };
+            let text = match self.ids[..] {
+                [] => "the assertion mentions no id that could be traced".into(),
+                _ => self.overlap().unwrap_or_default(),
+            };
             Observation {
                 is_inconclusive: true,
-                ..Observation::new("", ("", failed_us), text.into(), Suspects::LostData)
+                ..Observation::new("", ("", failed_us), text, Suspects::LostData)
             }
         });
-        observation.cause.evidence = self.steps(&paths);
+        observation.cause.evidence = self.steps(&paths, &observation.cause.losses);
         observation
     }
 
@@ -137,9 +143,57 @@ impl<'a> FailedAssertion<'a> {
         Some(Observation::new("", (second.node, second.at_us), text, Suspects::None))
     }
 
-    fn steps(&self, paths: &[(&Id, Vec<Appearance<'_>>)]) -> Vec<ExplanationStep> {
+    /// Describes a power loss after which an id left a node's files for good, at once or during the recovery.
+    fn loss(&self, id: &Id, path: &[Appearance<'_>]) -> Option<Observation> {
+        path.iter().find_map(|gone| {
+            let (Action::Loses { file } | Action::Removes { file }) = gone.action else { return None };
+            let own = || path.iter().filter(|other| other.node == gone.node);
+            let stored = own()
+                .rfind(|other| !matches!(other.action, Action::Loses { .. } | Action::Removes { .. }))?;
+            let from_us = stored.at_us.max(gone.at_us.saturating_sub(RECOVERY_US));
+            let losses = events_of(self.run.outcome, gone.node, from_us, gone.at_us)
+                .filter(|event| event.what.is_loss());
+            let losses: Vec<_> = losses.take(LOSSES_MAX).collect();
+            let (node, id, lost_us) = (gone.node, &id.text, losses.first()?.time_us);
+            let text = match gone.action {
+                Action::Loses { .. } => format!("{node} lost {id} from {file} in a power loss"),
+                _ => format!("{node} removed {id} from {file} {} a power loss", after(lost_us, gone.at_us)),
+            };
+            let mut observation = Observation::new("", (node, lost_us), text, Suspects::LostData);
+            if matches!(gone.action, Action::Removes { .. }) {
+                let step = |event: &ServerEvent| ExplanationStep {
+                    at_us: event.time_us + STEP_US,
+                    text: format!("{node} loses {}", shown_detail(event)),
+                };
+                observation.cause.losses = losses.into_iter().map(step).collect();
+            }
+            Some(observation)
+        })
+    }
+
+    /// Describes the first two successful calls with the traced ids that ran at the same time.
+    fn overlap(&self) -> Option<String> {
+        let mut calls: Vec<_> =
+            self.operations_with_ids().into_iter().map(|index| &self.run.operations[index]).collect();
+        calls.extend(Some(self.check).filter(|check| !Id::of(self.run, check).is_empty()));
+        calls.retain(|call| call.success.is_some());
+        calls.sort_by_key(|call| call.invoked_us);
+        let pair = calls.windows(2).find(|pair| Some(pair[1].invoked_us) < pair[0].ended_us)?;
+        let name = |call: &RecordedOperation| {
+            format!("{} of client {}", self.run.outcome.lines[call.invocation].f, call.client)
+        };
+        Some(format!("the calls {} and {} overlapped", name(pair[0]), name(pair[1])))
+    }
+
+    fn steps(
+        &self,
+        paths: &[(&Id, Vec<Appearance<'_>>)],
+        losses: &[ExplanationStep],
+    ) -> Vec<ExplanationStep> {
         let mut steps = abridged(self.shown().map(invocation).collect(), "calls");
         steps.extend(abridged(self.shown().filter_map(|one| self.completion(one)).collect(), "results"));
+        steps.extend((!Id::of(self.run, self.check).is_empty()).then(|| invocation(self.check)));
+        steps.extend(losses.iter().map(|step| (step.at_us, Order::Loss, step.text.clone())));
         for (id, path) in paths {
             let mut counts = BTreeMap::new();
             let shown = path.iter().filter(|one| {
@@ -191,14 +245,4 @@ impl<'a> FailedAssertion<'a> {
 
 fn invocation(operation: &RecordedOperation) -> Step {
     (operation.invoked_us, Order::Input, format!("client {} calls {}", operation.client, operation.call))
-}
-
-/// Describes the loss of an id from a file, if the node never stored or sent the id again.
-fn loss(id: &Id, path: &[Appearance<'_>]) -> Option<Observation> {
-    path.iter().find_map(|lost| {
-        let Action::Loses { file } = lost.action else { return None };
-        let is_last = path.iter().all(|other| other.node != lost.node || other.at_us <= lost.at_us);
-        let text = format!("{} lost {} from {file} at {} ms", lost.node, id.text, lost.at_us / 1_000);
-        is_last.then(|| Observation::new("", (lost.node, lost.at_us), text, Suspects::LostData))
-    })
 }

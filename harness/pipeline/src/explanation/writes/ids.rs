@@ -53,8 +53,9 @@ impl Id {
     fn from_value(value: &Value) -> Option<Self> {
         let text = value.as_str().map(str::to_owned).or_else(|| Some(value.as_u64()?.to_string()))?;
         let number = text.parse().ok().filter(|number| traceable::VALUES.contains(number));
+        // Words, sentences and timestamps are not ids.
         let is_token = text.contains(|letter: char| letter.is_ascii_digit())
-            && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
+            && text.chars().all(|letter| letter.is_ascii_graphic() && letter != ':');
         (number.is_some() || is_token && text.len() >= ID_CHARS_MIN).then_some(Self { text, number })
     }
 
