@@ -13,10 +13,25 @@ add_image() {
 
 umoci init --layout "$layout"
 
-# One root filesystem stands in for the official postgres and python images.
-mmdebstrap --quiet --variant=essential --include=python3,postgresql,gosu bookworm "$work/debian"
+# One root filesystem stands in for the official postgres, python and redis images, and for the image of examples/payments.
+mmdebstrap --quiet --variant=essential --include=python3,python3-psycopg2,python3-redis,postgresql,redis-server,gosu \
+    bookworm "$work/debian"
+ln -s /usr/lib/postgresql/15/bin/{initdb,pg_isready,postgres} "$work/debian/usr/local/bin"
+install /dev/stdin "$work/debian/usr/local/bin/docker-entrypoint.sh" <<'END'
+#!/bin/sh -e
+mkdir -p /var/run/postgresql
+if [ ! -e "$PGDATA/PG_VERSION" ]; then
+    gosu postgres initdb --no-sync
+    echo "host all all all trust" >>"$PGDATA/pg_hba.conf"
+    sync
+fi
+exec gosu postgres "$@" -h '*'
+END
 add_image postgres "$work/debian"
 umoci tag --image "$layout:postgres" python:3-slim
+umoci tag --image "$layout:postgres" payments
+umoci tag --image "$layout:postgres" redis:7
+umoci config --image "$layout:postgres" --tag postgres:15 --config.env PGDATA=/var/lib/postgresql/data
 
 mkdir -p "$work"/musl/{bin,lib}
 musl-gcc -Wall -Werror -o "$work/musl/bin/reach" tests/containers/reach.c

@@ -340,6 +340,19 @@ fn the_tutorial_leads_to_a_bug_and_its_fix() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long containers"]
+fn the_application_tutorial_leads_to_a_double_payment_and_its_fix() {
+    let (directory, example) = (directory(), root().join("examples/payments"));
+    for name in ["compose.yaml", "Dockerfile", "shop.py"] {
+        fs::copy(example.join(name), directory.path().join(name)).expect("a file");
+    }
+    run_commands("docs/application-tutorial.md", directory.path());
+    let [shown, stored] =
+        [directory.path().join("client.py"), example.join("payments_client.py")].map(fs::read_to_string);
+    assert_eq!(shown.expect("a file"), stored.expect("a file"));
+}
+
+#[test]
 fn init_writes_nothing_if_one_of_its_files_exists() {
     let directory = directory();
     fs::write(directory.path().join("client.py"), "mine").expect("a file");

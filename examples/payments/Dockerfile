@@ -1,0 +1,2 @@
+FROM python:3-slim
+RUN pip install psycopg2-binary redis
