@@ -42,7 +42,7 @@ def registers() -> None:
     listener = socket.create_server(("", 7000))
     local = socket.create_server(f"/state/run/{time.time()}", family=socket.AF_UNIX)
     Path("/state/socket-name").write_text(local.getsockname())
-    log = open("/bound/log", "ab", buffering=0)
+    log = os.open("/bound/log", os.O_WRONLY | os.O_APPEND)
     os.chown("/bound/log", 70, 71)
     while True:
         with listener.accept()[0] as connection:
@@ -54,7 +54,7 @@ def registers() -> None:
             status = os.stat("/bound/log")
             assert status.st_uid == 70 and Path("/state/socket-name").exists()
             Path("/proc/1/fd/1").write_text(f"{status} {file.exists() and file.stat()}\n")
-            log.write(b".")
+            os.write(log, b".")
             response = b"200 OK\r\n\r\n" + file.read_bytes() if file.exists() else b"404 Not Found\r\n\r\n"
             connection.sendall(b"HTTP/1.0 " + response)
 

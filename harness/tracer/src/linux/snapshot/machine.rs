@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use libc::{c_int, pid_t};
 
-use super::kernel::checked;
+use super::kernel::{checked, on_temporary_thread};
 use super::numbers::PidAllocator;
 use super::segments::{self, Segment};
 use super::sockets::Binding;
@@ -81,7 +81,7 @@ impl MachineImage {
             devices.insert(tree.device, fs::metadata(path)?.dev());
         }
         if machine.users().is_some() && !bindings.is_empty() {
-            forget_lookups(&root)?;
+            on_temporary_thread(|| forget_lookups(&root))?;
         }
         devices
             .extend(self.devices.iter().filter_map(|(old, path)| Some((*old, device_at(&machine, path)?))));
@@ -99,10 +99,13 @@ impl MachineImage {
 /// Clears the directory cache of a container's root, by remounting it unchanged.
 ///
 /// A socket is bound while the other files are still missing. If its path leads through a link such as `/var/run`,
-/// overlayfs would remember that `/var` has no modified files.
+/// overlayfs would remember that `/var` has no modified files. An unprivileged user can remount only from a mount
+/// namespace of its own, which the current thread enters for good.
 fn forget_lookups(root: &Path) -> io::Result<()> {
     const FSPICK_CLOEXEC: c_int = 1;
     const FSCONFIG_CMD_RECONFIGURE: c_int = 7;
+    // SAFETY: the call takes no pointers.
+    checked("unshare", unsafe { libc::unshare(libc::CLONE_NEWNS) })?;
     // SAFETY: the path is NUL-terminated, and the call returns a new descriptor.
     let mount =
         unsafe { own(libc::syscall(libc::SYS_fspick, libc::AT_FDCWD, text(root).as_ptr(), FSPICK_CLOEXEC)) };
