@@ -16,6 +16,8 @@ def record(name, order):
     os.write(log, f"{name} {order}\n".encode())
     if bug != "unsynced":
         os.fsync(log)
+    if bug == "rollback":
+        os.pwrite(committed, str(os.fstat(log).st_size).encode(), 0)
 
 
 def respond(method, name, order=None):
@@ -57,6 +59,9 @@ if role == "api":
     if bug == "looping" and has_restarted:
         sys.exit("the log is locked")
     log = os.open("log", os.O_RDWR | os.O_APPEND | os.O_CREAT)
+    if bug == "rollback":
+        committed = os.open("committed", os.O_RDWR | os.O_CREAT)
+        os.ftruncate(log, int(os.read(committed, 20).strip(b"\0") or 0))
     os.sync()
     for line in os.read(log, 1 << 20).decode().splitlines():
         lists[line.split()[0]].append(int(line.split()[1]))

@@ -87,6 +87,8 @@ fn a_final_check_finds_an_order_that_a_power_loss_has_erased() {
         1,
         &["all_paid still failed after 5 s", "never paid: [9000", "api lost 9000", "api loses"],
     );
+    let rollback = ["api removed 9000", "after a power loss", "of committed", "api removes 9000"];
+    expect(&shop("rollback", PAID_ONCE).unwrap(), faults, 1, &rollback);
     expect(&shop("none", PAID_ONCE).unwrap(), faults, 0, &[]);
 }
 
