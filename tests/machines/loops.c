@@ -67,6 +67,33 @@ static void contend(const char *name, long with_mutex, long with_step) {
     printf("observed: %s %ld\n", name, iterations);
 }
 
+/* Waits with exponential backoff. Only the exponent is in a register while the clock is read. */
+static __attribute__((noinline)) void back_off(long length_ns) {
+    long deadline = monotonic_ns() + length_ns;
+    for (int exponent = 0; monotonic_ns() <= deadline; exponent++) {
+        if (exponent > 20) exit(1);
+        for (unsigned done = 0; done >> exponent == 0; done++) __builtin_ia32_pause();
+    }
+}
+
+static void *stop_later(void *unused) {
+    usleep(20000);
+    is_stopped = 1;
+    return unused;
+}
+
+static void await_thread(long length_ns) {
+    pthread_t other;
+    is_stopped = 0;
+    pthread_create(&other, NULL, stop_later, NULL);
+    for (iterations = 0; !is_stopped; iterations++) {
+        if (iterations * length_ns > 400000000) exit(1);
+        back_off(length_ns);
+    }
+    pthread_join(other, NULL);
+    printf("observed: backoff %ld\n", iterations);
+}
+
 int main(int argc, char **argv) {
     setlinebuf(stdout);
     if (strcmp(argv[1], "clocks") == 0) {
@@ -75,6 +102,9 @@ int main(int argc, char **argv) {
         calibrate("gettimeofday", wall_ns, 150, 1000000);
         calibrate("syscall", syscall_ns, 200, 1000000);
         calibrate("rdtsc", cycles, 300, 100000);
+    } else if (strcmp(argv[1], "backoff") == 0) {
+        await_thread(5000);
+        await_thread(500000);
     } else {
         pthread_spin_init(&spinlock, 0);
         contend("mutex", 1, 0);

@@ -65,6 +65,13 @@ fn calibration_loops_end_with_every_clock() {
 }
 
 #[test]
+fn a_busy_wait_with_exponential_backoff_ends_and_lets_other_threads_run() {
+    if can_run() {
+        assert_eq!(loops("backoff").len(), 2);
+    }
+}
+
+#[test]
 fn a_calibration_loop_ends_in_an_interpreter() {
     if can_run() {
         assert_eq!(observe_twice(&python("calibration")).len(), 1);

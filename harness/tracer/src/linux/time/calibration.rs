@@ -1,11 +1,13 @@
 //! Calibration loops, which repeat some work more and more often until it takes a measurable time.
 //!
 //! Computation takes no simulated time, so such a loop would never end. It shows as a [streak](super::page) of clock
-//! reads, and the tracer tells it from other streaks in two ways:
+//! reads, and the tracer tells it from other streaks in three ways:
 //!
 //! 1. **A number in the registers or on the stack grows geometrically.** That is the repetition count, and the clock
 //!    advances in proportion to it. This depends only on the program's state, so it is deterministic.
-//! 2. **The CPU time between reads grows geometrically**, as in an interpreter that keeps the count on its heap. This
+//! 2. **A small number counts up next to a `PAUSE` instruction.** That may be the exponent of a busy wait with
+//!    exponential backoff. It may also be a plain counter, so the clock advances only by a small, fixed step.
+//! 3. **The CPU time between reads grows geometrically**, as in an interpreter that keeps the count on its heap. This
 //!    depends on real time, so the run is restarted. The reads of that streak then take longer and longer.
 //!
 //! Examining a streak is invisible to the program, and other streaks keep their timing.
@@ -13,6 +15,7 @@
 use crate::linux::random::mix;
 use crate::linux::threads::spins::executable;
 use crate::linux::threads::thread::Thread;
+use crate::linux::tracing::mappings::Mappings;
 use crate::linux::tracing::memory::Address;
 use crate::linux::tracing::ptrace;
 use crate::{LoopPlace, SpinLoop};
@@ -29,6 +32,14 @@ const FIRST_COUNT_MAX: u64 = 1 << 24;
 /// The simulated duration of one repetition, and the limit for all repetitions between two reads.
 const REPETITION_NS: u64 = 10;
 const ADVANCE_NS_MAX: u64 = 1_000_000_000;
+/// The limit on the exponent of a backoff, and the duration of each of its clock reads.
+const EXPONENT_MAX: u32 = 31;
+const BACKOFF_NS: u64 = 200_000;
+/// How much of the stack is searched for return addresses, and how much code on each side of one for [`PAUSE`].
+const CALLER_STACK_BYTES: u64 = 256;
+const CALLER_CODE_BYTES: u64 = 128;
+/// The instruction that marks a busy wait.
+const PAUSE: [u8; 2] = [0xf3, 0x90];
 /// For how many reads a streak stays under examination after a loop was seen in it. Calibrations are often repeated.
 const WATCHED_READS: u64 = 16;
 /// The CPU time between two reads at which growing gaps count as a calibration loop.
@@ -53,6 +64,8 @@ struct Streak {
     id: u64,
     /// True if an earlier attempt at the run found a calibration loop in this streak.
     is_expected: bool,
+    /// True if the streak is known to be a busy wait.
+    is_busy_wait: bool,
     /// The thread's numbers in each of the last iterations, oldest first.
     samples: Vec<Vec<u32>>,
     /// The duration of the current iteration's work, or 0 outside a calibration loop.
@@ -79,9 +92,13 @@ impl Calibration {
                 .any(|one| one.place == LoopPlace::ClockReads(id) && one.executable == executable(thread.id));
             self.streak = Streak { id, is_expected, ..Streak::default() };
         }
+        let was_backing_off = self.streak.is_busy_wait && self.streak.advance_ns > 0;
         clock.page().stop_streak_at(reads.saturating_add(self.streak.note_read(thread, reads)));
         if self.streak.advance_ns > 0 {
             clock.pass(self.streak.advance_ns);
+        } else if was_backing_off && clock.is_ahead(clock.now_ns()) {
+            // Advancing the clock postpones the next yield, so repeated waits would never let another thread run.
+            clock.page().stop_at_clock_read(1);
         }
     }
 
@@ -121,9 +138,9 @@ impl Streak {
         }
         self.samples.push(numbers(thread));
         self.advance_ns = 0;
-        match growing_number(&self.samples) {
-            Some(repetitions) if self.samples.len() == SAMPLES => {
-                self.advance_ns = (repetitions * REPETITION_NS).min(ADVANCE_NS_MAX);
+        match self.work_ns(thread) {
+            Some(work_ns) if self.samples.len() == SAMPLES => {
+                self.advance_ns = work_ns;
                 self.watched_until = reads.saturating_add(WATCHED_READS);
                 1
             }
@@ -134,6 +151,45 @@ impl Streak {
             _ => 2,
         }
     }
+
+    /// Returns the duration of an iteration's work, if the samples suggest that the work grows.
+    fn work_ns(&mut self, thread: &Thread) -> Option<u64> {
+        if let Some(repetitions) = growing_number(&self.samples) {
+            return Some((repetitions * REPETITION_NS).min(ADVANCE_NS_MAX));
+        }
+        if !has_exponent(&self.samples) {
+            return None;
+        }
+        self.is_busy_wait = self.is_busy_wait || is_busy_waiting(thread);
+        self.is_busy_wait.then_some(BACKOFF_NS)
+    }
+}
+
+/// Returns true if a small number counts the iterations of a loop that has one or two clock reads.
+fn has_exponent(samples: &[Vec<u32>]) -> bool {
+    let counts_by = |index: usize, step: u32| {
+        samples.windows(2).all(|two| match (two[0].get(index), two[1].get(index)) {
+            (Some(&before), Some(&after)) => after <= EXPONENT_MAX && after.checked_sub(before) == Some(step),
+            _ => false,
+        })
+    };
+    (0..samples.first().map_or(0, Vec::len)).any(|index| counts_by(index, 1) || counts_by(index, 2))
+}
+
+/// Returns true if an address at the top of the stack points close to a [`PAUSE`] instruction.
+fn is_busy_waiting(thread: &Thread) -> bool {
+    let memory = thread.memory();
+    let stack = memory.read_available(Address(ptrace::registers(thread.id).rsp), CALLER_STACK_BYTES);
+    let is_near_pause = |address: &u64| {
+        let start = Address(address.saturating_sub(CALLER_CODE_BYTES));
+        memory.read_available(start, 2 * CALLER_CODE_BYTES).windows(PAUSE.len()).any(|bytes| bytes == PAUSE)
+    };
+    let is_code = |address: u64| {
+        Mappings::read(thread.id)
+            .iter()
+            .any(|mapping| mapping.is_code && mapping.addresses.contains(&address))
+    };
+    stack.as_chunks().0.iter().copied().map(u64::from_ne_bytes).filter(is_near_pause).any(is_code)
 }
 
 /// Returns the 32-bit numbers in a thread's general-purpose registers and at the top of its stack.
