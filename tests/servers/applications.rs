@@ -93,6 +93,20 @@ fn a_final_check_finds_an_order_that_a_power_loss_has_erased() {
 }
 
 #[test]
+fn a_long_list_of_faults_keeps_the_first_crash_of_a_service() {
+    let check = "
+    @final_check(within_s=1)
+    def nothing_was_bought(self, history):
+        first = history.ok('buy')[0].args['order']
+        assert not first";
+    let Some(shop) = shop("none", check) else { return };
+    let pauses =
+        [5, 6, 7, 8, 9, 12, 13, 14, 15, 16].map(|tenths| format!("at {tenths}00ms: pause api for 9ms\n"));
+    let faults = pauses.concat() + "at 1s: crash worker for 10ms";
+    expect(&shop, (&faults, ""), 1, &["more faults", "worker crashes"]);
+}
+
+#[test]
 fn an_application_must_recover() {
     let Some(buggy) = shop("stuck", "") else { return };
     expect(&buggy, ("at 1s: crash api for 10ms", ""), 1, &["did not succeed", "no connection"]);

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::common::needs::has_program;
-use crate::common::replicas::{Replicas, assert_in_order};
+use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines/stuck");
 const CLIENT: &str =
@@ -35,6 +35,15 @@ fn assert_hang(text: Option<String>, waiters: &str, holder: &str) {
 fn assert_crash(text: Option<String>, trace: &str) {
     let Some(text) = text else { return };
     assert_in_order(&text, &["it wrote last: ", trace]);
+}
+
+#[test]
+fn an_exit_after_a_crash_shows_the_outages_of_other_servers() {
+    let Some(servers) = Replicas::with_client(2, "sh once.sh", "", CLIENT) else { return };
+    let script = format!("mkdir started && exec {SAMPLES}/behaviors.py correct\nsleep 0.2\nexit 1");
+    std::fs::write(servers.0.path().join("once.sh"), script).expect("a file");
+    let (_, text) = servers.run("at 1s: crash n1 for 5ms\nat 1100ms: crash n2 for 800ms", "--ops 1");
+    assert_in_order(&text, &["n1 crashes", "n2 crashes", "n1 exits"]);
 }
 
 #[test]

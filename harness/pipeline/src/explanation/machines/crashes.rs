@@ -58,7 +58,7 @@ pub(super) fn exit_after_fault(failure: &Failure<'_>) -> Option<Cause> {
 pub(super) fn add_facts(explanation: &mut Explanation, failure: &Failure<'_>, until_us: u64) {
     // The steps of a traced write already include the outages.
     if failure.observation.is_none() {
-        add_outages(explanation, failure);
+        add_outages(explanation, failure, until_us);
     }
     if let Some(server) = explanation.party.clone().or(failure.server().map(str::to_owned)) {
         for fault_event in fault_events(failure, &server, until_us.min(failure.at_us())) {
@@ -72,13 +72,15 @@ pub(super) fn add_facts(explanation: &mut Explanation, failure: &Failure<'_>, un
     }
 }
 
-/// Adds the crashes and partitions that overlap the explanation's steps or, for a hang, precede them. Skipped if data
-/// loss or a stall is the confirmed cause.
-fn add_outages(explanation: &mut Explanation, failure: &Failure<'_>) {
+/// Adds the crashes and partitions that overlap the explanation's steps or, for a hang, precede them. Without steps,
+/// it adds those since `cause_us`. Skipped if data loss or a stall is the confirmed cause.
+fn add_outages(explanation: &mut Explanation, failure: &Failure<'_>, cause_us: u64) {
     let outcome = failure.run.outcome;
-    let is_local = matches!(outcome.proof, Some(Counterfactual::Loss { .. } | Counterfactual::Stall { .. }));
-    let Some(first) = explanation.steps.first().filter(|_| !is_local) else { return };
-    let from_us = if failure.violation.is(ViolationKind::Hang) { 0 } else { first.at_us };
+    if matches!(outcome.proof, Some(Counterfactual::Loss { .. } | Counterfactual::Stall { .. })) {
+        return;
+    }
+    let first_us = explanation.steps.first().map_or(cause_us, |step| step.at_us);
+    let from_us = if failure.violation.is(ViolationKind::Hang) { 0 } else { first_us };
     let outages = outcome.faults.iter().filter(|fault| {
         matches!(fault.fault, Some(FaultSpec::Common(Fault::Partition(_) | Fault::Process(_))))
             && fault.effective > 0

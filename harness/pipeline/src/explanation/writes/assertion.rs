@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::{CheckKind, Violation};
 use squall_engine::facts::ServerEvent;
-use squall_engine::nemesis::Family;
+use squall_engine::nemesis::{Family, Fault, FaultSpec, ProcessFault};
 use squall_engine::trial::{ExplanationStep, FaultEpisode};
 
 use super::ids::{Action, Appearance, Id};
@@ -214,7 +214,14 @@ impl<'a> FailedAssertion<'a> {
         });
         let nodes = &self.run.outcome.nodes;
         let step = |fault: &FaultEpisode| (fault.start_us, Order::Fault, fault_in_words(fault, nodes));
-        steps.extend(abridged(faults.map(step).collect(), "faults"));
+        // A service that keeps its state in memory loses it in its first crash, which is therefore always shown.
+        let mut crashed = BTreeSet::new();
+        let (first_crashes, others): (Vec<_>, Vec<_>) = faults.partition(|&fault| {
+            matches!(fault.fault, Some(FaultSpec::Common(Fault::Process(ProcessFault::Crash { .. }))))
+                && crashed.insert(&fault.targets)
+        });
+        steps.extend(first_crashes.into_iter().map(step));
+        steps.extend(abridged(others.into_iter().map(step).collect(), "faults"));
         steps.retain(|(at_us, ..)| *at_us <= self.failed_us());
         steps.sort_by_key(|(at_us, order, _)| (*at_us, *order));
         let RecordedOperation { call, client, .. } = self.check;
