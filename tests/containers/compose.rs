@@ -207,6 +207,8 @@ fn a_secret_may_come_from_a_variable_that_only_compose_knows() {
     let a = service("echo $(cat /run/secrets/key); sleep 1000", json!({"secrets": [{"source": "key"}]}));
     let mut resolved = json!({"services": {"a": a}, "secrets": {"key": {"environment": "IN_DOT_ENV"}}});
     project.write("compose.yaml", resolved.to_string());
+    project.write("saved.json", resolved.to_string());
+    assert_in_order(&project.squall(2, "run saved.json"), &["set the environment variable IN_DOT_ENV"]);
     resolved["x-squall-variables"] = json!({"IN_DOT_ENV": "sesame"});
     project.write("expanded", resolved.to_string());
     let compose = "#!/bin/sh\ncase $(/bin/cat) in *'${IN_DOT_ENV-}'*) /bin/cat expanded;; *) /bin/cat compose.yaml;; esac";

@@ -38,7 +38,11 @@ pub(super) fn of(project: &Project, service: &Service) -> Vec<Result<(String, Mo
             let name = &grant.source;
             let mount = contents.get(name).and_then(|content| file(project, content));
             let mount = mount.ok_or_else(|| {
-                format!("the secret or config {name} has no content; give it a file that exists")
+                let remedy = match contents.get(name).and_then(|content| content.environment.as_ref()) {
+                    Some(variable) => format!("set the environment variable {variable}"),
+                    None => "give it a file that exists".into(),
+                };
+                format!("the secret or config {name} has no content; {remedy}")
             });
             let path = Path::new(directory).join(grant.target.as_ref().unwrap_or(name));
             mounts.push(mount.map(|mount| (path.to_string_lossy().into_owned(), mount)));
