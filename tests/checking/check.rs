@@ -277,6 +277,7 @@ fn a_failed_cas_is_evidence_if_the_history_says_so() {
     assert_eq!(results(&squall(&directory, &["check", "h.log", "--failed-cas", "ignore"])).0, 0);
 }
 
+#[cfg(unix)]
 #[test]
 fn a_maelstrom_run_is_checked_by_the_rules_of_its_workload() {
     let directory = directory();

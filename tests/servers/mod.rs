@@ -2,6 +2,7 @@
 
 #[cfg(unix)]
 mod applications;
+#[cfg(unix)]
 mod basics;
 #[cfg(unix)]
 mod behaviors;
