@@ -12,6 +12,8 @@ import time
 habit = sys.argv[1]
 libc = ctypes.CDLL(None)
 values = {}
+# With "many-files", the log does not show its values as text.
+ENCODING = bytes.maketrans(b"0123456789!#$%&()*+,", b"!#$%&()*+,0123456789") if habit == "many-files" else None
 
 
 def start():
@@ -50,6 +52,7 @@ def start():
 
 start()
 PATH = {"home": os.path.expanduser("~/log"), "home-unsynced": os.path.expanduser("~/log"), "shm": "/dev/shm/log"}.get(habit, "log")
+counters = [os.open(f"counter-{name}", os.O_WRONLY | os.O_CREAT) for name in "abcdef" if habit == "many-files"]
 log = os.open(PATH, os.O_RDWR | os.O_CREAT)
 if habit == "mprotect":
     os.ftruncate(log, 1 << 16)
@@ -58,7 +61,7 @@ if habit == "mprotect":
     libc.mprotect(ctypes.c_void_p(mapping), ctypes.c_size_t(1 << 16), mmap.PROT_READ | mmap.PROT_WRITE)
 os.fsync(log)
 # Recovery ends at the first hole, and drops a torn line.
-text = os.read(log, 1 << 24).split(b"\0")[0]
+text = os.read(log, 1 << 24).translate(ENCODING).split(b"\0")[0]
 assert habit != "whole-records" or len(text) % 32 == 0, "a record is torn within a block"
 end = text.rfind(b"\n") + 1
 values.update(line.split() for line in text[:end].decode().splitlines())
@@ -69,7 +72,7 @@ def sync():
     try:
         os.fsync(log)
     except OSError:
-        if habit in ("ignores-errors", "syncs-late"):
+        if habit in ("ignores-errors", "syncs-late", "many-files"):
             return
         if habit != "retries-sync":
             raise
@@ -86,9 +89,12 @@ def write(key, value):
         ctypes.memmove(mapping + end, line, len(line))
     elif habit == "slow":
         time.sleep(1.1)
-    elif os.pwrite(log, line, end) < len(line):
+    elif os.pwrite(log, line.translate(ENCODING), end) < len(line):
         sys.exit("the disk is full")
     end += len(line)
+    if habit == "many-files":
+        for counter in counters:
+            os.write(counter, b".")
     if habit == "syncs-late":
         threading.Timer(0.05, sync).start()
     elif habit != "home-unsynced":

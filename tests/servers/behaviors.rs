@@ -114,6 +114,13 @@ fn a_sync_that_fails_after_the_answer_is_named() {
 }
 
 #[test]
+fn a_file_whose_sync_failed_is_suspected_before_harmless_losses() {
+    let Some(server) = Server::new("many-files", "") else { return };
+    let mut runs = (0..8).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
+    assert!(runs.any(|text| text.contains("fsync of log had failed on n1")));
+}
+
+#[test]
 fn a_server_that_starts_again_without_a_reboot_trusts_pages_that_were_never_written() {
     let Some(server) = Server::new("pages", "") else { return };
     let runs: Vec<_> = (0..6).map(|seed| server.run("at 200ms: failed-sync n1 for 200ms", seed)).collect();

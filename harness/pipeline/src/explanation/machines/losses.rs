@@ -61,7 +61,10 @@ fn ranked<'a>(failure: &Failure<'a>) -> Vec<Lost<'a>> {
     let written_us = failure.missed.map_or(0, acknowledged_us);
     all.sort_by_cached_key(|one| {
         let is_too_early = one.event.time_us < written_us;
-        (one.write.is_none(), !names_file(&violation.message, one.file), is_too_early, !is_witness(one))
+        let is_named = names_file(&violation.message, one.file);
+        // Most power losses discard harmless changes, but a server has asked to keep those whose fsync failed.
+        let has_failed_sync = failed_sync(failure, one, None).is_some();
+        (one.write.is_none(), !is_named, is_too_early, !has_failed_sync, !is_witness(one))
     });
     all
 }
