@@ -2,7 +2,10 @@
 # Settings and functions shared by the scripts in this directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 RUST_BACKTRACE=1
+export CARGO_TERM_COLOR=never RUST_BACKTRACE=1
+# A clean build is faster without incremental compilation. Set the variable to an empty value to reuse your own build instead.
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL-0}
+[ -n "$CARGO_INCREMENTAL" ] || unset CARGO_INCREMENTAL
 # With CI set, a missing prerequisite fails a test instead of skipping it.
 export CI=true
 target=${CARGO_TARGET_DIR:-$PWD/target}
