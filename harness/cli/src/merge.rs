@@ -8,7 +8,7 @@ use squall_engine::trial::SystemMode;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::clocks::Timestamp;
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::soak::{KnownCauses, common_config, merge_for};
+use squall_pipeline::soak::{KnownCauses, Shortfall, common_config, config_of, merge_for};
 use squall_pipeline::store::{DownloadedSoaks, MergedDirectory, SoakSource};
 
 use super::exit::Exit;
@@ -33,6 +33,10 @@ pub(super) struct MergeCommand {
     /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed
     #[arg(long)]
     require_assertions: bool,
+    /// Fail with exit code 3 if a seed of the range has no result. For soaks with --budget and no --seeds, fail if a
+    /// shard is missing or unfinished
+    #[arg(long)]
+    require_complete: bool,
     #[command(flatten)]
     results: ResultsFlag,
     #[command(flatten)]
@@ -59,6 +63,10 @@ impl MergeCommand {
             }
         }
         let config = common_config(&sources)?;
+        let shard =
+            |source: &SoakSource| config_of(source).map(|own| (own.seeds.shard, source.is_finished()));
+        let shards = sources.iter().map(shard).collect::<Result<Vec<_>, _>>()?;
+        let shortfall = |found| Shortfall::of_merge(&config.seeds, found, &shards);
         let into = match self.into {
             Some(path) => path,
             None => self.results.store()?.merged_directory(&Timestamp::now().stamp)?,
@@ -75,6 +83,7 @@ impl MergeCommand {
                 &sources,
                 &config,
                 (directory, &into),
+                (&shortfall, self.require_complete),
             );
         }
         let merged = merge_for(system, &sources, &config, &mut directory)?;
@@ -90,6 +99,10 @@ impl MergeCommand {
         if self.require_assertions {
             soak.require_assertions();
         }
+        soak.shortfall = shortfall(soak.summary.seeds);
+        if self.require_complete {
+            soak.require_complete();
+        }
         directory.finish(&pages(system.invocation(), &soak)?)?;
         print_summary(&console, system.invocation(), &soak);
         known.warnings(&soak.summary.groups).iter().for_each(|warning| console.say(warning));
@@ -99,13 +112,9 @@ impl MergeCommand {
                 pluralize(merged.repeated, "additional line")
             ));
         }
-        let missing = config.seeds.count().saturating_sub(soak.summary.seeds);
-        if missing > 0 && !config.seeds.is_endless() {
-            console.say(format!("  {} of the range missing in all directories", pluralize(missing, "seed")));
-        }
         publish(system.invocation(), &soak)?;
         if self.output.json {
-            console.json(&soak.summary)?;
+            console.json(&soak)?;
         }
         Ok(exit_code(&soak))
     }

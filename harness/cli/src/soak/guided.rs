@@ -17,12 +17,13 @@ use squall_pipeline::clocks::{Stopwatch, Timestamp};
 use squall_pipeline::experiment::{Experiment, TestedSystem};
 use squall_pipeline::guided::{GuidedRun, GuidedSearch};
 use squall_pipeline::pipeline::FinishedRun;
-use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, Seeds, SoakConfig, config_of};
+use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, Seeds, Shortfall, SoakConfig, config_of};
 use squall_pipeline::store::{
     MergedDirectory, RunPlace, SoakDirectory, SoakPages, SoakSource, Store, read_failures,
 };
 
 use super::SoakJob;
+use super::output::print_shortfall;
 use super::upload::PeriodicUpload;
 use crate::console::Console;
 use crate::exit::Exit;
@@ -45,6 +46,8 @@ struct GuidedSummary<'a> {
     #[serde(flatten)]
     covered: Option<&'a CoverageTable>,
     failures: &'a [String],
+    #[serde(skip_serializing_if = "Shortfall::is_empty")]
+    incomplete: Shortfall,
 }
 
 impl GuidedSummary<'_> {
@@ -59,6 +62,7 @@ impl GuidedSummary<'_> {
             console.say(table.text().trim_end());
         }
         console.say(format!("  results:   {}", directory.display()));
+        print_shortfall(&self.incomplete);
         serde_json::to_string_pretty(self).expect("a summary is plain data") + "\n"
     }
 }
@@ -82,9 +86,10 @@ impl GuidedTally {
     }
 
     /// Returns the worst verdict. Mutated plans are often vacuous, so up to 25% vacuous runs are tolerated.
-    fn verdict(&self) -> Verdict {
+    fn verdict(&self, is_incomplete: bool) -> Verdict {
         let is_vacuous = self.runs == 0 || self.vacuous * 4 > self.runs;
-        self.worst.unwrap_or(Verdict::Valid).max(if is_vacuous { Verdict::Vacuous } else { Verdict::Valid })
+        let worst = self.worst.max(is_incomplete.then_some(Verdict::Unknown));
+        worst.unwrap_or(Verdict::Valid).max(if is_vacuous { Verdict::Vacuous } else { Verdict::Valid })
     }
 }
 
@@ -164,7 +169,7 @@ fn finish(
     search: &GuidedSearch,
     tally: &GuidedTally,
 ) -> anyhow::Result<Exit> {
-    let verdict = tally.verdict();
+    let verdict = tally.verdict(false);
     let summary = GuidedSummary {
         schema: SCHEMA,
         verdict,
@@ -175,6 +180,7 @@ fn finish(
         // The coverage table lists only events of the built-in protocols.
         covered: job.system.traits().is_in_squall.then(|| search.covered()),
         failures: &tally.failures,
+        incomplete: Shortfall::default(),
     };
     let text = summary.print(job.console, directory.path());
     let caught = job.finish(directory, upload, SoakPages { summary: Some(text), others: Vec::new() })?;
@@ -202,12 +208,14 @@ fn runs_in_line(line: &[u8]) -> serde_json::Result<Vec<GuidedRun>> {
 }
 
 /// Merges the shards of a guided search into one directory. If `is_json` is true, also prints the summary as JSON.
+/// `shortfall` returns what is missing from a number of runs. If `requires_complete` is set, that fails the merge.
 pub(crate) fn merge(
     (console, is_json): (&Console, bool),
     system: &TestedSystem,
     sources: &[SoakSource],
     config: &SoakConfig,
     (mut directory, path): (MergedDirectory, &Path),
+    (shortfall, requires_complete): (&dyn Fn(u64) -> Shortfall, bool),
 ) -> anyhow::Result<Exit> {
     let (mut runs, mut failures) = (BTreeMap::new(), BTreeMap::new());
     let (mut divisions, mut differing) = (BTreeSet::new(), None);
@@ -243,7 +251,9 @@ pub(crate) fn merge(
         console.say(format!("  failure:   {copy}"));
         tally.failures.push(copy);
     }
-    let (verdict, states): (_, BTreeSet<&u64>) = (tally.verdict(), states);
+    let incomplete = shortfall(tally.runs);
+    let (verdict, states): (_, BTreeSet<&u64>) =
+        (tally.verdict(requires_complete && incomplete.lacks_seeds()), states);
     let (seed_first, failures) = (config.seeds.range.start, &tally.failures[..]);
     let summary = GuidedSummary {
         schema: SCHEMA,
@@ -254,6 +264,7 @@ pub(crate) fn merge(
         states: states.len(),
         covered: None,
         failures,
+        incomplete,
     };
     directory.finish(&SoakPages { summary: Some(summary.print(console, path)), others: Vec::new() })?;
     if is_json {

@@ -223,7 +223,7 @@ impl SoakCommand {
         publish(system.invocation(), &soak)?;
         self.open.show(&soak.summary.results);
         if self.output.json {
-            console.json(&soak.summary)?;
+            console.json(&soak)?;
         }
         Ok(caught.unwrap_or_else(|| exit_code(&soak)))
     }
@@ -237,7 +237,9 @@ pub(crate) fn exit_code(soak: &SoakResult) -> Exit {
     match summary.verdict {
         Verdict::Invalid if !are_all_known || soak.fails_for_assertions => Exit::Invalid,
         _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
-        Verdict::Invalid if summary.verdicts.unknown > 0 => Verdict::Unknown.into(),
+        Verdict::Invalid if summary.verdicts.unknown > 0 || soak.fails_as_incomplete => {
+            Verdict::Unknown.into()
+        }
         Verdict::Invalid => Exit::Valid,
         other => other.into(),
     }

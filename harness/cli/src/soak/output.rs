@@ -13,7 +13,7 @@ use squall_pipeline::report::soak::{
     annotations_for, duration, index_for, junit_for, step_summary_for, two_digits,
 };
 use squall_pipeline::soak::{
-    CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, SoakResult, SoakSummary,
+    CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, Shortfall, SoakResult, SoakSummary,
 };
 use squall_pipeline::store::{SoakPages, append_file};
 
@@ -48,7 +48,7 @@ pub(super) fn print_seed(console: &Console, line: &SeedLine, failure: Option<&Fi
 /// Returns the files that are written at the end of a soak. A new output format only needs an entry here.
 pub(crate) fn pages(invocation: &Invocation, soak: &SoakResult) -> anyhow::Result<SoakPages> {
     Ok(SoakPages {
-        summary: Some(serde_json::to_string_pretty(&soak.summary)? + "\n"),
+        summary: Some(serde_json::to_string_pretty(soak)? + "\n"),
         others: vec![(JUNIT, junit_for(invocation, soak)), ("index.html", index_for(invocation, soak))],
     })
 }
@@ -87,6 +87,7 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
         console.detail(table.text());
     }
     console.say(format!("  {:<12} {}/index.html", "results", summary.results));
+    print_shortfall(&soak.shortfall);
     let stored = summary.failures.iter().filter(|failure| failure.results.is_some()).count() as u64;
     if verdicts.invalid > stored {
         print_line(&format!(
@@ -95,6 +96,14 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
             pluralize(stored, "failure")
         ));
     }
+}
+
+/// Prints the work that a soak has left undone, even in quiet mode.
+pub(super) fn print_shortfall(shortfall: &Shortfall) {
+    shortfall
+        .sentences()
+        .iter()
+        .for_each(|sentence| print_line(&format!("  {:<12} {sentence}", "incomplete")));
 }
 
 /// Returns the summary lines common to all soaks, as (label, text) pairs.

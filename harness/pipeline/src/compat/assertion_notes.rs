@@ -62,6 +62,8 @@ impl SoakResult {
         let unmet_assertions = summary.common_remarks.iter().filter_map(|note| parse_unmet(note)).collect();
         Self {
             summary: summary.clone(),
+            shortfall: crate::soak::Shortfall::default(),
+            fails_as_incomplete: false,
             next_steps: std::collections::BTreeMap::new(),
             unmet_assertions,
             fails_for_assertions: summary.fails_for_assertions(),

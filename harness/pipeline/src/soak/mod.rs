@@ -21,6 +21,7 @@ mod reached_events;
 mod recovery;
 mod seed_line;
 mod seeds;
+mod shortfall;
 mod speed;
 mod statistics;
 mod tested_causes;
@@ -52,6 +53,7 @@ pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
 pub use seed_line::{SeedLine, SeedRecord};
 pub use seeds::{FinishedSeeds, Seeds, Shard};
+pub use shortfall::Shortfall;
 pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
 pub use statistics::{ConfigurationLine, FailureLine, SoakResult, SoakSummary, SoakTally, VerdictCounts};
 

@@ -27,6 +27,7 @@ use super::failure_groups::{FailureGroup, FailureTally, StoredFailure};
 use super::next_step::NextStep;
 use super::recovery::{RecoveryLine, RecoveryTally};
 use super::seed_line::{SeedLine, SeedRecord};
+use super::shortfall::Shortfall;
 
 /// The maximum number of nondeterministic seeds listed in a summary.
 const SEEDS_NAMED_MAX: usize = 100;
@@ -262,16 +263,26 @@ pub struct SoakSummary {
     pub common_remarks: Vec<String>,
 }
 
-/// A [`SoakSummary`], plus the fields that this released type cannot gain.
+/// A [`SoakSummary`], plus the fields that this released type cannot gain. It serializes as `summary.json`.
 #[doc(hidden)]
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct SoakResult {
+    #[serde(flatten)]
     pub summary: SoakSummary,
+    /// The work that the soak has left undone.
+    #[serde(rename = "incomplete", skip_serializing_if = "Shortfall::is_empty")]
+    pub shortfall: Shortfall,
+    /// True if the soak fails because seeds are missing.
+    #[serde(skip)]
+    pub fails_as_incomplete: bool,
     /// The assertions that no seed met.
+    #[serde(skip)]
     pub(crate) unmet_assertions: BTreeSet<UnmetAssertion>,
     /// True if the soak fails because of unmet assertions.
+    #[serde(skip)]
     pub fails_for_assertions: bool,
     /// Advice on how to get past each failure group, by its title.
+    #[serde(skip)]
     pub(crate) next_steps: BTreeMap<String, NextStep>,
 }
 
@@ -284,6 +295,15 @@ impl SoakResult {
         let mut groups: Vec<_> = self.summary.groups.iter().collect();
         groups.sort_by_key(|group| group.is_known);
         groups.into_iter().map(|group| (group, self.next_steps.get(&group.title())))
+    }
+
+    /// Makes the verdict at least unknown if requested seeds have no result.
+    pub fn require_complete(&mut self) {
+        if self.shortfall.lacks_seeds() {
+            self.fails_as_incomplete = true;
+            self.summary.verdict = self.summary.verdict.max(Verdict::Unknown);
+            self.summary.failure_probability_max = None;
+        }
     }
 
     /// Marks the soak as invalid if any assertion was not met by any seed.
@@ -383,6 +403,8 @@ impl SoakTally {
         let next_steps = summary.groups.iter().filter_map(next_step).collect();
         SoakResult {
             summary,
+            shortfall: Shortfall::default(),
+            fails_as_incomplete: false,
             next_steps,
             unmet_assertions: self.assertions.unmet(),
             fails_for_assertions: false,

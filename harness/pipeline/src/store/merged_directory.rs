@@ -16,7 +16,7 @@ use super::error::StoreError;
 use super::files::{create_directory, files_below, sync_directory, write_file, write_new};
 use super::lines::read_lines;
 use super::run_directory::{record_text, stored_record};
-use super::soak_directory::{CONFIG, FAILURES, LINES, SoakPages, write_pages};
+use super::soak_directory::{CONFIG, FAILURES, LINES, SUMMARY, SoakPages, write_pages};
 use super::unfinished::{StagingEntry, parent};
 
 /// The maximum directory depth when copying a stored failure.
@@ -54,6 +54,12 @@ impl SoakSource {
     /// Returns the text of `soak.json`.
     pub fn config(&self) -> &str {
         &self.config
+    }
+
+    /// Returns true if the soak has written its summary.
+    #[doc(hidden)]
+    pub fn is_finished(&self) -> bool {
+        self.path.join(SUMMARY).exists()
     }
 
     /// Passes every complete line with its offset to `take`. Returns true if an incomplete line follows.

@@ -108,6 +108,9 @@ pub fn step_summary_for(invocation: &Invocation, soak: &SoakResult) -> String {
         let command = next.command(invocation).map(|command| code_cell(&command)).unwrap_or_default();
         let _ = writeln!(text, "\n{}: {} {command}", escape_cell(&group.title()), escape_cell(&next.text));
     }
+    for sentence in soak.shortfall.sentences() {
+        let _ = writeln!(text, "\nIncomplete: {}", escape_cell(&sentence));
+    }
     for (nth, unmet) in soak.unmet_assertions.iter().enumerate() {
         let _ = writeln!(text, "{}- {}", if nth == 0 { "\n" } else { "" }, escape_cell(&unmet.to_string()));
     }

@@ -125,7 +125,11 @@ fn soak_cases(soak: &SoakResult) -> Vec<Case> {
         Case("no two runs of a plan differ".into(), determinism),
         Case("enough happens to judge".into(), activity),
     ];
-    cases.into_iter().chain(soak.unmet_assertions.iter().map(assertion)).collect()
+    let completeness = (!soak.shortfall.is_empty()).then(|| {
+        let result = if soak.fails_as_incomplete { CaseResult::Error } else { CaseResult::Skipped };
+        Case("is complete".into(), result(soak.shortfall.sentences().join("; ")))
+    });
+    cases.into_iter().chain(completeness).chain(soak.unmet_assertions.iter().map(assertion)).collect()
 }
 
 fn suite(name: &str, cases: &[Case], output: &str) -> String {

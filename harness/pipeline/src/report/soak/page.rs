@@ -85,7 +85,7 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
         summary,
         headline: headline(soak),
         confidence: summary.failure_probability_max.map(|bound| two_digits(100.0 * bound)),
-        facts: facts(summary),
+        facts: facts(soak),
         configurations: summary.configurations.iter().map(configuration).collect(),
         groups: groups.collect(),
         families: summary.faults.iter().map(family).collect(),
@@ -107,6 +107,9 @@ fn headline(SoakResult { summary, unmet_assertions, .. }: &SoakResult) -> String
             let causes = pluralize(summary.groups.len() as u64, "cause");
             format!("{} of {} seeds failed, with {causes}", verdicts.invalid, summary.seeds)
         }
+        Verdict::Unknown if verdicts.unknown == 0 => {
+            format!("The soak is incomplete after {}", pluralize(summary.seeds, "seed"))
+        }
         Verdict::Unknown => {
             format!("The checker could not decide {} of {} seeds", verdicts.unknown, summary.seeds)
         }
@@ -116,7 +119,7 @@ fn headline(SoakResult { summary, unmet_assertions, .. }: &SoakResult) -> String
     }
 }
 
-fn facts(summary: &SoakSummary) -> Vec<(&'static str, String)> {
+fn facts(SoakResult { summary, shortfall, .. }: &SoakResult) -> Vec<(&'static str, String)> {
     let operations = summary.operations;
     let recovery = |times: Percentiles| format!("{} / {} / {} ms", times.p50, times.p95, times.max);
     let bugs = if summary.bugs.is_empty() { "none".into() } else { summary.bugs.join(", ") };
@@ -138,6 +141,7 @@ fn facts(summary: &SoakSummary) -> Vec<(&'static str, String)> {
         ("recovery: all keys (median / p95 / max)", recovery(summary.recovery_all_ms)),
         ("build", summary.build.clone()),
     ];
+    facts.extend(shortfall.sentences().into_iter().map(|sentence| ("incomplete", sentence)));
     let family = |(name, line): (&String, &RecoveryLine)| format!("{name} {}", recovery(line.full_ms));
     let families: Vec<String> = summary.recovery.iter().map(family).collect();
     if !families.is_empty() {

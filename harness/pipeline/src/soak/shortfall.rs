@@ -1,0 +1,83 @@
+//! The work that a soak has left undone: missing shards and seeds, and whatever its time limit cut short.
+//!
+//! None of this work counts as valid. The caller decides whether it fails the soak.
+
+use serde::Serialize;
+use squall_engine::trial::run_summary::pluralize;
+
+use super::seeds::{Seeds, Shard};
+
+/// The maximum number of shards that are checked.
+const SHARDS_MAX: u64 = 1 << 16;
+/// The maximum number of shards or seeds that a sentence lists.
+const LISTED_MAX: usize = 10;
+
+/// The `incomplete` object of a soak's summary. Empty fields are omitted.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Shortfall {
+    /// The number of seeds of a bounded range that have no result.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub missing_seeds: u64,
+    /// The indexes of the shards that are absent from a merge, or did not finish.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_shards: Vec<u64>,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
+impl Shortfall {
+    /// Returns what is missing from a merge that has results for `found` of `seeds`. `shards` lists the shards of its
+    /// sources, each with whether it has finished. Only they can show that an unbounded range is complete.
+    pub fn of_merge(seeds: &Seeds, found: u64, shards: &[(Shard, bool)]) -> Self {
+        let missing_seeds = if seeds.is_endless() { 0 } else { seeds.count().saturating_sub(found) };
+        if missing_seeds == 0 && !seeds.is_endless() {
+            return Self::default();
+        }
+        let count = shards.iter().map(|(shard, _)| shard.count).max().unwrap_or(1).max(1);
+        // Shard 0/2 contains the shards 0/4 and 2/4.
+        let is_covered = |index: u64| {
+            shards.iter().any(|(shard, is_finished)| {
+                *is_finished
+                    && count.checked_rem(shard.count) == Some(0)
+                    && index % shard.count == shard.index
+            })
+        };
+        let missing_shards = (0..count.min(SHARDS_MAX)).filter(|index| !is_covered(*index)).collect();
+        Self { missing_seeds, missing_shards }
+    }
+
+    /// Returns true if no work is left undone.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns true if requested seeds have no result.
+    pub fn lacks_seeds(&self) -> bool {
+        self.missing_seeds > 0 || !self.missing_shards.is_empty()
+    }
+
+    /// Describes each kind of undone work.
+    pub fn sentences(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if self.missing_seeds > 0 {
+            sentences.push(format!("no result for {} of the range", pluralize(self.missing_seeds, "seed")));
+        }
+        if !self.missing_shards.is_empty() {
+            let shards = listed(&self.missing_shards, u64::to_string);
+            sentences.push(format!("missing or unfinished shards: {shards}"));
+        }
+        sentences
+    }
+}
+
+fn listed(numbers: &[u64], text: fn(&u64) -> String) -> String {
+    let first = numbers.iter().take(LISTED_MAX).map(text).collect::<Vec<_>>().join(", ");
+    match numbers.len().saturating_sub(LISTED_MAX) {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}
