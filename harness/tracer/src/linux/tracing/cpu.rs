@@ -1,5 +1,6 @@
 //! Pins a tracer thread and its tracees to the same CPU.
 
+use std::fs::File;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use libc::cpu_set_t;
@@ -21,10 +22,13 @@ struct Cpu {
     /// The thread's CPU affinity before it was pinned.
     before: cpu_set_t,
     reserved: Option<usize>,
+    /// The lock that keeps other processes away from the CPU, if it was free.
+    _lock: Option<File>,
 }
 
 impl Cpu {
-    /// Pins the current thread to the allowed CPU that has the fewest tracer threads.
+    /// Pins the current thread to an allowed CPU that no tracer of any process uses, or else to the one that has the
+    /// fewest tracer threads of this process.
     fn reserve() -> Self {
         // SAFETY: a CPU set is a bit array, so all zeros is valid.
         let (mut before, mut chosen): (cpu_set_t, cpu_set_t) = unsafe { std::mem::zeroed() };
@@ -32,18 +36,20 @@ impl Cpu {
         unsafe { libc::sched_getaffinity(0, size_of::<cpu_set_t>(), &raw mut before) };
         // SAFETY: the index is within the set.
         let has = |cpu: &usize| unsafe { libc::CPU_ISSET(*cpu, &before) };
-        let allowed: Vec<usize> = (0..8 * size_of::<cpu_set_t>()).filter(has).collect();
+        let mut allowed: Vec<usize> = (0..8 * size_of::<cpu_set_t>()).filter(has).collect();
         // Prefer the current CPU, which the kernel chose for its low load. SAFETY: the call takes no arguments.
         let (current, mut all) = (unsafe { libc::sched_getcpu() } as usize, reservations());
         let load = |cpu: &usize| (all.iter().filter(|other| *other == cpu).count(), *cpu != current);
-        let reserved = allowed.into_iter().min_by_key(load);
+        allowed.sort_by_cached_key(load);
+        let (free, lock) = allowed.iter().find_map(|cpu| Some((*cpu, try_lock(*cpu)?))).unzip();
+        let reserved = free.or(allowed.first().copied());
         if let Some(cpu) = reserved {
             all.push(cpu);
             // SAFETY: as above.
             unsafe { libc::CPU_SET(cpu, &mut chosen) };
             bind(&chosen);
         }
-        Self { before, reserved }
+        Self { before, reserved, _lock: lock }
     }
 }
 
@@ -55,6 +61,11 @@ impl Drop for Cpu {
             all.swap_remove(index);
         }
     }
+}
+
+/// Takes the advisory lock on a CPU's directory in sysfs, which all processes share and which needs no file of ours.
+fn try_lock(cpu: usize) -> Option<File> {
+    File::open(format!("/sys/devices/system/cpu/cpu{cpu}")).ok().filter(|file| file.try_lock().is_ok())
 }
 
 /// Locks and returns the list of reserved CPUs, with one entry per tracer thread.
