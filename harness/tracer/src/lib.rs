@@ -59,7 +59,7 @@ pub use container::{Account, ContainerFiles, Mount, SharedVolume};
 #[doc(hidden)]
 pub use limits::{
     Cutoff, DISK_BYTES, LoopPlace, Preemption, SpinLoop, THREADS_MAX, are_programs_interrupted,
-    interrupt_programs,
+    interrupt_programs, traced_cpu_time,
 };
 #[doc(hidden)]
 pub use machine_faults::{

@@ -1,6 +1,7 @@
 //! Resource limits that protect the host, and other reasons why the tracer may kill a program without a verdict.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 /// The default limit on the total size of a machine's files.
 pub const DISK_BYTES: u64 = 2 << 30;
@@ -65,4 +66,13 @@ pub fn interrupt_programs() {
 /// Returns true if [`interrupt_programs`] has been called.
 pub fn are_programs_interrupted() -> bool {
     IS_INTERRUPTED.load(Ordering::Relaxed)
+}
+
+/// The CPU time of all traced threads that have exited, in nanoseconds.
+pub(crate) static TRACED_CPU_NS: AtomicU64 = AtomicU64::new(0);
+
+/// Returns the CPU time of all programs that this process has traced to their end. The kernel does not count them as
+/// children of this process, because the init process of their namespace reaps them.
+pub fn traced_cpu_time() -> Duration {
+    Duration::from_nanos(TRACED_CPU_NS.load(Ordering::Relaxed))
 }

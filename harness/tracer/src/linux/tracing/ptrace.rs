@@ -340,7 +340,9 @@ fn decode(thread: pid_t, status: c_int) -> Stop {
         libc::PTRACE_EVENT_VFORK => Stop::Vfork(message()),
         libc::PTRACE_EVENT_EXEC => Stop::Executed,
         libc::PTRACE_EVENT_EXIT => {
-            USED_NS.set(USED_NS.get() + cpu_time_ns(thread));
+            let used_ns = cpu_time_ns(thread);
+            USED_NS.set(USED_NS.get() + used_ns);
+            crate::limits::TRACED_CPU_NS.fetch_add(used_ns, std::sync::atomic::Ordering::Relaxed);
             match libc::WTERMSIG(message()) {
                 0 => Stop::Passing,
                 signal => Stop::Dying(signal),
