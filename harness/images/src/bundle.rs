@@ -10,6 +10,7 @@ use std::path::{Component, Path, PathBuf};
 use sha2::{Digest, Sha256};
 
 use crate::frames::Frames;
+use crate::interrupt;
 
 /// The maximum size of a decompressed archive, and of all files in an image combined.
 pub(crate) const BYTES_MAX: u64 = 32 << 30;
@@ -145,7 +146,7 @@ pub(crate) fn unpacked(mut reader: impl BufRead + 'static) -> io::Result<Box<dyn
     })
 }
 
-/// A reader that fails once its byte budget is exhausted. The owner can reset the budget.
+/// A reader that fails once its byte budget is exhausted, or after an interrupt. The owner can reset the budget.
 pub(crate) struct Bounded<'a, R> {
     pub(crate) inner: R,
     pub(crate) left: &'a Cell<u64>,
@@ -153,6 +154,7 @@ pub(crate) struct Bounded<'a, R> {
 
 impl<R: Read> Read for Bounded<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        interrupt::check()?;
         let count = self.inner.read(buffer)?;
         self.left.set(self.left.get().checked_sub(count as u64).ok_or_else(too_large)?);
         Ok(count)

@@ -12,6 +12,7 @@ mod cache;
 mod engine;
 mod frames;
 mod image;
+mod interrupt;
 mod layer;
 mod manifests;
 mod origin;
@@ -22,5 +23,6 @@ pub use accounts::Login;
 #[doc(hidden)]
 pub use cache::cache_directory;
 pub use image::{HealthCheck, Image, Settings};
+pub use interrupt::interrupt_unpacking;
 pub use origin::Origin;
 pub use search::Images;

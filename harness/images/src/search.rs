@@ -10,6 +10,7 @@ use crate::bundle::Bundle;
 use crate::cache;
 use crate::engine::{self, ENGINES};
 use crate::image::Image;
+use crate::interrupt;
 use crate::manifests::{self, Listed};
 use crate::origin::Origin;
 
@@ -39,7 +40,9 @@ impl Images {
     /// If the image is missing or corrupt. The message suggests a fix.
     pub fn get(&mut self, name: &str, how_to_get: &str) -> Result<Arc<Image>, String> {
         if !self.found.contains_key(name) {
-            let (directory, origin) = self.find(name, how_to_get)?;
+            let found = self.find(name, how_to_get);
+            interrupt::check().map_err(|error| format!("unpacking the image {name} was {error}"))?;
+            let (directory, origin) = found?;
             let image = Image::read(directory.clone(), origin)
                 .map_err(|error| format!("the cache is corrupt: {error}; remove {}", directory.display()))?;
             self.found.insert(name.to_owned(), image.into());

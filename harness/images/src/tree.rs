@@ -130,6 +130,7 @@ impl Tree {
     pub(crate) fn write(&self, root: &Path, contents: &Path) -> io::Result<()> {
         let place = |path: &Path| root.join(path.strip_prefix("/").expect("an absolute path"));
         for (path, entry) in &self.0 {
+            crate::interrupt::check()?;
             let is_directory = |parent| self.get(parent).is_some_and(|parent| parent.kind == Kind::Directory);
             assert!(path.parent().is_none_or(is_directory), "the parent of every entry is a directory");
             let created = match &entry.kind {

@@ -49,6 +49,9 @@ use running::progress::lock;
 pub use running::progress::{RunProgress, progress_of_runs};
 #[doc(hidden)]
 pub use running::search_path::{find_program, search_path};
+use running::temporary::TemporaryDirectory;
+#[doc(hidden)]
+pub use running::temporary::remove_abandoned_directories;
 use servers::erased::{AnyClients, Erased, NewClients};
 use servers::readiness::Readiness;
 #[doc(hidden)]
@@ -64,7 +67,7 @@ pub use squall_engine::compat::sentences::ASSERTION_CHECK;
 pub use squall_engine::facts::line_shape;
 use squall_engine::released_run_functions;
 #[doc(hidden)]
-pub use squall_images::cache_directory;
+pub use squall_images::{cache_directory, interrupt_unpacking};
 
 use crate::network::keepalive::TickCounts;
 use crate::servers::class_archive::ClassArchive;
@@ -343,10 +346,7 @@ impl ServerSystem {
         clients: NewClients,
         simulate: &dyn Fn(&SansIo<ServerNode>, &RunContext) -> RunResult,
     ) -> RunResult {
-        let data = self
-            .is_in_real_time
-            .then(|| tempfile::Builder::new().prefix("squall-servers-").tempdir())
-            .transpose();
+        let data = self.is_in_real_time.then(|| TemporaryDirectory::new("servers")).transpose();
         let data =
             data.unwrap_or_else(|error| panic!("the servers have no directory for their data: {error}"));
         let nodes = self.cluster.nodes;

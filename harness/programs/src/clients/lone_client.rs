@@ -19,6 +19,7 @@ use crate::cluster::cluster_file::ClusterFile;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::Stage;
+use crate::running::temporary::TemporaryDirectory;
 use crate::servers::setup::{STEP, lone_machine};
 use crate::servers::site::Site;
 
@@ -72,7 +73,7 @@ impl LoneClient {
         // The program starts again if the tracer detects a busy loop, and must then see the same requests.
         let asked = RefCell::new(Vec::<String>::new());
         let ended = ProgramRun::make(self.is_in_real_time, &RunContext::default(), |programs| {
-            let (directory, mut now) = (tempfile::tempdir(), NodeTime::default());
+            let (directory, mut now) = (TemporaryDirectory::new("client"), NodeTime::default());
             let directory = directory.map_err(|error| format!("has no directory: {error}"))?;
             let site = if self.is_in_real_time {
                 Site::on_host(directory.path().into(), directory.path().join("assertions"))

@@ -12,6 +12,7 @@ use squall_workloads::{Decide, MaelstromTest};
 use crate::maelstrom::node::{Names, NodeRun, ProgramNode};
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
+use crate::running::temporary::TemporaryDirectory;
 use crate::{MaelstromSystem, program_context};
 
 /// A cluster of programs that runs a [`MaelstromTest`]. Created by [`MaelstromSystem::for_tests`].
@@ -42,7 +43,7 @@ impl MaelstromSystem {
         plan: &RunSpec<MaelstromStep>,
         context: &RunContext,
     ) -> RunResult {
-        let directory = tempfile::Builder::new().prefix("squall-nodes-").tempdir();
+        let directory = TemporaryDirectory::new("nodes");
         let directory = directory
             .unwrap_or_else(|error| panic!("the nodes have no directory for their assertions: {error}"));
         let pace = test.pace();

@@ -18,3 +18,4 @@ pub(crate) mod sandboxes;
 pub(crate) mod search_path;
 pub(crate) mod stack_traces;
 pub(crate) mod stream_log;
+pub(crate) mod temporary;
