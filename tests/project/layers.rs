@@ -61,7 +61,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/model",
         &[
-            "breach digest encoding machine names node traceable vec_map",
+            "breach code_coverage digest encoding machine names node traceable vec_map",
             "explored ids protocols running",
             "role sharding",
             "server_view",
@@ -123,7 +123,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "clocks determinism figures invocation observed seed_text vacuous_seeds workers",
             "explanation store swarm",
-            "experiment",
+            "code_coverage experiment",
             "model_program",
             "explore programs",
             "replay shrink",

@@ -18,6 +18,8 @@ mod names;
 #[doc(hidden)]
 pub mod breach;
 #[doc(hidden)]
+pub mod code_coverage;
+#[doc(hidden)]
 pub mod digest;
 #[doc(hidden)]
 pub mod encoding;

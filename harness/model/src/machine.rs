@@ -123,6 +123,11 @@ pub enum StallPlace {
         /// The syscall name, such as `sendto`.
         name: String,
     },
+    /// Entering one of the program's own functions.
+    Function {
+        /// The demangled name of the function.
+        name: String,
+    },
 }
 
 /// A crash point: a syscall that modifies the disk in a way that has so far been infrequent on this machine.
@@ -361,6 +366,7 @@ impl fmt::Display for StallPlace {
             Self::Waking => f.write_str("waking another thread"),
             Self::Output { text } => write!(f, "printing \"{text}\""),
             Self::Call { name } => write!(f, "calling {name}"),
+            Self::Function { name } => write!(f, "entering {name}"),
         }
     }
 }

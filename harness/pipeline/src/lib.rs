@@ -6,6 +6,9 @@
 
 #[doc(hidden)]
 pub mod clocks;
+#[cfg(feature = "soaks")]
+#[doc(hidden)]
+pub mod code_coverage;
 mod compat;
 #[doc(hidden)]
 pub mod determinism;

@@ -23,7 +23,7 @@ use squall_engine::sans_io::{Boot, SansIo, sans_io};
 use squall_engine::trial::{
     RunContext, RunOptions, RunResult, RunSpec, RuntimeOptions, Simulator, SystemMode, SystemUnderTest,
 };
-use squall_tracer::{Command, check_own_addresses, self_check};
+use squall_tracer::{Command, CoverageCollector, check_own_addresses, self_check};
 use squall_workloads::application::Application;
 use squall_workloads::guarantees::GuaranteeWorkload;
 use squall_workloads::test_commands::TestCommands;
@@ -158,6 +158,7 @@ pub struct ServerSystem {
     setup: Arc<Setup>,
     classes: Arc<ClassArchive>,
     cache: Arc<SnapshotCache>,
+    coverage: Arc<CoverageCollector>,
     is_in_real_time: bool,
 }
 
@@ -169,6 +170,7 @@ impl ServerSystem {
             cluster: Arc::new(cluster),
             setup: Arc::default(),
             classes: Arc::default(),
+            coverage: Arc::default(),
             is_in_real_time: false,
         }
     }
@@ -301,6 +303,12 @@ impl ServerSystem {
         self.cache.close(reason.into());
     }
 
+    /// Returns the collector for the runs that measure code coverage, or `None` in real time.
+    #[doc(hidden)]
+    pub fn coverage_collector(&self) -> Option<Arc<CoverageCollector>> {
+        (!self.is_in_real_time).then(|| Arc::clone(&self.coverage))
+    }
+
     /// Runs a plan, using snapshots if the context allows them. This may take more than one attempt.
     fn make<T>(
         &self,
@@ -369,6 +377,7 @@ impl ServerSystem {
             programs: Arc::clone(programs),
             setup: Arc::clone(&self.setup),
             classes: Arc::clone(&self.classes),
+            coverage: self.coverage_collector().filter(|_| context.measures_coverage),
             routes: OnceLock::new(),
             ports,
             readiness: Arc::clone(&readiness),

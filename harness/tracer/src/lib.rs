@@ -68,7 +68,8 @@ pub use machine_faults::{
 };
 #[doc(hidden)]
 pub use platform::{
-    DATA_DIRECTORY, HostFiles, MachineConfig, NetworkInterface, Routes, Sandbox, Snapshot, settle_network,
+    CoverageCollector, DATA_DIRECTORY, HostFiles, MachineConfig, NetworkInterface, Routes, Sandbox, Snapshot,
+    settle_network,
 };
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_cpu_time, widen};
 #[doc(hidden)]

@@ -9,7 +9,10 @@ use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
+
+use squall_model::code_coverage::CodeCoverage;
 
 use crate::{
     Command, CrashPoint, Cutoff, DiskConditions, DiskError, DiskRules, End, FileCorruption, LaunchError,
@@ -47,6 +50,21 @@ impl SyncedFiles {
 }
 
 pub const DATA_DIRECTORY: &str = "/squall/data";
+
+#[derive(Debug, Default)]
+pub struct CoverageCollector(());
+
+impl CoverageCollector {
+    pub fn stop(&self) {}
+
+    pub fn has_stopped(&self) -> bool {
+        false
+    }
+
+    pub fn coverage(&self) -> CodeCoverage {
+        CodeCoverage::default()
+    }
+}
 
 #[derive(Clone, Debug)]
 pub struct HostFiles(());
@@ -195,6 +213,8 @@ impl Program {
         #[doc(hidden)] fn become_main(&self) -> io::Result<()>;
         #[doc(hidden)] fn allow_background(&mut self, is_allowed: bool);
         #[doc(hidden)] fn allow_stalls(&mut self);
+        #[doc(hidden)] fn set_breakpoints(&mut self, coverage: Option<Arc<CoverageCollector>>, allows_stalls: bool);
+        #[doc(hidden)] fn measures_coverage(&self) -> bool;
         #[doc(hidden)] fn describe_spans(&mut self);
         #[doc(hidden)] fn report_crash_points(&mut self, halts: bool);
         #[doc(hidden)] fn skip_stalls(&mut self, skips: bool);

@@ -192,6 +192,7 @@ impl From<RunResult> for Outcome {
         let checks = result.all_checks();
         let RunResult {
             uses_snapshots: _,
+            has_breakpoints: _,
             stops: _,
             futures: _,
             findings,
@@ -298,6 +299,7 @@ impl From<Outcome> for RunResult {
             comparison: None,
             stored_values: None,
             uses_snapshots: false,
+            has_breakpoints: false,
             stops: 0,
             futures: Vec::new(),
         }

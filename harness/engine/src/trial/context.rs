@@ -21,6 +21,8 @@ pub struct RunContext {
     pub debugger: Option<DebuggerStop>,
     /// Which server snapshots the run may restore and take.
     pub snapshots: SnapshotUse,
+    /// True if native servers get the breakpoints that measure their code coverage.
+    pub measures_coverage: bool,
     /// The purpose of a preparatory run, such as "measures the failover time". Progress lines show it.
     pub purpose: Option<&'static str>,
 }

@@ -61,6 +61,9 @@ pub struct RunResult {
     /// True if the run restored a snapshot or tried to take one. Its result must then be confirmed by a run from boot.
     #[serde(skip)]
     pub uses_snapshots: bool,
+    /// True if a server had breakpoints for code coverage. A failure must then be confirmed by a run without them.
+    #[serde(skip)]
+    pub has_breakpoints: bool,
     /// The number of syscall stops in traced programs since they booted.
     #[serde(skip)]
     pub stops: u64,
@@ -178,6 +181,11 @@ pub struct FaultEpisode {
 }
 
 impl RunResult {
+    /// Returns true if the run used snapshots or breakpoints, neither of which may decide a verdict.
+    pub fn needs_confirmation(&self) -> bool {
+        self.uses_snapshots || self.has_breakpoints
+    }
+
     /// Returns an empty, valid result for a run with the given servers.
     pub fn empty(nodes: Vec<String>) -> Self {
         Self {
@@ -199,6 +207,7 @@ impl RunResult {
             trace: Vec::new(),
             cpu_time: Duration::ZERO,
             uses_snapshots: false,
+            has_breakpoints: false,
             stops: 0,
             is_repeatable: true,
             calls_digest: 0,

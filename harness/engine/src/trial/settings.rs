@@ -110,6 +110,9 @@ pub struct SystemRules {
     /// True if a fault may stall server threads at any kind of system call.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stalls_anywhere: bool,
+    /// True if a fault stalls the threads of native servers at function entries instead of system calls.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stalls_at_functions: bool,
     /// True if client programs stall between system calls, so that their transactions overlap.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub slow_clients: bool,
@@ -323,7 +326,8 @@ impl RunSettings {
         }
         let SystemRules { from_boot, durable_boot, stalls_anywhere, slow_clients, keys_per_second, .. } =
             self.rules;
-        if (from_boot || durable_boot || stalls_anywhere || slow_clients || keys_per_second.is_some())
+        let has_stall_rules = stalls_anywhere || self.rules.stalls_at_functions;
+        if (from_boot || durable_boot || has_stall_rules || slow_clients || keys_per_second.is_some())
             && *mode != SystemMode::Servers
         {
             return Some(format!("these rules are for servers, not for mode {mode}: remove them"));

@@ -193,8 +193,10 @@ impl Experiment {
     }
 
     /// Runs a plan. If it will be repeated to check determinism, also records its programs' system calls and output.
+    /// The seeds of a soak, which start from the boot snapshot, also measure code coverage.
     pub(crate) fn observe(&self, plan: &RunSpec, snapshots: SnapshotUse, is_repeated: bool) -> ObservedRun {
-        let context = RunContext { snapshots, ..self.options.into() };
+        let measures_coverage = snapshots == SnapshotUse::Boot && self.system.measures_coverage();
+        let context = RunContext { snapshots, measures_coverage, ..self.options.into() };
         ObservedRun::new(&|context| self.execute_in(plan, context), context, is_repeated)
     }
 
@@ -212,7 +214,7 @@ impl Experiment {
     /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`].
     pub(crate) fn run_again(&self, plan: &RunSpec, first: ObservedRun, is_repeated: bool) -> ConfirmedRun {
         let verdict = first.outcome.verdict();
-        if first.outcome.uses_snapshots && (is_repeated || verdict >= Verdict::Unknown) {
+        if first.outcome.needs_confirmation() && (is_repeated || verdict >= Verdict::Unknown) {
             return self.confirm_from_boot(plan, first);
         }
         let reference = self.system.traits().reference_simulator.filter(|_| verdict == Verdict::Invalid);
@@ -220,8 +222,8 @@ impl Experiment {
         confirm(&|context| self.execute_in(plan, context), options, first, is_repeated)
     }
 
-    /// Confirms a run that used snapshots by rerunning it from boot. If the two differ, the run from boot is
-    /// authoritative.
+    /// Confirms a run that used snapshots or breakpoints by rerunning it from boot, without either. If the two differ,
+    /// the run from boot is authoritative.
     fn confirm_from_boot(&self, plan: &RunSpec, mut resumed: ObservedRun) -> ConfirmedRun {
         let run = &|context: &RunContext| self.execute_in(plan, context);
         let booted = resumed.repeat(run, self.options);
@@ -231,6 +233,10 @@ impl Experiment {
         if !booted.is_comparable(&resumed) {
             // A failure still counts even if it may not be reproducible.
             if resumed.outcome.verdict() == Verdict::Invalid && booted.outcome.verdict() != Verdict::Invalid {
+                if resumed.outcome.has_breakpoints {
+                    let context = RunContext { snapshots: SnapshotUse::Boot, ..self.options.into() };
+                    return self.run_again(plan, ObservedRun::new(run, context, false), false);
+                }
                 let note = "this run used a snapshot and could not be reproduced from boot";
                 resumed.outcome.findings.add_notes([note.into()]);
                 return (resumed.outcome, None);
@@ -238,12 +244,19 @@ impl Experiment {
             return self.run_again(plan, booted, false);
         }
         let mut mismatch = Box::new(resumed.mismatch(&booted));
+        let had_breakpoints = resumed.outcome.has_breakpoints;
         drop(resumed);
         // The servers may be nondeterministic even without snapshots.
         let again = booted.repeat(run, self.options);
         if !again.is_same_run(&booted) {
             let (outcome, difference) = conclude(run, self.options, booted, again);
             return (outcome, difference.or(Some(mismatch)));
+        }
+        // Sites lose their breakpoints once they are reached, so the run cannot be repeated to blame one of the two. If
+        // snapshots are at fault, a later seed shows it.
+        if had_breakpoints {
+            self.system.subject.runner().give_up_coverage();
+            return (again.outcome, None);
         }
         self.give_up_snapshots(plan);
         let mut outcome = again.outcome;

@@ -16,6 +16,7 @@ use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_engine::trial::{
     OpenSizes, RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules,
 };
+use squall_model::code_coverage::CodeCoverage;
 
 use super::left_out::LeftOut;
 use super::{Experiment, ExperimentConfig, ExperimentError};
@@ -45,6 +46,22 @@ pub trait Runner: fmt::Debug + Send + Sync {
 
     /// Disables snapshots for all later runs and records the reason.
     fn give_up_snapshots(&self, _reason: &str) {}
+
+    /// Returns true if runs can measure code coverage.
+    #[doc(hidden)]
+    fn can_measure_coverage(&self) -> bool {
+        false
+    }
+
+    /// Stops measuring code coverage, because breakpoints have changed a run.
+    #[doc(hidden)]
+    fn give_up_coverage(&self) {}
+
+    /// Returns the code coverage that runs have measured so far.
+    #[doc(hidden)]
+    fn code_coverage(&self) -> CodeCoverage {
+        CodeCoverage::default()
+    }
 
     /// Checks that the system supports the selected faults.
     fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
@@ -108,6 +125,8 @@ pub struct TestedSystem {
     files_id: String,
     /// True for programs that run in real time.
     pub(super) is_in_real_time: bool,
+    /// True if the seeds of a soak should measure code coverage.
+    wants_coverage: bool,
     /// The run count and total CPU time, shared between all clones.
     pub(super) usage: Arc<Mutex<(u64, Duration)>>,
     /// Warnings about the configuration of the system.
@@ -122,6 +141,7 @@ impl TestedSystem {
             invocation: Invocation::default(),
             files_id: String::new(),
             is_in_real_time: false,
+            wants_coverage: false,
             usage: Arc::default(),
             warnings: Vec::new(),
         }
@@ -152,6 +172,24 @@ impl TestedSystem {
     /// Returns the number of runs so far, and their CPU time.
     pub fn usage(&self) -> (u64, Duration) {
         *self.usage.lock().expect("no panic while it is held")
+    }
+
+    /// Sets whether the seeds of a soak measure the code coverage of native servers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_code_coverage(self, wants_coverage: bool) -> Self {
+        Self { wants_coverage, ..self }
+    }
+
+    /// Returns true if the next seed of a soak measures code coverage.
+    pub(crate) fn measures_coverage(&self) -> bool {
+        self.wants_coverage && self.subject.runner().can_measure_coverage()
+    }
+
+    /// Returns the code coverage that seeds have measured so far.
+    #[doc(hidden)]
+    pub fn code_coverage(&self) -> CodeCoverage {
+        self.subject.runner().code_coverage()
     }
 
     /// Returns true if the nodes are external programs.

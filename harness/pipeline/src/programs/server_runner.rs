@@ -6,7 +6,9 @@ use std::sync::Arc;
 use serde_json::json;
 use squall_engine::nemesis::Selection;
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings, SystemUnderTest};
+use squall_model::code_coverage::CodeCoverage;
 use squall_programs::ServerSystem;
+use squall_tracer::CoverageCollector;
 use squall_workloads::Workload;
 
 use super::calibration::{self, Calibration};
@@ -43,6 +45,8 @@ pub(super) struct ServerRunner {
     /// The server system, if it supports snapshots. `shares_boots` is true if seeds share boot snapshots.
     pub(super) with_snapshots: Option<ServerSystem>,
     pub(super) shares_boots: bool,
+    /// The collector of code coverage, or `None` in real time.
+    pub(super) coverage: Option<Arc<CoverageCollector>>,
     /// The cache key for measurements, or `None` in real time.
     pub(super) identity: Option<String>,
     pub(super) calibration: calibration::Results,
@@ -97,6 +101,18 @@ impl Runner for ServerRunner {
 
     fn give_up_snapshots(&self, reason: &str) {
         self.with_snapshots.iter().for_each(|servers| servers.give_up_snapshots(reason));
+    }
+
+    fn can_measure_coverage(&self) -> bool {
+        self.coverage.as_ref().is_some_and(|collector| !collector.has_stopped())
+    }
+
+    fn give_up_coverage(&self) {
+        self.coverage.iter().for_each(|collector| collector.stop());
+    }
+
+    fn code_coverage(&self) -> CodeCoverage {
+        self.coverage.as_ref().map(|collector| collector.coverage()).unwrap_or_default()
     }
 
     fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {

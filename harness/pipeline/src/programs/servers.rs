@@ -101,6 +101,7 @@ pub(super) fn experiment_of(
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
         // Each test command is a new process, and even the first commands depend on the plan.
         shares_boots: system.can_have_snapshots() && steps_per_client.is_none(),
+        coverage: system.coverage_collector(),
         identity: (!is_in_real_time).then_some(identity),
         calibration: Default::default(),
     };

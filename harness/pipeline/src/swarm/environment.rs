@@ -4,6 +4,7 @@
 
 use std::ops::Range;
 
+use squall_engine::nemesis::catalogue::SelectedName;
 use squall_engine::nemesis::{DiskFault, LinkFault, Links, ProcessFault, Target, log_uniform};
 
 use super::seed::Seed;
@@ -75,7 +76,7 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
         }
     }
     let can_stall = seed.topology.system.traits().has_programs && seed.allows("slow");
-    let has_stalls = can_stall && (seed.has(weights::STALLS) || needs_load);
+    let has_stalls = can_stall && (seed.has(weights::STALLS) || needs_load || stalls_at_functions(seed));
     if has_stalls {
         let cost_us = *draw.pick(&STALLS_US);
         for target in nodes.map(Target::Server) {
@@ -86,6 +87,13 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
         add_other_faults(seed, period);
     }
     has_stalls
+}
+
+/// Returns true if the seed stalls threads at function entries.
+pub(super) fn stalls_at_functions(seed: &Seed<'_>) -> bool {
+    let is_listed = seed.settings.nemesis.listed().contains(&SelectedName::Kind("slow"));
+    let has_servers = seed.facts.allows_rules && seed.topology.system.traits().has_machines;
+    is_listed && has_servers && seed.has(weights::STALLS_AT_FUNCTIONS)
 }
 
 /// Adds faults of the kinds that are neither outages nor interruptions.

@@ -153,6 +153,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
         config.rules.durable_boot =
             age.boot_ms.is_none() && seed.settings.open.duration && seed.has(weights::DURABLE_BOOT);
         config.rules.stalls_anywhere = has_stalls && seed.has(weights::STALLS_ANYWHERE);
+        config.rules.stalls_at_functions = has_stalls && environment::stalls_at_functions(seed);
     }
     if seed.facts.allows_rules && sized.steps_per_client.is_none() {
         clients::choose_rules(seed, age, config);

@@ -135,6 +135,9 @@ pub(super) const SLOW_LINK: Weight = percent(25, "swarm.slow-link");
 pub(super) const STALLS: Weight = percent(5, "swarm.stalls");
 /// In a seed with stalls, they can occur at any system call. Such seeds need a boot of their own.
 pub(super) const STALLS_ANYWHERE: Weight = percent(25, "swarm.stalls-anywhere");
+/// Stalls at function entries reach races without a system call. They have found no public bug that the other stalls
+/// miss, so they need a selection that lists `slow`.
+pub(super) const STALLS_AT_FUNCTIONS: Weight = percent(50, "swarm.stalls-at-functions");
 /// Skew does harm only together with another fault, so it affects all clocks for the whole run.
 pub(super) const CLOCK_SKEW: Weight = percent(15, "swarm.clock-skew");
 /// Faults of the kinds that are neither outages nor interruptions, such as message loss, occur at random times.

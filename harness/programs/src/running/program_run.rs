@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -58,6 +58,7 @@ pub(crate) struct ProgramRun {
     stored_values: Mutex<Option<StoredValues>>,
     cpu_us: AtomicU64,
     calls_digest: AtomicU64,
+    has_breakpoints: AtomicBool,
     assertions: Mutex<Assertions>,
 }
 
@@ -122,6 +123,7 @@ impl ProgramRun {
             stored_values: Mutex::default(),
             cpu_us: cpu_us.into(),
             calls_digest: AtomicU64::new(0),
+            has_breakpoints: AtomicBool::new(false),
             assertions: Mutex::default(),
         })
     }
@@ -234,6 +236,8 @@ impl ProgramRun {
             (program.digest(), program.preemption().cloned(), program.files_read().to_vec())
         });
         self.calls_digest.fetch_add(digest, Ordering::Relaxed);
+        self.has_breakpoints
+            .fetch_or(program.ask((), |program| program.measures_coverage()), Ordering::Relaxed);
         if let Some(preemption) = preemption {
             self.preemption.get_or_init(|| (node, preemption));
         }
@@ -268,6 +272,7 @@ impl ProgramRun {
         outcome.stored_values = lock(&self.stored_values).take();
         label_messages(&mut outcome.trace);
         self.thread_dumps.add_to(&mut outcome);
+        outcome.has_breakpoints = self.has_breakpoints.load(Ordering::Relaxed);
         outcome.stops = self.progress().calls;
         outcome.calls_digest = self.calls_digest.load(Ordering::Relaxed);
         // Carry this thread's CPU time over to any later attempt at the run.

@@ -1,4 +1,4 @@
-//! The steps before and after the launch of a service that differ in a container. Service 0 is its main process.
+//! The steps before and after the launch of a service, most of which differ in a container. Service 0 is its main process.
 
 use crate::network::Side;
 use crate::running::node_program::NodeProgram;
@@ -21,9 +21,14 @@ impl ServerRun {
         Ok(())
     }
 
-    /// Makes a main process stand in for its container's PID 1. Only services outside containers may daemonize.
+    /// Sets a service's breakpoints, and makes a main process stand in for its container's PID 1. Only services outside
+    /// containers may daemonize.
     pub(crate) fn after_launch(&self, node: u32, service: usize, program: &mut NodeProgram) {
         let Some(program) = program.simulated() else { return };
+        let allows_stalls = self.hardware.rules.stalls_at_functions;
+        program.ask((self.coverage.is_some(), allows_stalls), |program| {
+            program.set_breakpoints(self.coverage.clone(), allows_stalls);
+        });
         let is_container = self.cluster.role(node).container.is_some();
         program.allow_background(!is_container);
         if is_container

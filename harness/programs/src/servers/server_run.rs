@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use squall_tracer::CoverageCollector;
+
 use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;
 use crate::network::keepalive::TickCounts;
@@ -23,6 +25,8 @@ pub(crate) struct ServerRun {
     pub(crate) setup: Arc<Setup>,
     pub(crate) classes: Arc<ClassArchive>,
     pub(crate) programs: Arc<ProgramRun>,
+    /// The collector of code coverage, if this run measures it.
+    pub(crate) coverage: Option<Arc<CoverageCollector>>,
     /// The ports that the servers listen on.
     pub(crate) ports: Ports,
     /// The addresses that programs have bound in each node's network. Used only in simulated time.

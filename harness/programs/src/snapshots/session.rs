@@ -258,9 +258,11 @@ fn boot_label<T>(
     (
         config.rules.boot_key()?,
         config.rules.stalls_anywhere,
+        config.rules.stalls_at_functions,
         config.clients.min(servers),
         config.boot_timeout_ms(),
         context.calls.is_some(),
+        context.measures_coverage,
     )
         .hash(&mut hasher);
     Some(CacheKey::Boot(hasher.finish()))

@@ -12,6 +12,7 @@
 //! | [`machine`] | sandbox namespaces and virtual hardware |
 //! | [`snapshot`] | checkpoint and restore of all of the above |
 //! | [`stacks`] | stack traces |
+//! | [`code`] | breakpoints for code coverage and for stalls at functions |
 //! | [`tracing`] | ptrace and other kernel interfaces to a tracee |
 //! | [`compat`] | released features that Squall itself no longer uses |
 //!
@@ -26,6 +27,7 @@
 )]
 
 mod calls;
+mod code;
 mod compat;
 mod descriptors;
 mod files;
@@ -40,6 +42,7 @@ mod time;
 mod tracing;
 mod users;
 
+pub use code::collector::CoverageCollector;
 pub use compat::synced_files::SyncedFiles;
 pub use machine::host_files::HostFiles;
 pub use machine::layout::DATA_DIRECTORY;

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use squall_checker::CheckKind;
+use squall_engine::facts::{StallPlace, WaitReason};
 use squall_engine::trial::Counterfactual;
 
 use super::events::{Span, events, name, spans};
@@ -80,8 +81,12 @@ fn race(run: &RecordedRun<'_>, named: &[&RecordedOperation]) -> Option<Suspect> 
             let stall = during.into_iter().find(|span| {
                 span.is_stall() && span.end_us() >= second.invoked_us && one.server == other.server
             })?;
+            let place = match &stall.wait.reason {
+                WaitReason::Stall { before: place @ StallPlace::Function { .. }, .. } => format!(" before {place}"),
+                _ => String::new(),
+            };
             let text = format!(
-                "a thread of {} stalled while it had both {} of client {} and {} of client {} in progress",
+                "a thread of {} stalled{place} while it had both {} of client {} and {} of client {} in progress",
                 one.server, first.call, first.client, second.call, second.client
             );
             let cause = Cause { name: RACE.into(), ..Cause::new(one.server.clone(), text, other.at_us) };

@@ -162,7 +162,7 @@ fn temporary_paths_in(file: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns the index of the first occurrence of `part` in `text`.
-pub(super) fn position(text: &[u8], part: &[u8]) -> Option<usize> {
+pub(crate) fn position(text: &[u8], part: &[u8]) -> Option<usize> {
     // SAFETY: the lengths match both buffers.
     let found = unsafe { libc::memmem(text.as_ptr().cast(), text.len(), part.as_ptr().cast(), part.len()) };
     (!found.is_null()).then(|| found.addr() - text.as_ptr().addr())

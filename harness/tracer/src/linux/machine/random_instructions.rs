@@ -7,12 +7,10 @@
 //! The same bytes can occur inside other instructions, so each match is confirmed by disassembling its function from
 //! the start.
 
-use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use gimli::{BaseAddresses, EhFrame, EhFrameHdr, LittleEndian, UnwindSection};
 use iced_x86::{Decoder, DecoderOptions, Mnemonic};
@@ -21,6 +19,7 @@ use object::{Object, ObjectSection, ReadCache};
 use crate::linux::files::paths::path_of;
 use crate::linux::random::Random;
 use crate::linux::threads::thread::Thread;
+use crate::linux::tracing::file_cache::FileCache;
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace;
 
@@ -51,14 +50,8 @@ pub(crate) struct RandomInstructions(Vec<u64>);
 impl RandomInstructions {
     /// Finds the RDRAND and RDSEED instructions in a file. The result is cached for the whole process.
     pub(crate) fn of(file: &File, metadata: &Metadata) -> Arc<Self> {
-        type Identity = (u64, u64, i64);
-        static KNOWN: Mutex<BTreeMap<Identity, Arc<RandomInstructions>>> = Mutex::new(BTreeMap::new());
-        // Leave out the device number, which differs between sandboxes for the same host file.
-        let identity = (metadata.ino(), metadata.len(), metadata.mtime());
-        let search = || Self(File::open(path_of(file)).ok().and_then(find).unwrap_or_default()).into();
-        Arc::clone(
-            KNOWN.lock().unwrap_or_else(PoisonError::into_inner).entry(identity).or_insert_with(search),
-        )
+        static KNOWN: FileCache<Arc<RandomInstructions>> = FileCache::new();
+        KNOWN.get(metadata, || Self(File::open(path_of(file)).ok().and_then(find).unwrap_or_default()).into())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -85,9 +78,13 @@ fn find(file: File) -> Option<Vec<u64>> {
             found.push(offset + candidate as u64 + 1);
         }
     }
-    let constants = || object.section_by_name(".rodata")?.data().ok();
-    let checks_itself = || constants().is_some_and(|constants| position(constants, INTEGRITY_TEST).is_some());
-    (!found.is_empty() && !checks_itself()).then_some(found)
+    (!found.is_empty() && !checks_itself(&object)).then_some(found)
+}
+
+/// Returns true for a file that verifies a checksum of its own code, and so must not be patched.
+pub(crate) fn checks_itself<'a>(object: &impl Object<'a>) -> bool {
+    let constants = object.section_by_name(".rodata").and_then(|section| section.data().ok());
+    constants.is_some_and(|constants| position(constants, INTEGRITY_TEST).is_some())
 }
 
 /// Returns the offsets in `code` whose bytes look like RDRAND or RDSEED.

@@ -148,6 +148,9 @@ impl Program {
     ) -> Handling {
         let Some(socket) = thread.copy_descriptor(descriptor) else { return Ok(Handled::Continues) };
         set_nodelay(&socket);
+        if matches!(operation, SocketOperation::Listen) {
+            self.breakpoints.note_listening(thread.process);
+        }
         if let Some(membership) = &mut self.membership
             && let Some(handled) =
                 membership.handle(thread, &socket, operation, self.machine.as_ref(), self.clock.now_ns())?

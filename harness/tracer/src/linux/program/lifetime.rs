@@ -6,6 +6,7 @@
 use libc::pid_t;
 
 use crate::linux::calls::requests::Signal;
+use crate::linux::code::breakpoints::Trap;
 use crate::linux::machine::{loaded, random_instructions};
 use crate::linux::threads::spins::Spin;
 use crate::linux::threads::thread::{Handled, Handling, State, Thread};
@@ -44,6 +45,7 @@ impl Program {
             Stop::Signal(libc::SIGILL) if random_instructions::answer(thread, self.sources.random()) => {
                 Handled::Continues
             }
+            Stop::Signal(libc::SIGTRAP) => self.handle_trap(thread),
             Stop::Signal(signal) => Handled::Becomes(State::Ready(signal)),
             Stop::Dying(signal) => self.end_with_process(thread, End::Killed(signal)),
             Stop::Exited(code) => {
@@ -57,10 +59,24 @@ impl Program {
         }
     }
 
+    fn handle_trap(&mut self, thread: &mut Thread) -> Handled {
+        match (self.breakpoints.handle_trap(thread, self.clock.tracer_ns()), &mut self.staller) {
+            (Ok(Trap::OfProgram), _) => Handled::Becomes(State::Ready(libc::SIGTRAP)),
+            (Ok(Trap::AtFunction(name)), Some(staller)) => staller
+                .stall_at_function(thread, name, &self.clock, &mut self.waits)
+                .unwrap_or(Handled::Continues),
+            (Ok(_), _) => Handled::Continues,
+            (Err(error), _) => {
+                Handled::Unsupported(format!("code from which a breakpoint cannot be removed ({error})"))
+            }
+        }
+    }
+
     /// Registers a newly created thread, in either an existing or a new process.
     fn begin_thread(&mut self, parent: &Thread, id: pid_t) {
         ptrace::wait(id);
         let thread = self.processes.adopt(id);
+        self.breakpoints.fork(parent.process, thread.process);
         if let Some(nic) = self.nic() {
             nic.add_process(thread.descriptors());
         }
@@ -80,6 +96,7 @@ impl Program {
         self.timers.forget_posix(thread.process);
         self.waits.forget(thread.process);
         self.scheduler.release_parent(thread.process);
+        self.breakpoints.load(thread.process);
         match loaded::prepare(thread.process, self.clock.page(), self.sources.random(), &mut self.reads) {
             Ok(()) => Handled::Continues,
             Err(error) => Handled::Unsupported(format!("a program that cannot be prepared ({error})")),
@@ -183,6 +200,7 @@ impl Program {
         self.processes.remove(process);
         self.timers.forget(process);
         self.waits.forget(process);
+        self.breakpoints.forget(process);
         self.scheduler.release_parent(process);
         // The kernel has signalled the parent and any children that requested a parent-death signal. It has also
         // released robust futexes.

@@ -19,6 +19,7 @@ macro_rules! runner {
             &$program.processes,
             &$program.clock,
             &$program.timers,
+            &mut $program.breakpoints,
             $program.expected_loops.is_some().then_some(&mut $program.calibration),
         )
     };
@@ -51,6 +52,8 @@ use crate::linux::random::mix;
 use crate::{Command, Cutoff, End, LaunchError, Preemption, SpinLoop, Traffic};
 
 use super::calls::record::CallRecord;
+use super::code::breakpoints::Breakpoints;
+use super::code::collector::CoverageCollector;
 use super::compat::synced_files::SyncedFiles;
 use super::descriptors::readiness::Readiness;
 use super::descriptors::streams::Streams;
@@ -104,6 +107,7 @@ pub struct Program {
     /// Injects thread stalls. `None` unless stalls are enabled.
     staller: Option<Staller>,
     stalls_anywhere: bool,
+    breakpoints: Breakpoints,
     waits: WaitReporter,
     /// Detects crash points. `None` unless crash point reporting is enabled.
     crash_points: Option<CrashPoints>,
@@ -213,6 +217,7 @@ impl Program {
             membership: None,
             staller: None,
             stalls_anywhere: command.stalls_anywhere,
+            breakpoints: Breakpoints::default(),
             crash_points: None,
             waits: WaitReporter::new(machine.cloned()),
             record: CallRecord::default(),
@@ -388,6 +393,21 @@ impl Program {
     pub fn allow_stalls(&mut self) {
         assert!(self.machine.is_some(), "only a sandbox has faults");
         self.staller = Some(Staller::new(self.sources.seed(), self.stalls_anywhere));
+    }
+
+    /// Enables breakpoints in the program's executables, to collect `coverage` or to let a fault stall threads at function
+    /// entries. The program must not have run yet.
+    #[doc(hidden)]
+    pub fn set_breakpoints(&mut self, coverage: Option<Arc<CoverageCollector>>, allows_stalls: bool) {
+        assert_eq!(self.turns(), 0, "breakpoints are set before the first instruction");
+        self.breakpoints = Breakpoints::new(coverage, allows_stalls);
+        self.breakpoints.load(self.processes.first());
+    }
+
+    /// Returns true if any of the program's processes has had breakpoints for code coverage.
+    #[doc(hidden)]
+    pub fn measures_coverage(&self) -> bool {
+        self.breakpoints.has_measured()
     }
 
     /// Reports every stall and fsync, with a stack trace, in the machine's [waits](Sandbox::take_waits).

@@ -9,8 +9,8 @@ use std::path::Path;
 use libc::pid_t;
 
 use super::{
-    Calibration, CallRecord, Clock, CrashPoints, DiskTracker, HostReads, Membership, Program, Progress,
-    Readiness, Sources, Staller, Streams, Timers, Uplink, WaitReporter, launch,
+    Breakpoints, Calibration, CallRecord, Clock, CrashPoints, DiskTracker, HostReads, Membership, Program,
+    Progress, Readiness, Sources, Staller, Streams, Timers, Uplink, WaitReporter, launch,
 };
 use crate::linux::snapshot::{MachineConfig, Placement, Translation, refuse};
 use crate::linux::threads::saved::SavedThreads;
@@ -27,6 +27,7 @@ pub(crate) struct SavedProgram<D> {
     streams: Streams<D>,
     sync_ns: Option<RangeInclusive<u64>>,
     waits: WaitReporter,
+    breakpoints: Breakpoints,
     signals_seen: u64,
     may_go_to_background: bool,
     output_bytes_max: u64,
@@ -99,6 +100,7 @@ impl Program {
             streams: self.streams.translate(by)?,
             sync_ns: self.tracker.sync_ns(),
             waits: self.waits.copy(None, by.thread),
+            breakpoints: self.breakpoints.copy(by.thread),
             signals_seen: self.signals_seen,
             may_go_to_background: self.may_go_to_background,
             output_bytes_max: self.output_bytes_max,
@@ -159,6 +161,7 @@ impl<D> SavedProgram<D> {
             timers: self.timers.translate(by)?,
             streams: self.streams.translate(by)?,
             waits: self.waits.copy(Some(machine.clone()), by.thread),
+            breakpoints: self.breakpoints.copy(by.thread),
             signals_seen: self.signals_seen,
             may_go_to_background: self.may_go_to_background,
             output_bytes_max: self.output_bytes_max,

@@ -10,6 +10,7 @@ use crate::linux::machine::launch;
 use crate::linux::network::{isolation, keepalive};
 use crate::linux::threads::blocking::Blocked;
 use crate::linux::threads::signals;
+use crate::linux::threads::stalls::Staller;
 use crate::linux::threads::thread::{Event, Handled, State, Thread};
 use crate::linux::tracing::ptrace::Stop;
 use crate::linux::tracing::ticker::Ticking;
@@ -30,6 +31,7 @@ impl Program {
         self.receive_signals();
         self.notice_other_programs();
         if let Some(staller) = &mut self.staller {
+            staller.is_at_functions = self.breakpoints.can_stall();
             staller.plan(self.machine.as_ref().and_then(Sandbox::stalls), &self.clock);
         }
         let _descriptors = launch::keep_descriptors();
@@ -95,6 +97,9 @@ impl Program {
             let begun = loops.partition_point(|one| one.from_ns <= self.clock.tracer_ns());
             thread.spin.expect(thread.id, &loops[..begun]);
         }
+        let (staller, now_ns) = (self.staller.as_ref(), self.clock.tracer_ns());
+        let stalls_at_ns = staller.is_some_and(|staller| staller.is_ready(now_ns)).then_some(now_ns);
+        self.breakpoints.update(&thread, staller.and_then(Staller::key), stalls_at_ns);
         let thread = match self.reached_limit() {
             Some(ending) => {
                 self.give_up(&thread, ending);

@@ -6,8 +6,8 @@
 //! Unwind tables and symbols come from the program's [`object_files`]. Stripped Go binaries keep function names in [a
 //! separate table](go_functions).
 
-mod go_functions;
-mod object_files;
+pub(crate) mod go_functions;
+pub(crate) mod object_files;
 mod python;
 
 use std::collections::BTreeMap;

@@ -1,15 +1,15 @@
 //! Reads unwind tables and function names from executables and shared libraries.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use framehop::{ExplicitModuleSectionInfo, Module};
 use object::{Object, ObjectSection, ObjectSegment, ObjectSymbol, ReadCache, SymbolKind};
 
-use super::go_functions;
+use crate::linux::tracing::file_cache::FileCache;
+
+use super::go_functions::{self, GoTable};
 
 /// Name prefixes of functions in the Rust and C++ runtimes and in Squall's libc shim.
 const RUNTIME_NAMES: [&str; 4] = ["std::", "core::", "alloc::", "squall_libc_shim::"];
@@ -23,7 +23,7 @@ pub(crate) struct ObjectFile {
     eh_frame_hdr: Option<Section>,
     /// The address range and mangled name of each function, sorted by address.
     functions: Vec<(Range<u64>, String)>,
-    pub(super) is_go: bool,
+    pub(crate) is_go: bool,
     /// The addresses of `_PyRuntime` and `PyCode_Type`, if the file contains a Python interpreter.
     pub(super) python_symbols: Option<[u64; 2]>,
 }
@@ -33,12 +33,8 @@ type Section = (Range<u64>, Arc<[u8]>);
 impl ObjectFile {
     /// Parses an object file and caches the result for the whole process. Returns `None` if it is not an ELF file.
     pub(crate) fn of(file: File) -> Option<Arc<Self>> {
-        type Identity = (u64, u64, i64);
-        static KNOWN: Mutex<BTreeMap<Identity, Option<Arc<ObjectFile>>>> = Mutex::new(BTreeMap::new());
-        // Leave out the device number, which differs between sandboxes for the same host file.
-        let identity = file.metadata().map(|file| (file.ino(), file.len(), file.mtime())).ok()?;
-        let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-        known.entry(identity).or_insert_with(|| Self::read(file).map(Arc::new)).clone()
+        static KNOWN: FileCache<Option<Arc<ObjectFile>>> = FileCache::new();
+        KNOWN.get(&file.metadata().ok()?, || Self::read(file).map(Arc::new))
     }
 
     fn read(file: File) -> Option<Self> {
@@ -48,9 +44,8 @@ impl ObjectFile {
             let section = object.section_by_name(name)?;
             Some((section.address()..section.address() + section.size(), section.data().ok()?.into()))
         };
-        let of_go = [".gopclntab", ".data.rel.ro.gopclntab"].into_iter().find_map(|name| {
-            let table = object.section_by_name(name)?.data().ok()?;
-            go_functions::read(table, object.section_by_name(".text")?.address())
+        let of_go: Option<Vec<_>> = GoTable::of(&object).and_then(|table| {
+            Some(table.functions()?.into_iter().map(|one| (one.addresses, one.name.into_owned())).collect())
         });
         let is_go = of_go.is_some();
         let mut functions = of_go.unwrap_or_else(|| {
@@ -99,6 +94,11 @@ impl ObjectFile {
             ..ExplicitModuleSectionInfo::default()
         };
         Module::new(String::new(), mapped, shift, sections)
+    }
+
+    /// Returns the address range of each function, in ascending order.
+    pub(crate) fn function_addresses(&self) -> impl Iterator<Item = Range<u64>> {
+        self.functions.iter().map(|(addresses, _)| addresses.clone())
     }
 
     pub(super) fn symbol(&self, address: u64) -> Option<&str> {

@@ -7,6 +7,7 @@
 use libc::c_int;
 
 use crate::linux::calls::record::CallRecord;
+use crate::linux::code::breakpoints::Breakpoints;
 use crate::linux::files::paths;
 use crate::linux::time::calibration::Calibration;
 use crate::linux::time::clock::Clock;
@@ -47,6 +48,7 @@ pub(crate) struct Runner<'a> {
     processes: &'a Processes,
     clock: &'a Clock,
     timers: &'a Timers,
+    breakpoints: &'a mut Breakpoints,
     /// `None` if the run cannot be restarted when a calibration loop is found.
     calibration: Option<&'a mut Calibration>,
 }
@@ -76,9 +78,10 @@ impl<'a> Runner<'a> {
         processes: &'a Processes,
         clock: &'a Clock,
         timers: &'a Timers,
+        breakpoints: &'a mut Breakpoints,
         calibration: Option<&'a mut Calibration>,
     ) -> Self {
-        Self { scheduler, record, processes, clock, timers, calibration }
+        Self { scheduler, record, processes, clock, timers, breakpoints, calibration }
     }
 
     pub(crate) fn clock(&self) -> &'a Clock {
@@ -154,13 +157,20 @@ impl<'a> Runner<'a> {
     }
 
     /// Checks whether an interrupted CPU-bound thread is in a spin loop. `Err` ends its time slice.
-    fn examine(&self, thread: &mut Thread, watch: &mut Watch) -> Handling<()> {
+    fn examine(&mut self, thread: &mut Thread, watch: &mut Watch) -> Handling<()> {
         watch.is_examined = false;
+        // An interrupt can overtake the signal of a breakpoint, and a single step would take that signal for its own.
+        if ptrace::pending_signals(thread.id, false).iter().any(|signal| signal[0] == libc::SIGTRAP as u8) {
+            return Ok(());
+        }
+        let (id, process) = (thread.id, thread.process);
         let steps = FIRST_STEPS << (watch.examinations - 1);
-        match spins::examine(thread.id, &thread.spin, steps) {
+        match spins::examine(id, &thread.spin, steps, &mut |address| {
+            self.breakpoints.uncover(process, id, address)
+        }) {
             Err(stop) => Err(stopped(stop)),
             Ok(Seen::Idling) => {
-                let length_ns = thread.spin.pause(thread.id).map_err(stopped)?;
+                let length_ns = self.pause(thread)?;
                 Err(Event::Pause.until(self.clock.after_ns(length_ns)))
             }
             Ok(Seen::Computing(_)) if !watch.has_computed => Ok(()),
@@ -180,15 +190,21 @@ impl<'a> Runner<'a> {
     }
 
     /// Handles a breakpoint hit in a spin loop. `Err` ends the thread's time slice.
-    fn pass_breakpoint(&self, thread: &mut Thread) -> Handling<()> {
+    fn pass_breakpoint(&mut self, thread: &mut Thread) -> Handling<()> {
         if !thread.spin.count_hit(thread.id) {
             return Ok(());
         }
-        let length_ns = thread.spin.pause(thread.id).map_err(stopped)?;
+        let length_ns = self.pause(thread)?;
         if thread.spin.is_on_trial() {
             return Err(Handled::Preempted(length_ns));
         }
         Err(Event::Pause.until(self.clock.after_ns(length_ns)))
+    }
+
+    /// Moves a spinning thread to the point of its next pause, and returns the duration in nanoseconds.
+    fn pause(&mut self, thread: &mut Thread) -> Handling<u64> {
+        let (id, process) = (thread.id, thread.process);
+        thread.spin.pause(id, &mut |address| self.breakpoints.uncover(process, id, address)).map_err(stopped)
     }
 
     /// Runs the watchdog check on a thread that has not stopped since the last tick. `Err` terminates the program.

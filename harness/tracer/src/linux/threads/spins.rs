@@ -70,30 +70,39 @@ pub(super) enum Seen {
     Computing(Option<u64>),
 }
 
+/// Called with the address of an instruction before it is inspected, to remove a code coverage breakpoint from it.
+pub(super) type Uncover<'a> = &'a mut dyn FnMut(u64);
+
 /// Single-steps an interrupted thread for about `steps` instructions to detect a spin loop. Returns `Err` if another
 /// stop intervenes.
-pub(super) fn examine(thread: pid_t, spin: &Spin, steps: usize) -> Result<Seen, Stop> {
-    single_step(thread, spin, |stepper| stepper.examine(steps))
+pub(super) fn examine(thread: pid_t, spin: &Spin, steps: usize, uncover: Uncover<'_>) -> Result<Seen, Stop> {
+    single_step(thread, spin, uncover, |stepper| stepper.examine(steps))
 }
 
-fn single_step<R>(thread: pid_t, spin: &Spin, act: impl FnOnce(SingleStepper) -> R) -> R {
+fn single_step<R>(
+    thread: pid_t,
+    spin: &Spin,
+    uncover: Uncover<'_>,
+    act: impl FnOnce(SingleStepper<'_>) -> R,
+) -> R {
     // Single-stepping with `SIGTRAP` blocked would unblock it and reset the program's handler.
     let blocked = ptrace::blocked_signals(thread);
     ptrace::block_signals(thread, blocked & !(1 << (libc::SIGTRAP - 1)));
     // Do not step over a breakpoint, which would swallow its `SIGTRAP`.
     let can_step = spin.addresses().map(|address| (address, false)).collect();
-    let result = act(SingleStepper { thread, can_step });
+    let result = act(SingleStepper { thread, can_step, uncover });
     ptrace::block_signals(thread, blocked);
     result
 }
 
-struct SingleStepper {
+struct SingleStepper<'a> {
     thread: pid_t,
     /// Caches whether the instruction at each address is safe to single-step.
     can_step: BTreeMap<u64, bool>,
+    uncover: Uncover<'a>,
 }
 
-impl SingleStepper {
+impl SingleStepper<'_> {
     fn examine(mut self, steps: usize) -> Result<Seen, Stop> {
         let registers = ptrace::registers(self.thread);
         if registers.orig_rax.cast_signed() >= 0 {
@@ -143,7 +152,8 @@ impl SingleStepper {
         Ok(())
     }
 
-    fn is_atomic(&self, address: u64) -> bool {
+    fn is_atomic(&mut self, address: u64) -> bool {
+        (self.uncover)(address);
         let code = Memory::of(self.thread).read_available(Address(address), INSTRUCTION_BYTES_MAX);
         let instruction = Decoder::new(64, &code, DecoderOptions::NONE).decode();
         instruction.has_lock_prefix()
@@ -168,7 +178,10 @@ impl SingleStepper {
     fn step(&mut self, CpuState { instruction, .. }: CpuState) -> Result<Option<CpuState>, Stop> {
         let code = || Memory::of(self.thread).read_available(Address(instruction), 2);
         // syscall, pushf, int3, int
-        let is_plain = || !matches!(code()[..], [0x0f, 0x05] | [0x9c | 0xcc | 0xcd, ..]);
+        let is_plain = || {
+            (self.uncover)(instruction);
+            !matches!(code()[..], [0x0f, 0x05] | [0x9c | 0xcc | 0xcd, ..])
+        };
         if !*self.can_step.entry(instruction).or_insert_with(is_plain) {
             return Ok(None);
         }
@@ -273,6 +286,7 @@ impl Spin {
     /// Returns true if a thread that received `SIGTRAP` is stopped at one of its breakpoints.
     pub(super) fn is_at_breakpoint(&self, thread: pid_t) -> bool {
         self.addresses().any(|address| address == ptrace::registers(thread).rip)
+            && ptrace::executed_breakpoint(thread).is_none()
     }
 
     pub(super) fn is_on_trial(&self) -> bool {
@@ -290,11 +304,11 @@ impl Spin {
 
     /// Moves a spinning thread to the point of its next pause, and returns the duration in nanoseconds. Returns `Err` if
     /// another stop intervenes.
-    pub(super) fn pause(&mut self, thread: pid_t) -> Result<u64, Stop> {
+    pub(super) fn pause(&mut self, thread: pid_t, uncover: Uncover<'_>) -> Result<u64, Stop> {
         let nth = self.atomic;
         self.atomic = (nth + 1) % (ATOMICS_MAX + 1);
         if nth > 0 {
-            single_step(thread, self, |stepper| stepper.go_to_atomic(nth))?;
+            single_step(thread, self, uncover, |stepper| stepper.go_to_atomic(nth))?;
         }
         (self.hits, self.pauses) = (0, self.pauses.saturating_add(1));
         Ok(PAUSE_NS << (self.pauses - 1).min(DOUBLINGS_MAX))

@@ -5,6 +5,8 @@
 //! time has to pass. Every run therefore includes short stalls, and a stall fault makes them long and frequent. The
 //! fault leaves the program undisturbed for two thirds of the time. It skips the Go scheduler and message receives,
 //! where a stall would only duplicate a process pause or a network delay.
+//!
+//! A race may contain no syscall. A fault can therefore stall threads at [function entries](crate::linux::code) instead.
 
 use std::os::unix::fs::FileTypeExt;
 
@@ -28,6 +30,8 @@ const OCTAVES: u64 = 3;
 /// One in this many syscalls and clock reads is checked against the targeted call sites, because each check unwinds the
 /// stack.
 const CALLS_PER_CHECK: u64 = 4;
+/// A thread stalls at one in this many hits of the function entries that a fault has selected.
+const HITS_PER_STALL: u64 = 4;
 /// The cooldown after a stall, as a multiple of its duration. This limits stalls to a third of the time.
 const COOLDOWN_FACTOR: u64 = 2;
 /// The maximum number of bytes of pending output that are quoted in a stall's description.
@@ -41,6 +45,8 @@ pub(crate) struct Staller {
     is_anywhere: bool,
     /// The active stall fault, if any.
     fault: Option<Stalls>,
+    /// True if that fault stalls threads at function entries instead of syscalls and clock reads.
+    pub(crate) is_at_functions: bool,
     random: Random,
     /// True if the time page's limit is set to trap a clock read at which a thread may stall.
     awaits_clock_read: bool,
@@ -58,6 +64,7 @@ impl Staller {
             seed,
             is_anywhere,
             fault: None,
+            is_at_functions: false,
             random: Random::new(mix(seed)),
             awaits_clock_read: false,
             cooldown_end_ns: 0,
@@ -119,6 +126,34 @@ impl Staller {
         stalled.or_else(|| Some(thread.skip(0)))
     }
 
+    /// Returns the key of the active fault.
+    pub(crate) fn key(&self) -> Option<u64> {
+        self.fault.map(|fault| fault.key)
+    }
+
+    /// Returns true if the cooldown after the last stall has ended.
+    pub(crate) fn is_ready(&self, now_ns: u64) -> bool {
+        now_ns >= self.cooldown_end_ns
+    }
+
+    /// Decides whether to stall a thread at the entry of a selected function. Returns `None` if it should continue.
+    pub(crate) fn stall_at_function(
+        &mut self,
+        thread: &mut Thread,
+        name: String,
+        clock: &Clock,
+        waits: &mut WaitReporter,
+    ) -> Option<Handled> {
+        let fault = self.fault.filter(|_| self.is_ready(clock.now_ns()))?;
+        if self.random.below(HITS_PER_STALL) != 0 {
+            return None;
+        }
+        // Stack traces start from these registers.
+        thread.call = Call::read(thread.id);
+        let end_ns = self.begin_stall(thread, fault, StallPlace::Function { name }, clock, waits)?;
+        Some(Event::Pause.until(end_ns))
+    }
+
     /// Records an fsync. Returns true if it is the first one after a checkpoint that overlapped a fault-induced stall.
     pub(crate) fn note_sync(&mut self, now_ns: u64, file: Option<u64>) -> bool {
         self.checkpoints.note_sync(now_ns, file)
@@ -163,24 +198,37 @@ impl Staller {
         if matches!(fault.choice, StallChoice::Places(one_in) if !mix(place).is_multiple_of(one_in)) {
             return None;
         }
+        self.begin_stall(thread, fault, next_step(thread), clock, waits)
+            .map(|end_ns| Event::Stall.until(end_ns))
+    }
+
+    /// Starts a fault's stall and its cooldown. Returns the end of the stall, or `None` if stalls are skipped.
+    fn begin_stall(
+        &mut self,
+        thread: &Thread,
+        fault: Stalls,
+        before: StallPlace,
+        clock: &Clock,
+        waits: &mut WaitReporter,
+    ) -> Option<u64> {
         let length_ns = self.sample_length_ns(fault.longest_ns);
         let end_ns = clock.after_ns(length_ns);
         self.cooldown_end_ns = end_ns.saturating_add(COOLDOWN_FACTOR * length_ns);
         // A crash after a stalled send would be equivalent to losing the message.
-        if !is_sending(thread) {
+        if matches!(before, StallPlace::Function { .. }) || !is_sending(thread) {
             self.checkpoints.note_stall(end_ns);
         }
         if self.skips {
             return None;
         }
-        waits.report(thread, WaitReason::Stall { is_by_fault: true, before: next_step(thread) }, length_ns);
-        Some(Event::Stall.until(end_ns))
+        waits.report(thread, WaitReason::Stall { is_by_fault: true, before }, length_ns);
+        Some(end_ns)
     }
 
     /// Returns N such that the fault considers one in N syscalls for a stall. Returns `None` if none are sampled, as
     /// during the cooldown.
     fn one_in(&self, now_ns: u64) -> Option<u64> {
-        match self.fault.filter(|_| now_ns >= self.cooldown_end_ns)?.choice {
+        match self.fault.filter(|_| self.is_ready(now_ns) && !self.is_at_functions)?.choice {
             StallChoice::Calls(one_in) => Some(one_in),
             StallChoice::Places(_) => Some(CALLS_PER_CHECK),
             StallChoice::Messages => None,

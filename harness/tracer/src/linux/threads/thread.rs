@@ -73,7 +73,7 @@ pub(crate) enum Event {
     /// The end of an extended sleep of Go's sysmon thread. The sleep is cut short if another thread blocks while
     /// holding the CPU.
     SysmonSleep,
-    /// The end of a pause imposed on a CPU-bound thread.
+    /// The end of a pause between two syscalls, in a CPU-bound thread or at a function entry.
     Pause,
     /// The end of a stall injected before a syscall that has not been handled yet.
     Stall,

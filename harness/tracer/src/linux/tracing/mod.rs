@@ -9,6 +9,7 @@
 
 pub(crate) mod copies;
 pub(crate) mod cpu;
+pub(crate) mod file_cache;
 pub(crate) mod mappings;
 pub(crate) mod memory;
 pub(crate) mod ptrace;

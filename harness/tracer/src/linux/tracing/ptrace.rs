@@ -218,10 +218,32 @@ pub(crate) fn is_at_filter(thread: pid_t) -> bool {
 }
 
 fn is_at_event(thread: pid_t, event: c_int) -> io::Result<bool> {
+    Ok(signal_code(thread)? == libc::SIGTRAP | event << 8)
+}
+
+/// Returns the `si_code` of a thread's current stop.
+fn signal_code(thread: pid_t) -> io::Result<c_int> {
     let mut information: [c_int; 32] = [0; 32];
     // SAFETY: the array is 128 bytes long, the size of a `siginfo_t`.
     unsafe { request(libc::PTRACE_GETSIGINFO, thread, 0, information.as_mut_ptr() as usize) }?;
-    Ok(information[2] == libc::SIGTRAP | event << 8)
+    Ok(information[2])
+}
+
+/// Returns the address of the breakpoint instruction that has raised a thread's `SIGTRAP`, or `None` if the signal has
+/// another cause.
+pub(crate) fn executed_breakpoint(thread: pid_t) -> Option<u64> {
+    (signal_code(thread).ok()? == libc::SI_KERNEL).then(|| registers(thread).rip.wrapping_sub(1))
+}
+
+/// Moves a thread back to the breakpoint instruction that it has just executed.
+pub(crate) fn rewind_breakpoint(thread: pid_t) {
+    /// Keeps a hardware breakpoint at the same address from firing a second time.
+    const RESUME_FLAG: u64 = 1 << 16;
+    let old = registers(thread);
+    set_registers(
+        thread,
+        &user_regs_struct { rip: old.rip.wrapping_sub(1), eflags: old.eflags | RESUME_FLAG, ..old },
+    );
 }
 
 /// A raw `siginfo_t`. The first byte is the signal number.

@@ -1,0 +1,101 @@
+//! The code coverage of a soak: its stored form, the union of several soaks, and its reports.
+//!
+//! Coverage only describes a soak. No verdict or exit code depends on it.
+
+mod lcov;
+mod summary;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use squall_model::code_coverage::{CodeCoverage, CoveredExecutable};
+
+use crate::store::{StoreError, below, read_below, write_file};
+
+pub use summary::{CoverageSummary, ExecutableSummary, MissedFunctions};
+
+/// The file from which a soak is resumed and merged, and the file for other tools.
+const STORED: &str = "coverage.json";
+const LCOV: &str = "coverage.lcov";
+
+/// The code that some seeds of a soak have run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SoakCoverage {
+    /// The number of seeds that were measured.
+    pub seeds: u64,
+    /// The union of the code that those seeds have run.
+    pub code: CodeCoverage,
+}
+
+impl SoakCoverage {
+    /// Reads the coverage of the soak in `directory`. It is empty if the soak has stored none.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read or parsed.
+    pub fn read(directory: &Path) -> Result<Self, StoreError> {
+        let path = below(directory, STORED)?;
+        if !path.exists() {
+            return Ok(Self::default());
+        }
+        serde_json::from_slice(&read_below(directory, STORED)?).map_err(StoreError::malformed(&path))
+    }
+
+    /// Stores the coverage in the directory of a running soak, so that it survives a kill.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be written.
+    pub fn write(&self, directory: &Path) -> Result<(), StoreError> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        write_file(&below(directory, STORED)?, self.json().as_bytes())
+    }
+
+    /// Returns the name and content of each file that a finished soak has.
+    pub fn files(&self) -> Vec<(&'static str, String)> {
+        let stored = (!self.is_empty()).then(|| (STORED, self.json()));
+        let lcov = (!self.code.executables.is_empty()).then(|| (LCOV, lcov::text(&self.code)));
+        stored.into_iter().chain(lcov).collect()
+    }
+
+    /// Returns true if no server has been seen.
+    pub fn is_empty(&self) -> bool {
+        self.code.executables.is_empty() && self.code.unmeasured.is_empty()
+    }
+
+    fn json(&self) -> String {
+        serde_json::to_string(self).expect("coverage is plain data") + "\n"
+    }
+
+    /// Adds the coverage of other seeds.
+    pub fn add(&mut self, other: Self) {
+        self.seeds = self.seeds.saturating_add(other.seeds);
+        self.code.unmeasured.extend(other.code.unmeasured);
+        let executables = &mut self.code.executables;
+        for executable in other.code.executables {
+            match executables.iter_mut().find(|known| known.id == executable.id) {
+                Some(known) => unite(known, &executable),
+                None => executables.push(executable),
+            }
+        }
+        // Code that only some of the seeds have measured would be reported as if it never ran.
+        executables.retain(|executable| !self.code.unmeasured.contains_key(&executable.name));
+        executables.sort_by(|one, other| (&one.name, &one.id).cmp(&(&other.name, &other.id)));
+    }
+}
+
+/// Marks the code that has run in `other`, which lists the same code.
+fn unite(executable: &mut CoveredExecutable, other: &CoveredExecutable) {
+    for (file, other) in executable.files.iter_mut().zip(&other.files) {
+        for (function, other) in file.functions.iter_mut().zip(&other.functions) {
+            function.has_run |= other.has_run;
+        }
+        for (line, has_run) in &other.lines {
+            *file.lines.entry(*line).or_default() |= has_run;
+        }
+    }
+}

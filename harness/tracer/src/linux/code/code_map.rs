@@ -1,0 +1,166 @@
+//! Lists an executable's own functions, and the sites at which it can have breakpoints.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+use std::sync::Arc;
+
+use object::{Object, ObjectSection, ObjectSymbol, ReadCache};
+use squall_model::code_coverage::CoverageObstacle;
+
+use crate::linux::machine::random_instructions::checks_itself;
+use crate::linux::stacks::object_files::ObjectFile;
+use crate::linux::tracing::file_cache::FileCache;
+
+use super::blocks::{self, BREAKPOINT};
+use super::lines::{LineTable, SourceLine};
+use super::{dwarf_lines, go_lines};
+
+/// Symbols that an interpreter or its launcher exports or imports, unlike a server that merely embeds one.
+const RUNTIME_SYMBOLS: [&str; 10] = [
+    "Py_Main",
+    "Py_BytesMain",
+    "JLI_Launch",
+    "_ZN4node5StartEiPPc",
+    "napi_create_function",
+    "ruby_run_node",
+    "perl_run",
+    "zend_execute",
+    "enif_alloc",
+    "shell_builtins",
+];
+/// Handwritten assembly may have data between its instructions.
+const ASSEMBLY: [&str; 3] = [".s", ".S", ".asm"];
+
+/// The own code of an executable. Addresses are those in the file, before it is loaded.
+#[derive(Debug)]
+pub(super) struct CodeMap {
+    /// A hash of the machine code and of this map.
+    pub(super) id: u64,
+    pub(super) object: Arc<ObjectFile>,
+    /// The paths of the source files, by their index.
+    pub(super) files: Vec<String>,
+    /// The functions and their sites, both sorted by address.
+    pub(super) functions: Vec<Function>,
+    pub(super) sites: Vec<Site>,
+}
+
+#[derive(Debug, Hash)]
+pub(super) struct Function {
+    pub(super) name: String,
+    pub(super) bytes: u64,
+    /// The line of the function's entry, if the executable has line information.
+    pub(super) first_line: Option<SourceLine>,
+    /// The indexes of the function's sites. The first one is its entry.
+    pub(super) sites: Range<usize>,
+}
+
+/// The first instruction of a function or a basic block.
+#[derive(Debug, Hash)]
+pub(super) struct Site {
+    pub(super) address: u64,
+    /// The byte that a breakpoint replaces.
+    pub(super) original: u8,
+    /// The source lines of the block, including those of inlined functions.
+    pub(super) lines: BTreeSet<SourceLine>,
+}
+
+impl CodeMap {
+    /// Reads an executable. The result is cached for the whole process.
+    pub(super) fn of(file: &File) -> Result<Arc<Self>, CoverageObstacle> {
+        static KNOWN: FileCache<Result<Arc<CodeMap>, CoverageObstacle>> = FileCache::new();
+        let metadata = file.metadata().map_err(|_| CoverageObstacle::NoSymbols)?;
+        KNOWN.get(&metadata, || Self::read(file).map(Arc::new))
+    }
+
+    fn read(file: &File) -> Result<Self, CoverageObstacle> {
+        let cache = ReadCache::new(file);
+        let elf = object::File::parse(&cache).map_err(|_| CoverageObstacle::NoSymbols)?;
+        if elf.dynamic_symbols().any(|symbol| symbol.name().is_ok_and(|name| RUNTIME_SYMBOLS.contains(&name)))
+        {
+            return Err(CoverageObstacle::Runtime);
+        }
+        if checks_itself(&elf) {
+            return Err(CoverageObstacle::ChecksItself);
+        }
+        let object = file.try_clone().ok().and_then(ObjectFile::of).ok_or(CoverageObstacle::NoSymbols)?;
+        let section = elf.section_by_name(".text").ok_or(CoverageObstacle::NoSymbols)?;
+        let text = section.data().map_err(|_| CoverageObstacle::NoSymbols)?;
+        let with = |lines: Option<LineTable>| {
+            Some(Self::new(&object, section.address(), text, lines)).filter(|map| !map.functions.is_empty())
+        };
+        let lines = if object.is_go { go_lines::read(&elf) } else { dwarf_lines::read(&elf) };
+        // A Rust release build has lines only for the standard library.
+        let by_names = || if object.is_go { None } else { with(None) };
+        lines.and_then(|lines| with(Some(lines))).or_else(by_names).ok_or(CoverageObstacle::NoSymbols)
+    }
+
+    /// Maps the functions in `text`. If there are `lines`, only the functions that have some are the program's own.
+    fn new(object: &Arc<ObjectFile>, text_address: u64, text: &[u8], lines: Option<LineTable>) -> Self {
+        let mut files = vec![String::new(); lines.as_ref().map_or(0, |table| table.files.len())];
+        for (path, index) in lines.iter().flat_map(|table| &table.files) {
+            files[*index].clone_from(path);
+        }
+        let mut map =
+            Self { id: 0, object: Arc::clone(object), files, functions: Vec::new(), sites: Vec::new() };
+        let mut free_from = text_address;
+        for addresses in object.function_addresses() {
+            // Aliases and nested symbols overlap the previous function.
+            if addresses.start < free_from {
+                continue;
+            }
+            let offset = |address: u64| address.wrapping_sub(text_address) as usize;
+            if let Some(code) = text.get(offset(addresses.start)..offset(addresses.end)) {
+                free_from = addresses.end;
+                map.add_function(addresses, code, lines.as_ref());
+            }
+        }
+        let mut hasher = DefaultHasher::new();
+        (text, &map.files, &map.functions, &map.sites).hash(&mut hasher);
+        Self { id: hasher.finish(), ..map }
+    }
+
+    fn add_function(&mut self, addresses: Range<u64>, code: &[u8], table: Option<&LineTable>) {
+        let (start, first_site) = (addresses.start, self.sites.len());
+        let first_line = table.and_then(|table| table.lines(start..start + 1).next());
+        if table.is_some() && first_line.is_none() || code.first().is_none_or(|byte| *byte == BREAKPOINT) {
+            return;
+        }
+        let Some(name) = self.object.function(start) else { return };
+        let is_compiled =
+            |line: &SourceLine| !ASSEMBLY.iter().any(|end| self.files[line.file].ends_with(end));
+        let blocks = first_line.filter(is_compiled).and_then(|_| blocks::split(code, start));
+        for block in blocks.unwrap_or_else(|| std::iter::once(start..start + 1).collect()) {
+            let lines: BTreeSet<_> = table.iter().flat_map(|table| table.lines(block.clone())).collect();
+            if block.start == start || !lines.is_empty() {
+                self.sites.push(Site {
+                    address: block.start,
+                    original: code[(block.start - start) as usize],
+                    lines,
+                });
+            }
+        }
+        let name = if self.object.is_go { name } else { without_clone_suffix(&name).into() };
+        let sites = first_site..self.sites.len();
+        self.functions.push(Function { name, bytes: code.len() as u64, first_line, sites });
+    }
+
+    /// Returns the index of the site at an address in the file.
+    pub(super) fn site_at(&self, address: u64) -> Option<usize> {
+        self.sites.binary_search_by_key(&address, |site| site.address).ok()
+    }
+
+    /// Returns the function that contains a site.
+    pub(super) fn function_of(&self, site: usize) -> &Function {
+        &self.functions[self.functions.partition_point(|function| function.sites.end <= site)]
+    }
+}
+
+/// Returns the name of the function from which the compiler has split a part, such as `apply.cold`.
+fn without_clone_suffix(name: &str) -> &str {
+    match name.split_once(" [clone") {
+        Some((own, _)) => own,
+        None => name.split('.').next().filter(|own| !own.is_empty()).unwrap_or(name),
+    }
+}

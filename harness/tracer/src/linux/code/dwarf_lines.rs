@@ -1,0 +1,75 @@
+//! Reads source lines from an executable's DWARF sections, which C, C++ and Rust compilers write with `-g`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use gimli::{Dwarf, EndianSlice, FileEntry, LineProgramHeader, LittleEndian, Unit};
+use object::{Object, ObjectSection};
+
+use super::lines::{LineTable, SourceLine};
+
+/// Parts of the paths of system headers, the Rust standard library and Cargo dependencies.
+const FOREIGN_PATHS: [&str; 6] =
+    ["/usr/include/", "/usr/lib/", "/rustc/", "/rust/deps/", "cargo/registry/", "cargo/git/"];
+/// The largest line table that is read. It has about a million basic blocks.
+const TABLE_BYTES_MAX: u64 = 16 << 20;
+
+type Bytes<'a> = EndianSlice<'a, LittleEndian>;
+
+/// Returns the lines of the program's own files, or `None` if its line table is missing, compressed, corrupt or too large.
+pub(super) fn read<'a>(object: &impl Object<'a>) -> Option<LineTable> {
+    object.section_by_name(".debug_line").filter(|section| section.size() <= TABLE_BYTES_MAX)?;
+    let dwarf = Dwarf::load(|id| {
+        let Some(section) = object.section_by_name(id.name()) else { return Ok(Bytes::default()) };
+        match section.compressed_data() {
+            Ok(data) if data.format == object::CompressionFormat::None => {
+                Ok(Bytes::new(data.data, LittleEndian))
+            }
+            _ => Err(()),
+        }
+    });
+    let (dwarf, mut table) = (dwarf.ok()?, LineTable::default());
+    let mut headers = dwarf.units();
+    while let Some(header) = headers.next().ok()? {
+        add_unit(&mut table, &dwarf, &dwarf.unit(header).ok()?).ok()?;
+    }
+    Some(table.sorted())
+}
+
+fn add_unit(table: &mut LineTable, dwarf: &Dwarf<Bytes<'_>>, unit: &Unit<Bytes<'_>>) -> gimli::Result<()> {
+    let Some(program) = unit.line_program.clone() else { return Ok(()) };
+    let (mut rows, mut files, mut sequence) = (program.rows(), BTreeMap::new(), Vec::new());
+    while let Some((header, row)) = rows.next_row()? {
+        let file = *files.entry(row.file_index()).or_insert_with(|| {
+            let path = path_of(dwarf, unit, header, row.file(header)?)?;
+            FOREIGN_PATHS.iter().all(|part| !path.contains(part)).then(|| table.file(&path))
+        });
+        let line = file.zip(row.line()).filter(|_| !row.end_sequence());
+        sequence.push((
+            row.address(),
+            line.map(|(file, number)| SourceLine { file, number: number.get() as u32 }),
+        ));
+        if row.end_sequence() {
+            // The linker moves the rows of a discarded function to address 0.
+            if sequence[0].0 != 0 {
+                table.rows.extend(&sequence);
+            }
+            sequence.clear();
+        }
+    }
+    Ok(())
+}
+
+fn path_of(
+    dwarf: &Dwarf<Bytes<'_>>,
+    unit: &Unit<Bytes<'_>>,
+    header: &LineProgramHeader<Bytes<'_>>,
+    file: &FileEntry<Bytes<'_>>,
+) -> Option<String> {
+    let string = |value| dwarf.attr_string(unit, value).ok();
+    // Directory 0 is the compilation directory itself.
+    let directory = file.directory(header).filter(|_| file.directory_index() != 0).and_then(string);
+    let parts = [unit.comp_dir, directory, Some(string(file.path_name())?)];
+    let path: PathBuf = parts.into_iter().flatten().map(|part| part.to_string_lossy().into_owned()).collect();
+    Some(path.components().collect::<PathBuf>().to_string_lossy().into_owned())
+}
