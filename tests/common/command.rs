@@ -46,7 +46,10 @@ pub(crate) fn stdout(output: &Output) -> String {
 
 /// Returns stderr without progress lines, which depend on machine speed.
 pub(crate) fn stderr(output: &Output) -> String {
-    let is_progress = |line: &str| line.starts_with("after ") && line.contains(" of simulated time, after ");
+    let is_progress = |line: &str| {
+        line.starts_with("after ")
+            && (line.contains(" of simulated time, after ") || line.contains(" is being prepared"))
+    };
     let text = std::str::from_utf8(&output.stderr).expect("text");
     text.split_inclusive('\n').filter(|line| !is_progress(line)).collect()
 }

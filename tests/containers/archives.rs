@@ -12,6 +12,7 @@ use tar::EntryType::{Fifo, GNULongName, Link, Regular, Symlink};
 
 use super::project::{Layer, Project, archive, base, printed, service};
 use crate::common::command::wrapped;
+use crate::common::signals::signalled;
 
 fn project(script: &str, layers: Vec<Layer>) -> Option<Project> {
     Project::new(json!({"a": service(script, json!({}))}), layers)
@@ -185,4 +186,23 @@ fn the_cache_reports_lack_of_space_and_drops_abandoned_directories() {
     other_process.unlock().unwrap();
     project.run(0, "");
     assert!(!project.path(unfinished).exists());
+}
+
+/// The engine writes a part of the archive, and then hangs.
+#[test]
+fn a_signal_during_unpacking_leaves_nothing_in_the_cache() {
+    let Some(project) = project("true", Vec::new()) else { return };
+    fs::remove_file(project.path("images.tar")).unwrap();
+    project.write(
+        "bin/docker",
+        "#!/bin/sh\n[ $1 = save ] || exec /bin/echo id\necho part >$3; : >saving; exec /bin/sleep 60",
+    );
+    Command::new("chmod").arg("+x").arg(project.path("bin/docker")).status().unwrap();
+    for command in ["soak compose.json", "run compose.json"] {
+        let mut command = project.command(command);
+        command.env("PATH", project.path("bin")).env_remove("SQUALL_IMAGES");
+        let output = signalled(&mut command, "TERM", || fs::remove_file(project.path("saving")).is_ok());
+        let left = fs::read_dir(project.path("cache/images-1")).unwrap().count();
+        assert_eq!((output.status.code(), left), (Some(143), 0), "{output:?}");
+    }
 }

@@ -83,13 +83,21 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
     (
         "harness/images",
-        &["frames origin", "bundle tree", "layer manifests", "image", "accounts cache", "engine", "search"],
+        &[
+            "frames interrupt origin",
+            "bundle tree",
+            "layer manifests",
+            "image",
+            "accounts cache",
+            "engine",
+            "search",
+        ],
     ),
     ("harness/tracer", &["container", "command limits machine_faults writers", "linux other_platforms"]),
     (
         "harness/programs",
         &[
-            "activity assertion_file assertions coverage_features disk_faults disk_keys exit_reason exits gaps http_headers keepalive labels machine_keys messages output_tail packets payloads ports progress real_program replay_log search_path services stream_log test_directory",
+            "activity assertion_file assertions coverage_features disk_faults disk_keys exit_reason exits gaps http_headers keepalive labels machine_keys messages output_tail packets payloads ports progress real_program replay_log search_path services stream_log temporary test_directory",
             "calls http_conditions logged peer_message",
             "cache large_values line_client logged_program redis_client sandboxes served_workloads",
             "failing_calls http_client served_guarantees session stack_traces",

@@ -17,7 +17,7 @@ use super::exit::Exit;
 use super::run::print_not_deterministic;
 use super::run_output::print_kept_run;
 use super::shrunk_run::with_shrink_budget;
-use super::soak::{SoakJob, exit_code};
+use super::soak::{Deadline, SoakJob, exit_code};
 
 /// The number of seeds that the demonstration runs without a bug.
 const SEEDS: u64 = 40;
@@ -76,6 +76,7 @@ fn soak(store: &Store) -> anyhow::Result<SoakResult> {
         anew: true,
         jobs: cpus(),
         budget: None,
+        deadline: Deadline::start(None),
         fails_fast: false,
         check_determinism: false,
         vacuous_max: VACUOUS_PERCENT_MAX,

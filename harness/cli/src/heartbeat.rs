@@ -1,6 +1,7 @@
 //! Periodically prints the progress of the programs under test, since setup, startup and a single run can each take
 //! minutes.
 
+use std::io;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -18,37 +19,44 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The interval at which to poll for a caught signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Prints progress lines until dropped. While it is active, a [caught](signals::catch) signal interrupts running
-/// programs.
+/// Prints progress lines until dropped, and interrupts the programs when the command must stop.
 #[derive(Debug)]
 pub(super) struct Heartbeat(Option<(Sender<()>, JoinHandle<()>)>);
 
 impl Heartbeat {
-    /// Starts progress output for a command that executes one run at a time.
-    pub(super) fn of_run(console: &Console) -> Self {
-        Self::start(console, true)
+    /// Starts progress output for a command that executes one run at a time, and makes a signal interrupt its programs.
+    /// The process must already have its privileges.
+    pub(super) fn of_run(console: &Console) -> io::Result<Self> {
+        signals::catch()?;
+        Ok(Self::start(console.is_quiet(), None, || signals::caught().is_some()))
     }
 
-    /// Starts progress output for a soak, which handles signals itself.
-    pub(super) fn of_soak(console: &Console) -> Self {
-        Self::start(console, false)
-    }
-
-    fn start(console: &Console, interrupts: bool) -> Self {
-        let (is_quiet, (sender, receiver)) = (console.is_quiet(), channel());
+    /// Starts progress output. `idle` describes the work while no program runs. If `must_stop` is true when the value is
+    /// dropped, the programs have been interrupted afterwards.
+    pub(super) fn start(
+        is_quiet: bool,
+        idle: Option<&'static str>,
+        must_stop: impl Fn() -> bool + Send + 'static,
+    ) -> Self {
+        let (sender, receiver) = channel();
         let beat = move || {
             let (stopwatch, mut pause, mut due) = (Stopwatch::start(), FIRST_PAUSE, FIRST_PAUSE);
-            while receiver.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                if interrupts && signals::caught().is_some() {
-                    return interrupt_programs();
+            let print = |idle: Option<&str>| {
+                let text = progress_of_runs().first().map(ToString::to_string).or(idle.map(String::from));
+                if let Some(text) = text.filter(|_| !is_quiet) {
+                    print_line(&format!("after {} s, {text}", stopwatch.wall().as_secs()));
                 }
-                if !is_quiet && stopwatch.wall() >= due {
-                    if let Some(oldest) = progress_of_runs().first() {
-                        print_line(&format!("after {} s, {oldest}", stopwatch.wall().as_secs()));
-                    }
+            };
+            while receiver.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) && !must_stop() {
+                if stopwatch.wall() >= due {
+                    print(idle);
                     pause = PAUSE_MAX.min(2 * pause);
                     due = stopwatch.wall() + pause;
                 }
+            }
+            if must_stop() {
+                print(None);
+                interrupt_programs();
             }
         };
         Self(Some((sender, thread::spawn(beat))))

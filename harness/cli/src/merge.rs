@@ -8,9 +8,10 @@ use squall_engine::trial::SystemMode;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::clocks::Timestamp;
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::soak::{KnownCauses, Shortfall, common_config, config_of, merge_for};
+use squall_pipeline::soak::{KnownCauses, MergedRecords, common_config, merge_for};
 use squall_pipeline::store::{DownloadedSoaks, MergedDirectory, SoakSource};
 
+use super::console::print_line;
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag, warn_ignored};
 use super::soak::output::{pages, print_summary, publish};
@@ -44,9 +45,8 @@ pub(super) struct MergeCommand {
 }
 
 impl MergeCommand {
-    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
-        let console = self.output.console();
-        // Downloaded soaks are deleted when this goes out of scope.
+    /// Opens the soaks to merge. Downloaded ones are deleted when the first value is dropped.
+    fn sources(&self) -> anyhow::Result<(Vec<DownloadedSoaks>, Vec<SoakSource>)> {
         let mut downloads = Vec::new();
         let mut sources = Vec::new();
         for path in &self.directories {
@@ -62,16 +62,21 @@ impl MergeCommand {
                 }
             }
         }
+        Ok((downloads, sources))
+    }
+
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        let (_downloads, sources) = self.sources()?;
         let config = common_config(&sources)?;
-        let shard =
-            |source: &SoakSource| config_of(source).map(|own| (own.seeds.shard, source.is_finished()));
-        let shards = sources.iter().map(shard).collect::<Result<Vec<_>, _>>()?;
-        let shortfall = |found| Shortfall::of_merge(&config.seeds, found, &shards);
+        let records = MergedRecords::read(&sources)?;
+        records.warnings.iter().for_each(|warning| print_line(&format!("warning: {warning}")));
         let into = match self.into {
             Some(path) => path,
             None => self.results.store()?.merged_directory(&Timestamp::now().stamp)?,
         };
         let mut directory = MergedDirectory::begin(&into, &config.text())?;
+        records.write(&directory)?;
         if config.guided {
             anyhow::ensure!(
                 self.known.is_none() && !self.require_assertions,
@@ -83,7 +88,7 @@ impl MergeCommand {
                 &sources,
                 &config,
                 (directory, &into),
-                (&shortfall, self.require_complete),
+                (&records, self.require_complete),
             );
         }
         let merged = merge_for(system, &sources, &config, &mut directory)?;
@@ -99,7 +104,8 @@ impl MergeCommand {
         if self.require_assertions {
             soak.require_assertions();
         }
-        soak.shortfall = shortfall(soak.summary.seeds);
+        soak.shortfall = records.shortfall(&config, soak.summary.seeds);
+        soak.cpu_time = records.cpu_time(soak.summary.cpu_ms);
         if self.require_complete {
             soak.require_complete();
         }

@@ -11,7 +11,8 @@ use squall_pipeline::programs::{Programs, acquire_privileges, tested_system};
 use squall_pipeline::replay;
 use squall_workloads::choice::WorkloadChoice;
 
-use super::console::print_line;
+use super::console::{Console, print_line};
+use super::heartbeat::Heartbeat;
 
 /// The arguments that select the user's program or servers instead of the built-in cluster.
 #[derive(Args, Clone, Debug)]
@@ -114,6 +115,12 @@ impl ProgramFlag {
             acquire_privileges();
         }
         self.names_programs()
+    }
+
+    /// Prepares the process for the programs, if any were given, and starts their progress lines. Until the result is
+    /// dropped, a signal interrupts the programs, which then remove their files. Call before spawning threads.
+    pub(super) fn watch(&self, console: &Console) -> std::io::Result<Option<Heartbeat>> {
+        self.prepare_process().then(|| Heartbeat::of_run(console)).transpose()
     }
 
     /// Returns true if a program or a cluster file was given.

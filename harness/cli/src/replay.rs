@@ -10,7 +10,7 @@ use squall_engine::trial::RunResult;
 use squall_engine::trial::record::RunLine;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::pipeline::FinishedRun;
-use squall_pipeline::programs::experiment_of_build;
+use squall_pipeline::programs::{acquire_privileges, experiment_of_build};
 use squall_pipeline::replay::{self, Comparison, LoadedPlan};
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::store::{RunPlace, Store, have_other_files, spec_text};
@@ -24,6 +24,7 @@ use super::maelstrom::GradedLine;
 use super::program_flag::ProgramFlag;
 use super::run::print_not_deterministic;
 use super::run_output::print_run;
+use super::signals;
 
 /// Reproduce a stored run, and compare the result with the stored one
 #[derive(Args, Debug)]
@@ -57,7 +58,7 @@ impl ReplayCommand {
             return self.compare_builds(&console);
         }
 
-        let heartbeat = self.program.prepare_process().then(|| Heartbeat::of_run(&console));
+        let heartbeat = self.program.watch(&console)?;
         let system = self.program.system_of(system, &self.path)?;
         // Stop progress output, because the debugger needs the terminal.
         drop(heartbeat);
@@ -68,8 +69,9 @@ impl ReplayCommand {
         }
         let simulator = simulator.unwrap_or(stored.experiment.options().simulator);
         let experiment = stored.experiment.clone().with_simulator(simulator);
-        let _heartbeat = self.program.names_programs().then(|| Heartbeat::of_run(&console));
+        let _heartbeat = self.program.names_programs().then(|| Heartbeat::of_run(&console)).transpose()?;
         let run = FinishedRun::execute(&experiment, stored.plan.clone(), false);
+        signals::check()?;
         let line = self.line(&stored, &run)?;
         print_run(&console, &run, line.results.as_deref(), None);
         if self.output.json {
@@ -85,6 +87,7 @@ impl ReplayCommand {
             console.say("  the files of the tested program have changed since the run was stored, so the replay may differ");
         }
         let comparison = stored.compare(&run.outcome);
+        signals::check()?;
         if comparison == Comparison::Same {
             console.say(format!("  same run as stored: digest {}", run.outcome.digest));
         }
@@ -101,10 +104,12 @@ impl ReplayCommand {
                 path.display()
             )
         };
-        let mut exit = Exit::Valid;
+        acquire_privileges();
+        let (_heartbeat, mut exit) = (Heartbeat::of_run(console)?, Exit::Valid);
         for build in &self.builds {
             let experiment = experiment_of_build(build, &plan.config.mode, &plan.config.workload_choice())?;
             let outcome = experiment.for_spec(&plan)?.execute(&plan);
+            signals::check()?;
             let result = match Cause::from_result(&outcome) {
                 Some(_) if cause.is_in(&outcome) => "fails in the same way".to_owned(),
                 Some(other) => format!("fails in another way: {} {}", other.check, other.kind),

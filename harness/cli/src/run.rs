@@ -11,7 +11,7 @@ use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::replay;
 use squall_pipeline::soak::cpus;
 
-use super::console::{Console, error_text, print_error};
+use super::console::{Console, print_error};
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag};
 use super::heartbeat::Heartbeat;
@@ -96,17 +96,8 @@ impl RunCommand {
 
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let heartbeat = self.program.prepare_process().then(|| Heartbeat::of_run(&console));
-        if heartbeat.is_some() {
-            signals::catch()?;
-        }
-        match (self.run(system, &console, heartbeat), signals::caught()) {
-            (result, None) => result,
-            (result, Some(exit)) => {
-                result.err().iter().for_each(|error| print_error(&error_text(error)));
-                Ok(exit)
-            }
-        }
+        let exit = self.run(system, &console, self.program.watch(&console)?)?;
+        Ok(signals::caught().unwrap_or(exit))
     }
 
     fn run(

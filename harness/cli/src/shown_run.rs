@@ -9,10 +9,11 @@ use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::{RunEvent, find_explanation, run_events};
 use squall_pipeline::replay::{self, Comparison, Recording, read_recording};
 
-use super::console::print_line;
+use super::console::{Console, print_line};
 use super::exit::Exit;
 use super::program_flag::ProgramFlag;
 use super::replay::print_difference;
+use super::signals;
 
 /// A plan and its result, including all available messages and events.
 pub(super) struct ShownRun {
@@ -74,12 +75,14 @@ impl ShownRun {
     }
 
     fn run_again(default: &TestedSystem, program: &ProgramFlag, path: &Path) -> anyhow::Result<Self> {
+        let _heartbeat = program.watch(&Console::new(true, false))?;
         let stored = replay::read_for(&program.system_of(default, path)?, path)?;
         let outcome = stored.experiment.execute_traced(&stored.plan);
         let (comparison, replay) = (
             stored.compare(&outcome),
             stored.experiment.system().invocation().replay(&path.display().to_string()),
         );
+        signals::check()?;
         Ok(Self {
             path: stored.path,
             plan: stored.plan,

@@ -19,6 +19,7 @@ use super::replay::print_difference;
 use super::run::print_not_deterministic;
 use super::run_output::print_run;
 use super::shrunk_run::with_shrink_budget;
+use super::signals;
 
 /// Minimize a failing run: remove faults and operations while it still fails
 #[derive(Args, Debug)]
@@ -43,8 +44,11 @@ pub(super) struct ShrinkCommand {
 impl ShrinkCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
+        let heartbeat = self.program.watch(&console)?;
         let stored = replay::read_for(&self.program.system_of(system, &self.path)?, &self.path)?;
         let run = FinishedRun::execute(&stored.experiment, stored.plan.clone(), false);
+        drop(heartbeat);
+        signals::check()?;
         let (outcome, differs) = (&run.outcome, print_not_deterministic(&run));
         if outcome.verdict() != Verdict::Invalid {
             if let Some(exit) = differs.or_else(|| print_difference(stored.compare(outcome))) {
@@ -71,6 +75,6 @@ impl ShrinkCommand {
         if let Some(shrunk) = shrunk.filter(|_| self.output.json) {
             console.json(&shrunk.record.run)?;
         }
-        Ok(differs.unwrap_or(Exit::Invalid))
+        Ok(signals::caught().or(differs).unwrap_or(Exit::Invalid))
     }
 }

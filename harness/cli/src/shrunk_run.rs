@@ -30,6 +30,7 @@ pub(super) fn with_shrink_budget<T>(
     let result = work(ShrinkBudget {
         jobs,
         limit,
+        wall_max: None,
         is_interrupted: &|| signals::caught().is_some(),
         on_progress: &|size, runs, percent| {
             let mut progress = progress.borrow_mut();
@@ -54,6 +55,10 @@ pub(super) fn print_shrunk_run(console: &Console, run: &ShrunkRun) {
         console.say(format!(
             "  shrinking reached its limit after {runs} runs; `squall shrink` may find a smaller plan"
         ));
+    }
+    if !run.is_cause_tested {
+        console
+            .say("  the counterfactual runs of the shrunk plan were cut short; `squall shrink` repeats them");
     }
     if run.has_test {
         console.detail(format!("  as a test: {}/replay.rs", run.directory.display()));

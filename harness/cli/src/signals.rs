@@ -15,6 +15,9 @@ use super::exit::Exit;
 /// The exit code for the first signal caught, or 0 if none. This is global because signals are process-wide.
 static CAUGHT: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
+/// True once the handlers are installed.
+static IS_CATCHING: AtomicBool = AtomicBool::new(false);
+
 /// Signals within this window count as one, because `timeout` signals both its child and the process group.
 const DEBOUNCE: Duration = Duration::from_millis(50);
 
@@ -24,6 +27,9 @@ const DEBOUNCE: Duration = Duration::from_millis(50);
 ///
 /// Returns an error if a signal handler cannot be installed.
 pub(super) fn catch() -> io::Result<()> {
+    if IS_CATCHING.swap(true, Ordering::Relaxed) {
+        return Ok(());
+    }
     let is_second = Arc::new(AtomicBool::new(false));
     for (signal, exit) in [(SIGINT, Exit::Interrupted), (SIGTERM, Exit::Terminated)] {
         flag::register_conditional_shutdown(signal, exit as i32, Arc::clone(&is_second))?;
@@ -36,6 +42,12 @@ pub(super) fn catch() -> io::Result<()> {
         thread::sleep(DEBOUNCE);
         is_second.store(true, Ordering::Relaxed);
     })?;
+    Ok(())
+}
+
+/// Fails if a signal was caught, so that a command does not use the result of an interrupted run.
+pub(super) fn check() -> anyhow::Result<()> {
+    anyhow::ensure!(caught().is_none(), "a signal interrupted the command");
     Ok(())
 }
 

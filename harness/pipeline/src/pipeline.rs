@@ -10,11 +10,11 @@ use squall_checker::Verdict;
 
 use crate::clocks::{Stopwatch, Timestamp};
 use crate::determinism::{ConfirmedRun, Mismatch};
-use crate::experiment::{Experiment, TestedSystem};
+use crate::experiment::{Experiment, Phase, TestedSystem};
 use crate::explanation::{PROOF_FILE, find_explanation, passing_plan};
 use crate::report::{Shrinking, link_to_shrunk_run, run_page};
 use crate::shrink::{
-    Effort, PlanSize, RUNS_MAX, ShrinkLimit, ShrinkOptions, ShrunkPlan, regression, shrink_plan,
+    Effort, PlanSize, RUNS_MAX, ShrinkLimit, ShrinkOptions, ShrunkPlan, regression, shrink_untested,
 };
 use crate::store::{RunFiles, RunPlace, Store, StoreError, spec_text};
 use squall_engine::trial::Explanation;
@@ -52,6 +52,8 @@ pub struct ShrinkBudget<'a> {
     pub jobs: usize,
     /// The shrinking budget, or `None` for the default. Zero disables shrinking.
     pub limit: Option<ShrinkLimit>,
+    /// A second limit, on the wall time.
+    pub wall_max: Option<Duration>,
     pub is_interrupted: &'a (dyn Fn() -> bool + Sync),
     /// Called whenever the plan shrinks, with the new size, the run count and the percentage of the budget used.
     pub on_progress: &'a dyn Fn(PlanSize, u64, u64),
@@ -73,6 +75,8 @@ pub struct ShrunkRun {
     pub record: RunRecord,
     /// True if the directory contains a regression test that replays the plan.
     pub has_test: bool,
+    /// False if the counterfactual runs on the shrunk plan were cut short.
+    pub is_cause_tested: bool,
 }
 
 /// The extra artifacts stored with a shrunk run.
@@ -175,38 +179,45 @@ impl ShrunkRun {
         directory: &Path,
         budget: ShrinkBudget<'_>,
     ) -> Result<Option<Self>, StoreError> {
-        let ShrinkBudget { jobs, limit, is_interrupted, on_progress } = budget;
+        let ShrinkBudget { jobs, limit, wall_max, is_interrupted, on_progress } = budget;
         let limit = limit.unwrap_or_else(|| ShrinkLimit::usual(system));
         if limit.percent(Effort::default()) == 100 {
             return Ok(None);
         }
-        let experiment = system.experiment_of(plan).expect("the plan has been run");
+        let experiment =
+            system.experiment_of(plan).expect("the plan has been run").in_phase(Phase::Shrinking);
         let (system, stopwatch, before) = (experiment.system(), Stopwatch::start(), system.usage());
         let effort = || Effort::since(system, before, stopwatch);
-        let should_stop = || limit.percent(effort()) == 100 || is_interrupted();
-        let on_progress = &|size, runs| on_progress(size, runs, limit.percent(effort()));
+        let wall_percent = || wall_max.map_or(0, |time| ShrinkLimit::Wall(time).percent(effort()));
+        let percent = || limit.percent(effort()).max(wall_percent());
+        let on_progress = &|size, runs| on_progress(size, runs, percent());
         let share = if system.has_programs() { PROGRAMS_SHRINKING_PERCENT } else { 100 };
-        let has_had_its_share = || limit.percent(effort()) >= share || is_interrupted();
-        // The shrinker counts runs as if it had one thread.
-        let (runs_max, should_stop_shrinking): (u64, &(dyn Fn() -> bool + Sync)) = match limit {
-            ShrinkLimit::Runs(runs) => (runs, is_interrupted),
-            _ => (RUNS_MAX, &has_had_its_share),
-        };
-        let options = ShrinkOptions { jobs, runs_max, should_stop: should_stop_shrinking, on_progress };
-        let Some(mut shrunk) = shrink_plan(&experiment, plan, &options) else { return Ok(None) };
+        // The shrinker counts runs itself, as if it had one thread.
+        let runs = if let ShrinkLimit::Runs(runs) = limit { Some(runs) } else { None };
+        let should_stop =
+            &|| (if runs.is_some() { wall_percent() } else { percent() }) >= share || is_interrupted();
+        let options = ShrinkOptions { jobs, runs_max: runs.unwrap_or(RUNS_MAX), should_stop, on_progress };
+        let Some(mut shrunk) = shrink_untested(&experiment, plan, &options) else { return Ok(None) };
+        // Only the wall clock stops counterfactual runs. Other budgets give the same cause on every machine.
+        let is_late = || wall_percent() == 100 || matches!(limit, ShrinkLimit::Wall(_)) && percent() == 100;
+        let is_cause_tested =
+            experiment.prove_until(&shrunk.plan, &mut shrunk.outcome, &|| is_late() || is_interrupted());
         let shrinking = effort();
-        shrunk.outcome.futures = shrunk.try_continuations(&experiment, &|| {
-            limit.percent(effort()) >= CONTINUATIONS_PERCENT || is_interrupted()
-        });
+        shrunk.outcome.futures =
+            shrunk.try_continuations(&experiment, &|| percent() >= CONTINUATIONS_PERCENT || is_interrupted());
         let should_stop = || {
-            let Effort { wall, runs, .. } = effort();
+            let Effort { wall, runs: all, .. } = effort();
             let has_had_enough =
-                wall >= shrinking.wall + EXPLAINING_MIN && runs >= shrinking.runs + EXPLAINING_RUNS_MIN;
+                wall >= shrinking.wall + EXPLAINING_MIN && all >= shrinking.runs + EXPLAINING_RUNS_MIN;
             // Runs of programs are too slow to be allowed to exceed a time limit.
-            let is_strict = system.has_programs() && !matches!(limit, ShrinkLimit::Runs(_));
-            should_stop() && (has_had_enough || is_strict) || is_interrupted()
+            let is_strict = system.has_programs() && runs.is_none() || wall_percent() == 100;
+            percent() == 100 && (has_had_enough || is_strict) || is_interrupted()
         };
         let (explanation, changed) = shrunk.explain(&experiment, &should_stop).unzip();
+        // An interrupted run does not fail, which would pass for a condition that the failure needs.
+        if system.is_interrupted() {
+            return Ok(None);
+        }
         let has_test = system.traits().is_in_squall;
         let diagnosis = Diagnosis {
             explanation,
@@ -218,15 +229,12 @@ impl ShrunkRun {
                 .map(|(name, plan)| (name, spec_text(&plan)))
                 .collect(),
         };
-        let run = FinishedRun::new(
-            system,
-            shrunk.plan.clone(),
-            (shrunk.outcome.clone(), None),
-            stopwatch.wall_ms(),
-        );
+        let result = (shrunk.outcome.clone(), None);
+        let run = FinishedRun::new(system, shrunk.plan.clone(), result, stopwatch.wall_ms());
         let (shrunk_directory, record) = run.store_explained(RunPlace::Shrunk(directory), diagnosis)?;
         Store::change_report(directory, &link_to_shrunk_run)?;
-        Ok(Some(Self { shrunk, directory: shrunk_directory, record, has_test }).filter(|_| !is_interrupted()))
+        let run = Self { shrunk, directory: shrunk_directory, record, has_test, is_cause_tested };
+        Ok(Some(run).filter(|_| !is_interrupted()))
     }
 
     /// Describes the size of the shrunk run, counted as in the report, including how many operations come from the

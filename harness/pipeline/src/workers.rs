@@ -6,12 +6,17 @@
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// How often a waiting thread checks for interruption.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The pools whose tasks may still be running after an interruption.
+static ABANDONED: Mutex<Vec<JoinHandle<()>>> = Mutex::new(Vec::new());
 
 /// Runs `work` on every task from `next` using `threads` threads, and passes each task and its result to `take`. If
 /// `work` panics, the result is an `Err` with the panic message.
@@ -56,17 +61,59 @@ pub fn in_parallel_until<T: Send + 'static, R: Send + 'static, E>(
     work: impl Fn(&T) -> R + Send + Sync + 'static,
     take: &mut dyn FnMut(T, Result<R, String>) -> Result<(), E>,
 ) -> Result<(), E> {
-    let (send, receive) = mpsc::sync_channel(0);
-    // A send error means that the caller wants no more results, so the workers exit after their current tasks.
-    std::thread::spawn(move || in_parallel(threads, &next, &work, &mut |task, done| send.send((task, done))));
-    while !is_interrupted() {
+    let ((send, receive), is_abandoned) = (mpsc::sync_channel(0), Arc::new(AtomicBool::new(false)));
+    let next = {
+        let is_abandoned = Arc::clone(&is_abandoned);
+        move || if is_abandoned.load(Ordering::Relaxed) { None } else { next() }
+    };
+    if is_interrupted() {
+        return Ok(());
+    }
+    let pool = std::thread::spawn(move || {
+        // A send error means that the caller wants no more results, so the workers exit after their current tasks.
+        let _ = in_parallel(threads, &next, &work, &mut |task, done| send.send((task, done)));
+    });
+    loop {
         match receive.recv_timeout(POLL_INTERVAL) {
+            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            // The interruption may have affected a result that has just arrived.
+            _ if is_interrupted() => break,
             Ok((task, result)) => take(task, result)?,
             Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => break,
         }
     }
+    is_abandoned.store(true, Ordering::Relaxed);
+    let mut abandoned = ABANDONED.lock().unwrap_or_else(PoisonError::into_inner);
+    abandoned.retain(|pool| !pool.is_finished());
+    abandoned.push(pool);
     Ok(())
+}
+
+/// Runs `work` on another thread. Returns `None` without waiting for it once `is_interrupted` is true. A panic in `work`
+/// is propagated to the caller.
+pub fn unless_interrupted<R: Send + 'static>(
+    is_interrupted: &dyn Fn() -> bool,
+    work: impl Fn() -> R + Send + Sync + 'static,
+) -> Option<R> {
+    let (has_started, mut done) = (AtomicBool::new(false), None);
+    let next = move || (!has_started.swap(true, Ordering::Relaxed)).then_some(());
+    let ended = in_parallel_until(is_interrupted, 1, next, move |_: &()| work(), &mut |(), result| {
+        done = Some(result?);
+        Ok(())
+    });
+    ended.unwrap_or_else(|message: String| resume_unwind(Box::new(message)));
+    done
+}
+
+/// Waits for at most `limit` until the tasks that an interruption has abandoned have ended and removed their files.
+pub fn wait_for_abandoned(limit: Duration) {
+    const STEP: Duration = Duration::from_millis(5);
+    let pools = std::mem::take(&mut *ABANDONED.lock().unwrap_or_else(PoisonError::into_inner));
+    let mut left = limit;
+    while !left.is_zero() && !pools.iter().all(JoinHandle::is_finished) {
+        std::thread::sleep(STEP);
+        left = left.saturating_sub(STEP);
+    }
 }
 
 /// Maps `work` over `0..count` using `threads` threads, and returns the results in order. A panic in `work` is

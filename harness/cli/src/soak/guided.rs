@@ -3,6 +3,7 @@
 //! A search is reproducible from its first seed and run count. Each run's feedback is stored as one line, and a resumed
 //! search reads those lines instead of rerunning the plans. Each shard is an independent search.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
@@ -11,25 +12,27 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_checker::Verdict;
 
-use squall_engine::trial::RunSpec;
 use squall_engine::trial::record::SCHEMA;
-use squall_pipeline::clocks::{Stopwatch, Timestamp};
+use squall_engine::trial::{RunResult, RunSpec};
+use squall_pipeline::clocks::Stopwatch;
 use squall_pipeline::experiment::{Experiment, TestedSystem};
 use squall_pipeline::guided::{GuidedRun, GuidedSearch};
 use squall_pipeline::pipeline::FinishedRun;
-use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, Seeds, Shortfall, SoakConfig, config_of};
+use squall_pipeline::soak::{
+    CoverageTable, FAILURES_MAX, MergedRecords, Seeds, Shortfall, SoakConfig, config_of,
+};
 use squall_pipeline::store::{
     MergedDirectory, RunPlace, SoakDirectory, SoakPages, SoakSource, Store, read_failures,
 };
+use squall_pipeline::workers::unless_interrupted;
 
-use super::SoakJob;
-use super::output::print_shortfall;
+use super::job::{SoakJob, SoakOutput};
+use super::output::print_caveats;
 use super::upload::PeriodicUpload;
 use crate::console::Console;
 use crate::exit::Exit;
 use crate::run::print_not_deterministic;
 use crate::run_output::print_run;
-use crate::signals;
 
 /// The offset between the starting seeds of consecutive shards, large enough that shards never overlap.
 const SEEDS_PER_SHARD: u64 = 1 << 40;
@@ -46,6 +49,10 @@ struct GuidedSummary<'a> {
     #[serde(flatten)]
     covered: Option<&'a CoverageTable>,
     failures: &'a [String],
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    can_resume: bool,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    changed_files: BTreeSet<String>,
     #[serde(skip_serializing_if = "Shortfall::is_empty")]
     incomplete: Shortfall,
 }
@@ -62,7 +69,7 @@ impl GuidedSummary<'_> {
             console.say(table.text().trim_end());
         }
         console.say(format!("  results:   {}", directory.display()));
-        print_shortfall(&self.incomplete);
+        print_caveats(&self.incomplete, &self.changed_files);
         serde_json::to_string_pretty(self).expect("a summary is plain data") + "\n"
     }
 }
@@ -74,6 +81,7 @@ struct GuidedTally {
     worst: Option<Verdict>,
     vacuous: u64,
     failures: Vec<String>,
+    incomplete: Shortfall,
 }
 
 impl GuidedTally {
@@ -101,75 +109,106 @@ fn number_among_all(seeds: &Seeds, number: u64) -> u64 {
 
 /// Runs the guided search for as many runs as there are seeds, or until the time budget expires.
 pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
-    let experiment = job.system.experiment(&job.requested)?;
-    let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
+    let (experiment, heartbeat) = (job.system.experiment(&job.requested)?, job.heartbeat());
     let config = SoakConfig { guided: true, vacuous_percent_max: 0.0, ..job.config() };
+    let seed_first = job.seeds.range.start.wrapping_add(job.seeds.shard.index.wrapping_mul(SEEDS_PER_SHARD));
     let (mut known, mut elapsed_ms) = (BTreeMap::new(), 0_u64);
-    let mut directory = job.open(store, &began, &config, "runs", &mut |text| {
+    // The first stored line belongs to the first batch, whose plans come from consecutive seeds.
+    let origin = |number| (&experiment, seed_first.wrapping_add(number));
+    let (directory, mut journal) = job.open(store, &config, &origin, &mut |text| {
         let run: GuidedRun = serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
         elapsed_ms = elapsed_ms.saturating_add(run.elapsed_ms);
         // The object store may hold duplicates of lines that were lost locally and rerun. Such duplicates are
         // identical.
         Ok(known.insert(run.number, run).is_none().into())
     })?;
-    let mut upload = PeriodicUpload::begin(job.console, job.upload, &directory)?;
-    let earlier = Duration::from_millis(elapsed_ms) / u32::try_from(job.jobs).expect("bounded");
-    let is_over = || job.budget.is_some_and(|budget| earlier + stopwatch.wall() >= budget);
-    let is_interrupted = || signals::caught().is_some();
-    let seed_first = job.seeds.range.start.wrapping_add(job.seeds.shard.index.wrapping_mul(SEEDS_PER_SHARD));
+    journal.cover(Duration::from_millis(elapsed_ms) / u32::try_from(job.jobs).expect("bounded"), 0);
+    let (earlier, stopwatch, journal) = (journal.earlier(), Stopwatch::start(), &RefCell::new(journal));
+    let upload = PeriodicUpload::begin(job.console, job.upload, &directory)?;
+    let mut output = SoakOutput { directory, journal, upload };
+    let is_over = || job.budget.is_some_and(|budget| earlier.saturating_add(stopwatch.wall()) >= budget);
     let mut search = GuidedSearch::new(experiment.clone(), seed_first);
     let (mut tally, runs_max) = (GuidedTally::default(), job.seeds.count());
-    while tally.runs < runs_max && (known.contains_key(&tally.runs) || !is_over()) {
+    while tally.runs < runs_max && (known.contains_key(&tally.runs) || !is_over()) && !job.poll(journal) {
         let mut take = |run: &GuidedRun| -> anyhow::Result<()> {
-            directory.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
-            upload.update(stopwatch.wall());
-            Ok(())
+            job.note_verdict(run.verdict);
+            Ok(output.add_line(&serde_json::to_string(run).expect("a line is plain data"))?)
         };
-        let batch = search.run_batch(job.jobs, &mut known, &is_interrupted, &mut take)?;
+        let batch = search.run_batch(job.jobs, &mut known, &|| job.poll(journal), &mut take)?;
+        let mut first_runs = search.take_failures();
         if batch.is_empty() {
-            break;
+            tally.incomplete.has_timed_out = job.deadline.has_timed_out();
         }
         for (candidate, run) in batch {
             tally.add(run.verdict);
-            let is_stored = run.verdict == Verdict::Invalid && tally.failures.len() < FAILURES_MAX;
-            if is_stored && !is_interrupted() {
-                let failure = store_failure(&job, &experiment, &directory, run.number, candidate.plan)?;
-                tally.failures.push(failure);
+            if run.verdict == Verdict::Invalid {
+                let first = first_runs.remove(&run.number).map(|(_, outcome)| outcome);
+                store_failure(
+                    &job,
+                    &experiment,
+                    &output.directory,
+                    (run.number, candidate.plan, first),
+                    &mut tally,
+                )?;
             }
         }
+        for (number, (plan, outcome)) in first_runs {
+            store_failure(&job, &experiment, &output.directory, (number, plan, Some(outcome)), &mut tally)?;
+        }
     }
-    finish(&job, directory, upload, &search, &tally)
+    job.end_work(heartbeat, false);
+    let can_resume = job.deadline.has_timed_out() && tally.runs < runs_max && !is_over();
+    if job.deadline.must_stop() {
+        // These runs are stored, but their batch has not ended.
+        known.values().for_each(|run| tally.add(run.verdict));
+    }
+    tally.incomplete.has_timed_out |= can_resume;
+    finish(&job, output, &search, tally, can_resume)
 }
 
-/// Reruns a failing plan with full tracing, stores and prints the failure, and returns its directory. If the soak was
-/// resumed, the failure may already be stored.
+/// Reruns a failing plan with full tracing, and stores and prints the failure. If the time limit prevents the rerun, the
+/// `first` result is stored instead. If the soak was resumed, the failure may already be stored.
 fn store_failure(
     job: &SoakJob<'_>,
     experiment: &Experiment,
     directory: &SoakDirectory,
-    number: u64,
-    plan: RunSpec,
-) -> anyhow::Result<String> {
+    (number, plan, first): (u64, RunSpec, Option<RunResult>),
+    tally: &mut GuidedTally,
+) -> anyhow::Result<()> {
+    if tally.failures.len() >= FAILURES_MAX {
+        return Ok(());
+    }
     let name = format!("run-{}", number_among_all(&job.seeds, number));
     if let Some(stored) = directory.failure(&name)? {
-        return Ok(stored.display().to_string());
+        tally.failures.push(stored.display().to_string());
+        return Ok(());
     }
-    let run = FinishedRun::execute(experiment, plan, false);
+    let (own, again) = (experiment.clone(), plan.clone());
+    let rerun = move || FinishedRun::execute(&own, again.clone(), false);
+    let run = match (unless_interrupted(&|| job.deadline.must_stop(), rerun), first) {
+        (Some(run), _) => run,
+        (None, Some(first)) if job.deadline.has_timed_out() => {
+            tally.incomplete.unconfirmed_seeds.push(plan.seed);
+            FinishedRun::new(job.system, plan, (first, None), 0)
+        }
+        (None, _) => return Ok(()),
+    };
     let stored = run.store(RunPlace::Soak(directory, &name))?.0.display().to_string();
     print_run(job.console, &run, Some(&stored), None);
     print_not_deterministic(&run);
-    Ok(stored)
+    tally.failures.push(stored);
+    Ok(())
 }
 
 /// Prints the summary of a guided search and writes it to `summary.json`.
 fn finish(
     job: &SoakJob<'_>,
-    directory: SoakDirectory,
-    upload: PeriodicUpload<'_>,
+    output: SoakOutput<'_>,
     search: &GuidedSearch,
-    tally: &GuidedTally,
+    tally: GuidedTally,
+    can_resume: bool,
 ) -> anyhow::Result<Exit> {
-    let verdict = tally.verdict(false);
+    let verdict = tally.verdict(tally.incomplete.lacks_seeds());
     let summary = GuidedSummary {
         schema: SCHEMA,
         verdict,
@@ -180,10 +219,13 @@ fn finish(
         // The coverage table lists only events of the built-in protocols.
         covered: job.system.traits().is_in_squall.then(|| search.covered()),
         failures: &tally.failures,
-        incomplete: Shortfall::default(),
+        can_resume,
+        changed_files: output.journal.borrow_mut().find_changed_files()?,
+        incomplete: tally.incomplete,
     };
-    let text = summary.print(job.console, directory.path());
-    let caught = job.finish(directory, upload, SoakPages { summary: Some(text), others: Vec::new() })?;
+    let pages =
+        SoakPages { summary: Some(summary.print(job.console, output.directory.path())), others: Vec::new() };
+    let caught = job.finish(output, pages, &summary.incomplete, can_resume)?;
     if job.json {
         job.console.json(&summary)?;
     }
@@ -208,14 +250,14 @@ fn runs_in_line(line: &[u8]) -> serde_json::Result<Vec<GuidedRun>> {
 }
 
 /// Merges the shards of a guided search into one directory. If `is_json` is true, also prints the summary as JSON.
-/// `shortfall` returns what is missing from a number of runs. If `requires_complete` is set, that fails the merge.
+/// If `requires_complete` is set, missing runs fail the merge.
 pub(crate) fn merge(
     (console, is_json): (&Console, bool),
     system: &TestedSystem,
     sources: &[SoakSource],
     config: &SoakConfig,
     (mut directory, path): (MergedDirectory, &Path),
-    (shortfall, requires_complete): (&dyn Fn(u64) -> Shortfall, bool),
+    (records, requires_complete): (&MergedRecords, bool),
 ) -> anyhow::Result<Exit> {
     let (mut runs, mut failures) = (BTreeMap::new(), BTreeMap::new());
     let (mut divisions, mut differing) = (BTreeSet::new(), None);
@@ -251,7 +293,7 @@ pub(crate) fn merge(
         console.say(format!("  failure:   {copy}"));
         tally.failures.push(copy);
     }
-    let incomplete = shortfall(tally.runs);
+    let incomplete = records.shortfall(config, tally.runs);
     let (verdict, states): (_, BTreeSet<&u64>) =
         (tally.verdict(requires_complete && incomplete.lacks_seeds()), states);
     let (seed_first, failures) = (config.seeds.range.start, &tally.failures[..]);
@@ -264,6 +306,8 @@ pub(crate) fn merge(
         states: states.len(),
         covered: None,
         failures,
+        can_resume: false,
+        changed_files: BTreeSet::new(),
         incomplete,
     };
     directory.finish(&SoakPages { summary: Some(summary.print(console, path)), others: Vec::new() })?;

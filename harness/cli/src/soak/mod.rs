@@ -3,45 +3,37 @@
 //! Rerunning the same command resumes an interrupted soak. Seeds can be split into shards, which `squall merge`
 //! combines.
 
+mod deadline;
 pub(crate) mod guided;
+mod job;
 pub(crate) mod output;
+mod resume;
+mod shrinking;
 mod upload;
 
-use std::fmt;
 use std::ops::Range;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
 use squall_checker::Verdict;
 
-use squall_engine::trial::record::SCHEMA;
-use squall_pipeline::clocks::{Stopwatch, Timestamp};
-use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
-use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
-use squall_pipeline::report::soak::{duration, junit_with_error};
-use squall_pipeline::shrink::{Effort, ShrinkLimit};
-use squall_pipeline::soak::{
-    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shard, SoakConfig,
-    SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until, stored_failures,
-};
-use squall_pipeline::store::{RunPlace, SoakDirectory, SoakPages, Store, StoreError, write_file};
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::soak::{KnownCauses, Seeds, Shard, SoakResult};
 
 use super::console::{Console, print_line};
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag, SeedsFlags};
+use super::heartbeat::Heartbeat;
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
-use super::progress::ProgressMeter;
 use super::run::RunCommand;
-use super::shrunk_run::print_shrunk_run;
-use super::shrunk_run::{ShrinkFlag, print_not_stored, with_shrink_budget};
+use super::shrunk_run::ShrinkFlag;
 use super::signals;
-use crate::heartbeat::Heartbeat;
-use output::{JUNIT, pages, print_seed, print_summary, publish};
-use squall_pipeline::programs::progress_of_runs;
-use upload::{PeriodicUpload, answering_store};
+pub(crate) use deadline::Deadline;
+use deadline::StoppedEarly;
+pub(crate) use job::{SoakJob, UnstoredFailure};
+use output::publish;
 
 /// The default seed range for a soak without a time budget.
 const SEEDS: Range<u64> = 0..100;
@@ -70,6 +62,10 @@ pub(crate) struct SoakCommand {
     /// Stop starting new seeds after this time; without --seeds, the number of seeds is unlimited
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     budget: Option<Duration>,
+    /// End the whole command within this wall-clock time, with its results stored. If that leaves seeds unfinished, the
+    /// exit code is 3, or 1 after a violation
+    #[arg(long, value_name = "TIME", value_parser = flags::duration)]
+    timeout: Option<Duration>,
     /// Stop starting new seeds after the first violation
     #[arg(long, conflicts_with_all = ["guided", "known"])]
     fail_fast: bool,
@@ -172,6 +168,7 @@ impl SoakCommand {
     pub(crate) fn into_run(self) -> Result<RunCommand, Box<Self>> {
         if self.seeds.seeds.is_some()
             || self.budget.is_some()
+            || self.timeout.is_some()
             || self.fail_fast
             || self.known.is_some()
             || self.require_assertions
@@ -188,10 +185,45 @@ impl SoakCommand {
     }
 
     pub(crate) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
-        let console = self.output.console();
-        let heartbeat = self.program.prepare_process().then(|| Heartbeat::of_soak(&console));
-        let system = &self.program.system(system, self.experiment.workload())?;
+        let deadline = Deadline::start(self.timeout);
+        self.program.prepare_process();
+        signals::catch()?;
+        let _watchdog = deadline.enforce();
+        match self.run(system, deadline) {
+            Err(error) if error.is::<StoppedEarly>() => {
+                let caught = signals::caught();
+                print_line(&format!(
+                    "{}: {error}",
+                    if caught.is_some() { "interrupted" } else { "timed out" }
+                ));
+                Ok(caught.unwrap_or(Exit::Unknown))
+            }
+            result => result,
+        }
+    }
+
+    /// Returns the system under test, with its images unpacked and its setup done.
+    fn prepare(
+        &self,
+        default: &TestedSystem,
+        console: &Console,
+        deadline: &Deadline,
+    ) -> anyhow::Result<TestedSystem> {
+        let own = deadline.clone();
+        let heartbeat = self.program.names_programs().then(|| {
+            Heartbeat::start(console.is_quiet(), Some("the system is being prepared"), move || {
+                own.must_stop()
+            })
+        });
+        let system = self.program.system(default, self.experiment.workload());
         drop(heartbeat);
+        anyhow::ensure!(!deadline.must_stop(), StoppedEarly);
+        system
+    }
+
+    fn run(self, system: &TestedSystem, deadline: Deadline) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        let system = &self.prepare(system, &console, &deadline)?;
         if self.require_assertions && !system.has_programs() {
             flags::warn_ignored("--require-assertions");
         }
@@ -207,6 +239,7 @@ impl SoakCommand {
             anew: self.anew,
             jobs: self.seeds.jobs.threads(),
             budget: self.budget,
+            deadline,
             fails_fast: self.fail_fast,
             check_determinism: self.check_determinism,
             vacuous_max: self.vacuous_max,
@@ -214,7 +247,6 @@ impl SoakCommand {
             json: self.output.json,
             shrink: self.shrink.shrink,
         };
-        signals::catch()?;
         let store = self.results.store()?;
         if self.guided {
             return guided::run(job, &store);
@@ -244,269 +276,6 @@ pub(crate) fn exit_code(soak: &SoakResult) -> Exit {
         other => other.into(),
     }
 }
-
-/// The settings of a soak, as requested on the command line.
-pub(crate) struct SoakJob<'a> {
-    pub(crate) console: &'a Console,
-    pub(crate) system: &'a TestedSystem,
-    pub(crate) requested: ExperimentConfig,
-    pub(crate) seeds: Seeds,
-    /// Known failure causes, which do not fail the soak.
-    pub(crate) known: KnownCauses,
-    /// The address of the object store to which results are copied.
-    pub(crate) upload: Option<&'a str>,
-    /// True if an unfinished soak must not be resumed.
-    pub(crate) anew: bool,
-    pub(crate) jobs: usize,
-    pub(crate) budget: Option<Duration>,
-    /// True if the first invalid seed ends the soak.
-    pub(crate) fails_fast: bool,
-    pub(crate) check_determinism: bool,
-    /// The maximum allowed percentage of vacuous seeds.
-    pub(crate) vacuous_max: f64,
-    /// True if the soak should fail when an assertion is not met by any seed.
-    pub(crate) requires_assertions: bool,
-    pub(crate) json: bool,
-    /// The total budget for shrinking failures, or `None` for the default.
-    pub(crate) shrink: Option<ShrinkLimit>,
-}
-
-impl SoakJob<'_> {
-    /// Runs the remaining seeds, shrinks the failures, and stores and prints the results. Returns the summary and, if a
-    /// signal interrupted the soak, the exit code for that signal.
-    pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakResult, Option<Exit>)> {
-        let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
-        let (stopwatch, began) = (Stopwatch::start(), Timestamp::now());
-        let (mut tally, mut finished) = (SoakTally::default(), FinishedSeeds::default());
-        let mut directory = self.open(store, &began, &config, "seeds", &mut |text| {
-            let record: SeedRecord =
-                serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
-            let seed = record.line.run.seed;
-            let position = self.seeds.position(seed);
-            let position = position.ok_or_else(|| format!("seed {seed:#x} does not belong to this soak"))?;
-            let is_new = finished.insert(position);
-            if is_new {
-                tally.add_record(&record);
-            }
-            Ok(u64::from(is_new))
-        })?;
-        let mut upload = PeriodicUpload::begin(self.console, self.upload, &directory)?;
-        let earlier = tally.elapsed() / u32::try_from(self.jobs).expect("bounded");
-        let stored = stored_failures(directory.path())?;
-        let settings = SoakSettings {
-            campaign,
-            seeds: self.seeds.clone(),
-            finished,
-            jobs: self.jobs,
-            check_determinism: self.check_determinism,
-            quota: FailureQuota::with_stored(stored.iter().map(|failure| failure.cause.as_str())),
-        };
-        let is_over = self.end(move || earlier + stopwatch.wall(), tally.verdicts().invalid > 0);
-        let left = if self.seeds.is_endless() { 0 } else { self.seeds.count() - tally.verdicts().all() };
-        let mut progress = ProgressMeter::new(self.console, "seeds", left);
-        let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
-            let failure = store_failure(self.system, &mut report, &directory)?;
-            let text = serde_json::to_string(&report.record).expect("a line is plain data");
-            directory.add_line(&text)?;
-            upload.update(stopwatch.wall());
-            progress.suspend(|| print_seed(self.console, &report.record.line, failure.as_ref()));
-            if self.json {
-                self.console.json_line(&text)?;
-            }
-            tally.add_record(&report.record);
-            progress.step(|| {
-                format!("{} failed, {} simulated", tally.verdicts().invalid, duration(tally.simulated_ms()))
-            });
-            Ok(())
-        };
-        // A progress bar already shows that the soak is still running.
-        let has_lines = self.system.has_programs() && !self.console.has_progress_bar();
-        let heartbeat = has_lines.then(|| Heartbeat::of_soak(self.console));
-        let result = soak_seeds_until(settings, is_over, &|| signals::caught().is_some(), &mut take);
-        drop(heartbeat);
-        progress.finish();
-        result?;
-        self.shrink_failures(&directory, &mut tally)?;
-        let stored = read_failures(&directory, &mut tally)?;
-        let mut soak = tally.result(&config, earlier + stopwatch.wall(), &stored, directory.path());
-        self.known.mark(&mut soak.summary.groups);
-        if self.requires_assertions {
-            soak.require_assertions();
-        }
-        if soak.summary.seeds == 0 && signals::caught().is_some() {
-            let run_progress =
-                progress_of_runs().first().map(|oldest| format!(": {oldest}")).unwrap_or_default();
-            print_line(&format!("the signal came before the end of the first seed{run_progress}"));
-        } else {
-            print_summary(self.console, self.system.invocation(), &soak);
-        }
-        self.known.warnings(&soak.summary.groups).iter().for_each(|warning| self.console.say(warning));
-        let caught = self.finish(directory, upload, pages(self.system.invocation(), &soak)?)?;
-        Ok((soak, caught))
-    }
-
-    /// Returns a predicate that becomes true when the soak should stop starting new seeds.
-    fn end<E: Fn() -> Duration>(
-        &self,
-        elapsed: E,
-        failed_before_resuming: bool,
-    ) -> impl Fn(bool) -> bool + use<E> {
-        let (budget, fails_fast) = (self.budget, self.fails_fast);
-        move |has_failed| {
-            budget.is_some_and(|budget| elapsed() >= budget)
-                || fails_fast && (has_failed || failed_before_resuming)
-        }
-    }
-
-    /// Finishes the soak and writes its report files. If a signal interrupted the soak, leaves it resumable, prints how
-    /// to resume it, and returns the signal's exit code.
-    fn finish(
-        &self,
-        directory: SoakDirectory,
-        upload: PeriodicUpload<'_>,
-        pages: SoakPages,
-    ) -> anyhow::Result<Option<Exit>> {
-        let caught = signals::caught();
-        let summary = pages.summary.filter(|_| caught.is_none());
-        let (mut others, junit_path) = (pages.others, directory.path().join(JUNIT));
-        let junit = others.iter_mut().find(|(name, _)| *name == JUNIT).map(|(_, xml)| {
-            if caught.is_some() {
-                *xml = junit_with_error(xml, "a signal stopped the soak early");
-            }
-            xml.clone()
-        });
-        directory.finish(&SoakPages { summary, others })?;
-        if let Err(error) = upload.finish() {
-            junit
-                .map(|xml| write_file(&junit_path, junit_with_error(&xml, &error.to_string()).as_bytes()))
-                .transpose()?;
-            return Err(error.into());
-        }
-        if caught.is_some() {
-            let anew = if self.anew { " without --anew" } else { "" };
-            print_line(&format!("interrupted: the same command{anew} resumes this soak"));
-        }
-        Ok(caught)
-    }
-
-    /// Returns the configuration that identifies this soak for resuming. Guided soaks override some fields.
-    fn config(&self) -> SoakConfig {
-        SoakConfig {
-            schema: SCHEMA,
-            build: self.system.build(),
-            requested: self.requested.clone(),
-            check_determinism: self.check_determinism,
-            vacuous_percent_max: self.vacuous_max,
-            seeds: self.seeds.clone(),
-            guided: false,
-        }
-    }
-
-    /// Resumes an unfinished soak with this configuration, locally or from the object store, or creates a new soak.
-    ///
-    /// When resuming, each stored result line is passed to `recover`, which returns how many runs the line adds. `noun`
-    /// is what messages call these runs.
-    fn open(
-        &self,
-        store: &Store,
-        began: &Timestamp,
-        config: &SoakConfig,
-        noun: &str,
-        recover: &mut dyn FnMut(&str) -> Result<u64, String>,
-    ) -> anyhow::Result<SoakDirectory> {
-        let config = config.text();
-        let _lock = store.lock_choice()?;
-        let mut unfinished = if self.anew { None } else { store.resume_soak(&config)? };
-        if let (None, false, Some(address)) = (&unfinished, self.anew, self.upload)
-            && let Some(remote) = answering_store(self.console, address)?
-        {
-            store.download_soak(&remote, &config)?;
-            unfinished = store.resume_soak(&config)?;
-        }
-        let Some(mut directory) = unfinished else { return Ok(store.begin_soak(&began.stamp, &config)?) };
-        let mut count = 0;
-        let is_torn = directory.recover_lines(&mut |line| {
-            count += recover(line)?;
-            Ok(())
-        })?;
-        let path = directory.path().display();
-        self.console.say(format!("resuming the soak in {path}: {count} {noun} are finished"));
-        if is_torn {
-            self.console.say("  the last line of the stored results is incomplete, so its seed runs again");
-        }
-        Ok(directory)
-    }
-
-    /// Shrinks the stored failures in rounds of one per group. The groups of a round share the remaining budget equally.
-    fn shrink_failures(&self, directory: &SoakDirectory, tally: &mut SoakTally) -> Result<(), StoreError> {
-        let stored = read_failures(directory, tally)?;
-        let (stopwatch, before) = (Stopwatch::start(), self.system.usage());
-        let limit = self.shrink.unwrap_or_else(|| ShrinkLimit::usual(self.system));
-        for round in tally.shrinking_rounds(&stored) {
-            let groups = u32::try_from(round.len()).expect("few failures are stored");
-            let share = match limit.after(Effort::since(self.system, before, stopwatch)) {
-                ShrinkLimit::Wall(time) => ShrinkLimit::Wall(time / groups),
-                ShrinkLimit::Cpu(time) => ShrinkLimit::Cpu(time / groups),
-                ShrinkLimit::Runs(runs) => ShrinkLimit::Runs(runs.div_ceil(groups.into())),
-            };
-            for failure in round.into_iter().take_while(|_| signals::caught().is_none()) {
-                self.shrink_failure(failure, share);
-            }
-        }
-        Ok(())
-    }
-
-    fn shrink_failure(&self, failure: &StoredFailure, limit: ShrinkLimit) {
-        let directory = PathBuf::from(&failure.folder);
-        let Ok(stored) = squall_pipeline::replay::read_for(self.system, &directory) else { return };
-        let Some(record) = &stored.record else { return };
-        let shrink = |budget: ShrinkBudget<'_>| {
-            ShrunkRun::new(self.system, &stored.plan, &record.run, &directory, budget)
-        };
-        let shrunk = with_shrink_budget(self.console, self.jobs, Some(limit), shrink);
-        let Ok(Some(shrunk)) = shrunk.inspect_err(print_not_stored) else { return };
-        let size = shrunk.size();
-        self.console.say(format!("{}, seed {:#x}: shrunk to {size}", failure.cause, failure.seed));
-        print_shrunk_run(self.console, &shrunk);
-    }
-}
-
-/// Reads the stored failures, and updates what the tally knows about them.
-fn read_failures(directory: &SoakDirectory, tally: &mut SoakTally) -> Result<Vec<StoredFailure>, StoreError> {
-    let stored = stored_failures(directory.path())?;
-    for failure in &stored {
-        tally.read_evidence(failure);
-    }
-    Ok(stored)
-}
-
-/// Removes a fully recorded failure from `report` and stores it. Adds its directory and replay command to the result
-/// line.
-fn store_failure(
-    system: &TestedSystem,
-    report: &mut SeedResult,
-    directory: &SoakDirectory,
-) -> anyhow::Result<Option<FinishedRun>> {
-    let Some(failure) = report.failure.take() else { return Ok(None) };
-    let ((plan, outcome), line) = (*failure, &mut report.record.line.run);
-    let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
-    let stored = run.store(RunPlace::Soak(directory, &format!("{}-{:#x}", line.mode, line.seed)));
-    let (_, record) = stored.inspect_err(|_| print_line(&run.summary(None))).map_err(UnstoredFailure)?;
-    (line.results, line.replay) = (record.run.results, record.run.replay);
-    Ok(Some(run))
-}
-
-/// The error returned when a soak finds a failure but cannot store it.
-#[derive(Debug)]
-pub(super) struct UnstoredFailure(StoreError);
-
-impl fmt::Display for UnstoredFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for UnstoredFailure {}
 
 #[cfg(test)]
 mod tests {

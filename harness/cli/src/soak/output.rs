@@ -1,5 +1,6 @@
 //! Prints the results of a soak, formats its files, and reports to GitHub Actions.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use squall_checker::Verdict;
@@ -14,6 +15,7 @@ use squall_pipeline::report::soak::{
 };
 use squall_pipeline::soak::{
     CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, Shortfall, SoakResult, SoakSummary,
+    changed_files_warning,
 };
 use squall_pipeline::store::{SoakPages, append_file};
 
@@ -70,7 +72,7 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
     let SoakSummary { verdict, mode, workload, verdicts, .. } = summary;
     let seeds = pluralize(summary.seeds, "seed");
     console.verdict(*verdict, &format!("{verdict}: {seeds} of {mode} {workload}: {verdicts}"));
-    let lines = summary_lines(summary).into_iter().chain(configuration_lines(summary));
+    let lines = summary_lines(soak).into_iter().chain(configuration_lines(summary));
     for (name, text) in lines.chain(failure_lines(invocation, soak)) {
         console.say(format!("  {name:<12} {text}"));
     }
@@ -87,7 +89,7 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
         console.detail(table.text());
     }
     console.say(format!("  {:<12} {}/index.html", "results", summary.results));
-    print_shortfall(&soak.shortfall);
+    print_caveats(&soak.shortfall, &soak.changed_files);
     let stored = summary.failures.iter().filter(|failure| failure.results.is_some()).count() as u64;
     if verdicts.invalid > stored {
         print_line(&format!(
@@ -98,8 +100,11 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
     }
 }
 
-/// Prints the work that a soak has left undone, even in quiet mode.
-pub(super) fn print_shortfall(shortfall: &Shortfall) {
+/// Prints the work that a soak has left undone and the files that changed under it, even in quiet mode.
+pub(super) fn print_caveats(shortfall: &Shortfall, changed_files: &BTreeSet<String>) {
+    changed_files_warning(changed_files)
+        .iter()
+        .for_each(|warning| print_line(&format!("warning: {warning}")));
     shortfall
         .sentences()
         .iter()
@@ -107,7 +112,7 @@ pub(super) fn print_shortfall(shortfall: &Shortfall) {
 }
 
 /// Returns the summary lines common to all soaks, as (label, text) pairs.
-fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
+fn summary_lines(SoakResult { summary, cpu_time, .. }: &SoakResult) -> Vec<(&'static str, String)> {
     let operations = summary.operations;
     let (first, all) = (summary.recovery_first_ms, summary.recovery_all_ms);
     let fault = |(family, counts): (&String, &squall_engine::trial::record::FaultCounts)| {
@@ -136,13 +141,14 @@ fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
                 "{} simulated in {}, with {} of CPU time",
                 duration(summary.simulated_ms),
                 duration(summary.elapsed_ms),
-                duration(summary.cpu_ms)
+                duration(cpu_time.total_ms)
             ),
         ),
+        ("CPU shares", cpu_time.shares()),
         (
             "speed",
             format!(
-                "{:.0} seeds and {:.0} operations per minute of CPU time",
+                "{:.0} seeds and {:.0} operations per minute of the seeds' own CPU time",
                 summary.seeds_per_cpu_minute, summary.operations_per_cpu_minute
             ),
         ),

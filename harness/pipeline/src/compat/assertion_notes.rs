@@ -61,12 +61,9 @@ impl SoakResult {
     pub(crate) fn from_released(summary: &SoakSummary) -> Self {
         let unmet_assertions = summary.common_remarks.iter().filter_map(|note| parse_unmet(note)).collect();
         Self {
-            summary: summary.clone(),
-            shortfall: crate::soak::Shortfall::default(),
-            fails_as_incomplete: false,
-            next_steps: std::collections::BTreeMap::new(),
             unmet_assertions,
             fails_for_assertions: summary.fails_for_assertions(),
+            ..Self::new(summary.clone())
         }
     }
 }

@@ -15,13 +15,15 @@ mod scenarios;
 mod tested_system;
 #[cfg(test)]
 pub mod tests;
+mod usage;
 mod user_system;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use squall_model::protocols::Mode;
 
-use crate::clocks::thread_cpu_time;
+use crate::clocks::{delegated_cpu_time, thread_cpu_time};
 use crate::compat::experiment::ReleasedConfig;
 use crate::determinism::{ConfirmedRun, ObservedRun, Subject, conclude, confirm};
 use crate::explanation::prove;
@@ -33,9 +35,12 @@ pub use error::ExperimentError;
 use left_out::{LeftOut, happens_in_real_time};
 pub use names::{UnknownName, parse_mode, parse_simulator};
 use squall_checker::Verdict;
+use squall_engine::facts::GapCause;
 use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
 pub use tested_system::{Runner, TestedSystem};
+#[doc(hidden)]
+pub use usage::Phase;
 pub use user_system::TrialSubject;
 #[cfg(feature = "built-in")]
 pub(crate) use {built_in::cluster_and_workload, names::find};
@@ -59,6 +64,10 @@ pub const MODES: &[(Mode, &str, &str)] = &[
     ),
 ];
 
+/// The note on a failure whose counterfactual runs were stopped.
+pub(crate) const UNTESTED: &str =
+    "the counterfactual runs were cut short, so no cause is confirmed; `squall shrink` repeats them";
+
 /// The system, workload and settings: everything that determines a run except the seed.
 #[derive(Clone, Debug)]
 pub struct Experiment {
@@ -69,6 +78,8 @@ pub struct Experiment {
     faults: Option<Vec<PlannedFaultSpec>>,
     /// Whether the fixed faults are injected even if they violate the fault model.
     may_leave_model: bool,
+    /// The phase to which the runs belong.
+    phase: Phase,
     pub(crate) released_config: ReleasedConfig,
 }
 
@@ -81,6 +92,7 @@ impl Experiment {
             settings,
             faults: None,
             may_leave_model: false,
+            phase: Phase::Seeds,
             released_config: ReleasedConfig::default(),
         }
     }
@@ -113,11 +125,13 @@ impl Experiment {
 
     /// Returns the plan that a seed generates in this experiment.
     pub fn spec(&self, seed: u64) -> RunSpec {
-        let runner = self.system.subject.runner();
+        let (runner, before) = (self.system.subject.runner(), delegated_cpu_time());
         let mut plan = match self.faults {
             Some(_) => runner.plan_for_fixed_faults(&self.settings, seed),
             None => runner.plan(&self.settings, seed),
         };
+        let calibration = delegated_cpu_time().saturating_sub(before);
+        *self.system.locked_usage().cpu.entry(Phase::Calibration).or_default() += calibration;
         if self.system.is_in_real_time {
             plan.faults.retain(|planned| planned.on.is_none() && happens_in_real_time(&planned.fault));
             plan.minima
@@ -157,6 +171,11 @@ impl Experiment {
         self.with_simulator(simulator)
     }
 
+    /// Returns a copy whose runs belong to `phase`.
+    pub(crate) fn in_phase(&self, phase: Phase) -> Self {
+        Self { phase, ..self.clone() }
+    }
+
     /// Runs a plan with the options of this experiment.
     pub fn execute(&self, plan: &RunSpec) -> RunResult {
         self.execute_in(plan, &self.options.into())
@@ -177,9 +196,12 @@ impl Experiment {
     /// Runs a plan in the given context, which can override options or attach observers.
     pub fn execute_in(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
         let began = thread_cpu_time();
-        let mut outcome = self.system.subject.runner().run(plan, context);
-        let mut usage = self.system.usage.lock().expect("no panic while it is held");
-        *usage = (usage.0 + 1, usage.1 + thread_cpu_time().saturating_sub(began));
+        let context = RunContext { purpose: context.purpose.or(self.phase.purpose()), ..context.clone() };
+        let mut outcome = self.system.subject.runner().run(plan, &context);
+        let mut usage = self.system.locked_usage();
+        usage.runs += 1;
+        *usage.cpu.entry(self.phase).or_default() += thread_cpu_time().saturating_sub(began);
+        usage.files_read.extend(outcome.files_read.iter().cloned());
         drop(usage);
         // A plan without minimum counts was shrunk or hand-written, so its faults are independent of the selection.
         let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
@@ -213,13 +235,13 @@ impl Experiment {
 
     /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`].
     pub(crate) fn run_again(&self, plan: &RunSpec, first: ObservedRun, is_repeated: bool) -> ConfirmedRun {
-        let verdict = first.outcome.verdict();
+        let (verdict, again) = (first.outcome.verdict(), self.in_phase(Phase::Confirmation));
         if first.outcome.needs_confirmation() && (is_repeated || verdict >= Verdict::Unknown) {
-            return self.confirm_from_boot(plan, first);
+            return again.confirm_from_boot(plan, first);
         }
         let reference = self.system.traits().reference_simulator.filter(|_| verdict == Verdict::Invalid);
         let options = RunOptions { simulator: reference.unwrap_or(self.options.simulator), ..self.options };
-        confirm(&|context| self.execute_in(plan, context), options, first, is_repeated)
+        confirm(&|context| again.execute_in(plan, context), options, first, is_repeated)
     }
 
     /// Confirms a run that used snapshots or breakpoints by rerunning it from boot, without either. If the two differ,
@@ -274,8 +296,32 @@ impl Experiment {
     /// Performs counterfactual runs to confirm the cause of a traced failure, and stores the result in `outcome`.
     #[doc(hidden)]
     pub fn prove(&self, plan: &RunSpec, outcome: &mut RunResult) {
-        (outcome.proof, outcome.comparison) =
-            prove(plan, outcome, &|plan| self.execute_variation(plan)).unzip();
+        self.prove_until(plan, outcome, &|| false);
+    }
+
+    /// Like [`prove`](Self::prove), but starts no run once `should_stop` returns true. Returns false, and adds a note, if
+    /// that or an interrupt left the cause untested.
+    pub(crate) fn prove_until(
+        &self,
+        plan: &RunSpec,
+        outcome: &mut RunResult,
+        should_stop: &dyn Fn() -> bool,
+    ) -> bool {
+        let (experiment, is_cut_short) = (self.in_phase(Phase::Counterfactual), Cell::new(false));
+        let execute = |plan: &RunSpec| {
+            let is_skipped = is_cut_short.get() || should_stop() || self.system.is_interrupted();
+            let result = (!is_skipped).then(|| experiment.execute_variation(plan));
+            result.filter(|_| !self.system.is_interrupted()).unwrap_or_else(|| {
+                // A run without a verdict neither passes nor fails, so it confirms nothing.
+                is_cut_short.set(true);
+                let mut undecided = RunResult::empty(Vec::new());
+                undecided.findings.add_gaps(GapCause::NotSimulated, [UNTESTED.into()]);
+                undecided
+            })
+        };
+        (outcome.proof, outcome.comparison) = prove(plan, outcome, &execute).unzip();
+        outcome.findings.add_notes(is_cut_short.get().then(|| UNTESTED.into()));
+        !is_cut_short.get()
     }
 }
 

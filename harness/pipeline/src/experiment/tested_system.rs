@@ -4,9 +4,10 @@
 //! Runs, soaks, shrinking and searches access a system only through [`TestedSystem`]. System-specific behavior is
 //! controlled by its [`Traits`].
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crate::invocation::Invocation;
@@ -19,6 +20,7 @@ use squall_engine::trial::{
 use squall_model::code_coverage::CodeCoverage;
 
 use super::left_out::LeftOut;
+use super::usage::{Phase, Usage};
 use super::{Experiment, ExperimentConfig, ExperimentError};
 
 /// A system paired with a workload. Plan steps are JSON values, so all workloads share one plan type.
@@ -124,11 +126,11 @@ pub struct TestedSystem {
     /// The part of the build id that is derived from the system's files.
     files_id: String,
     /// True for programs that run in real time.
-    pub(super) is_in_real_time: bool,
+    pub(crate) is_in_real_time: bool,
     /// True if the seeds of a soak should measure code coverage.
     wants_coverage: bool,
-    /// The run count and total CPU time, shared between all clones.
-    pub(super) usage: Arc<Mutex<(u64, Duration)>>,
+    /// What the runs have used, shared between all clones.
+    usage: Arc<Mutex<Usage>>,
     /// Warnings about the configuration of the system.
     #[doc(hidden)]
     pub warnings: Vec<String>,
@@ -171,7 +173,33 @@ impl TestedSystem {
 
     /// Returns the number of runs so far, and their CPU time.
     pub fn usage(&self) -> (u64, Duration) {
-        *self.usage.lock().expect("no panic while it is held")
+        let usage = self.locked_usage();
+        (usage.runs, usage.cpu.values().sum())
+    }
+
+    /// Returns the CPU time of the runs so far, by phase.
+    #[doc(hidden)]
+    pub fn cpu_by_phase(&self) -> BTreeMap<Phase, Duration> {
+        self.locked_usage().cpu.clone()
+    }
+
+    /// Drains and returns the paths of the host files that programs have read.
+    #[doc(hidden)]
+    pub fn take_files_read(&self) -> BTreeSet<PathBuf> {
+        std::mem::take(&mut self.locked_usage().files_read)
+    }
+
+    pub(super) fn locked_usage(&self) -> MutexGuard<'_, Usage> {
+        self.usage.lock().expect("no panic while it is held")
+    }
+
+    /// Returns true if this system's programs have been interrupted, so that no further run of them has a verdict.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        #[cfg(feature = "programs")]
+        let are_interrupted = squall_tracer::are_programs_interrupted();
+        #[cfg(not(feature = "programs"))]
+        let are_interrupted = false;
+        are_interrupted && self.has_programs()
     }
 
     /// Sets whether the seeds of a soak measure the code coverage of native servers.

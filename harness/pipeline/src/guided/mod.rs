@@ -98,6 +98,8 @@ pub struct GuidedSearch {
     /// Hashes of the abstract states that were reached.
     states: BTreeSet<u64>,
     fault_targets: FaultTargets,
+    /// The failing runs of the last batch, by number.
+    failures: BTreeMap<u64, (RunSpec, RunResult)>,
 }
 
 impl GuidedSearch {
@@ -112,6 +114,7 @@ impl GuidedSearch {
             made: 0,
             corpus: Vec::new(),
             states: BTreeSet::new(),
+            failures: BTreeMap::new(),
         }
     }
 
@@ -191,11 +194,17 @@ impl GuidedSearch {
         self.corpus.len()
     }
 
+    /// Drains and returns the failing runs of the last batch by number, even if that batch was interrupted.
+    #[doc(hidden)]
+    pub fn take_failures(&mut self) -> BTreeMap<u64, (RunSpec, RunResult)> {
+        std::mem::take(&mut self.failures)
+    }
+
     /// Runs the next [`BATCH`] plans in parallel and records their coverage. Returns each plan with its result, in
     /// order, or an empty list if `is_interrupted` returned true before they all finished.
     ///
     /// Results saved by an earlier process are reused from `known`. Each new result is passed to `take` as soon as its
-    /// run finishes.
+    /// run finishes. The results of an interrupted batch stay in `known`.
     ///
     /// # Errors
     ///
@@ -207,6 +216,7 @@ impl GuidedSearch {
         is_interrupted: &dyn Fn() -> bool,
         take: &mut dyn FnMut(&GuidedRun) -> Result<(), E>,
     ) -> Result<Vec<(GuidedPlan, GuidedRun)>, E> {
+        self.failures.clear();
         let batch: Vec<(u64, GuidedPlan)> = (self.made..).zip(self.next_plans()).collect();
         let missing: Vec<_> =
             batch.iter().filter(|(number, _)| !known.contains_key(number)).cloned().collect();
@@ -227,15 +237,22 @@ impl GuidedSearch {
                 let panicked = |message| Panicked { task: format!("run {number}"), message };
                 let (outcome, elapsed_ms) = result.map_err(panicked)?;
                 let coverage = self.coverage(&outcome.coverage);
-                let (verdict, digest, is_changed) = (outcome.verdict(), outcome.digest, candidate.is_changed);
+                let (verdict, digest, is_changed) =
+                    (outcome.verdict(), outcome.digest.clone(), candidate.is_changed);
+                if verdict == Verdict::Invalid {
+                    self.failures.insert(number, (candidate.plan, outcome));
+                }
                 let run = GuidedRun { number, verdict, digest, is_changed, elapsed_ms, coverage };
                 take(&run)?;
                 known.insert(number, run);
                 Ok(())
             },
         )?;
+        if !batch.iter().all(|(number, _)| known.contains_key(number)) {
+            return Ok(Vec::new());
+        }
         let run = |(number, candidate)| Some((candidate, known.remove(&number)?));
-        let runs: Vec<_> = batch.into_iter().map(run).collect::<Option<_>>().unwrap_or_default();
+        let runs: Vec<_> = batch.into_iter().map(run).collect::<Option<_>>().expect("all are known");
         runs.iter().for_each(|(candidate, run)| self.learn(candidate, &run.coverage));
         Ok(runs)
     }

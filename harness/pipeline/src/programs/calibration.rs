@@ -93,7 +93,7 @@ impl Calibration<'_> {
             plan.config.recovery_ms = CALM_MS;
             let isolate = PartitionFault::Isolate { target: Target::Leader, clients: ClientSide::Follow };
             add_fault(&mut plan, (calm_ms, cut_ms), None, isolate.into());
-            self.measure("measures the failover time", &plan, failover_in)
+            self.measure("measures the failover time (calibration)", &plan, failover_in)
         })
     }
 
@@ -121,7 +121,9 @@ impl Calibration<'_> {
         }
         add_fault(&mut plan, (crash_ms, DOWN_MS), None, crash(target));
         occasions.push((crash_ms, Occasion::Restart));
-        self.measure("looks for crash points", &plan, |outcome| Survey::of(outcome, server, &occasions))
+        self.measure("looks for crash points (calibration)", &plan, |outcome| {
+            Survey::of(outcome, server, &occasions)
+        })
     }
 
     /// Returns a plan without faults, in which each node's client spreads a few operations over the whole run.

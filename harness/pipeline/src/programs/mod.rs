@@ -27,7 +27,7 @@ use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 #[doc(hidden)]
 pub use {
     squall_programs::{ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs},
-    squall_tracer::{check_snapshots, interrupt_programs},
+    squall_tracer::check_snapshots,
 };
 
 use crate::experiment::{Experiment, TestedSystem, UnknownName};
@@ -102,6 +102,13 @@ pub fn acquire_privileges() {
     gain_network_rights();
 }
 
+/// Ends all current and future runs of programs in this process, and the unpacking of their images.
+#[doc(hidden)]
+pub fn interrupt_programs() {
+    squall_tracer::interrupt_programs();
+    squall_programs::interrupt_unpacking();
+}
+
 /// Acquires and verifies the privileges needed for simulated time. Must be called before any thread is spawned.
 fn prepare_machine(is_in_real_time: bool) -> Result<(), LaunchError> {
     if is_in_real_time {
@@ -140,6 +147,7 @@ impl TestedPrograms {
         model: Option<&ModelCommand>,
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
+        squall_programs::remove_abandoned_directories();
         let mut tested = match programs {
             Programs::Maelstrom(program) => {
                 Self::maelstrom(program, &workload.cloned().unwrap_or_default(), is_in_real_time)

@@ -31,7 +31,7 @@ use serde::{Deserialize, Serialize};
 use squall_checker::{CheckKind, Verdict, ViolationKind};
 
 use crate::determinism::has_simulated_time;
-use crate::experiment::Experiment;
+use crate::experiment::{Experiment, Phase};
 use crate::explanation::{find_explanation, name_of_violation};
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::run_summary::pluralize;
@@ -237,6 +237,18 @@ pub fn shrink_plan(
     plan: &RunSpec,
     options: &ShrinkOptions<'_>,
 ) -> Option<ShrunkPlan> {
+    let mut shrunk = shrink_untested(experiment, plan, options)?;
+    experiment.prove(&shrunk.plan, &mut shrunk.outcome);
+    Some(shrunk)
+}
+
+/// Like [`shrink_plan`], but without the counterfactual runs on the result.
+pub(crate) fn shrink_untested(
+    experiment: &Experiment,
+    plan: &RunSpec,
+    options: &ShrinkOptions<'_>,
+) -> Option<ShrunkPlan> {
+    let experiment = &experiment.in_phase(Phase::Shrinking);
     let (system, traits) = (experiment.system(), experiment.system().traits());
     let simulators = match traits.reference_simulator {
         Some(second) => vec![system.simulator(), second],
@@ -253,15 +265,14 @@ pub fn shrink_plan(
         let (plan, cause, runs, is_minimal) = shrinker.run();
         let confirming =
             experiment.for_spec(&plan).expect("candidates are checked").with_simulator(confirming);
-        let mut confirmed = confirming.execute_traced(&plan);
+        let confirmed = confirming.execute_traced(&plan);
         if cause.is_in(&confirmed) {
-            confirming.prove(&plan, &mut confirmed);
             let is_own = !traits.is_in_squall;
             return Some(ShrunkPlan { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
         }
-        if uses_snapshots {
+        if uses_snapshots && !system.is_interrupted() {
             experiment.give_up_snapshots(&plan);
-            return shrink_plan(experiment, original, options);
+            return shrink_untested(experiment, original, options);
         }
     }
     None

@@ -17,6 +17,7 @@ use super::campaign::Campaign;
 use super::config::SoakConfig;
 use super::failure_groups::StoredFailure;
 use super::failure_quota::FailureQuota;
+use super::merged_records::{MergedRecords, RecordsError};
 use super::seed_line::SeedRecord;
 use super::seeds::{Seeds, Shard};
 use super::statistics::SoakTally;
@@ -130,11 +131,18 @@ pub fn merge(
     config: &SoakConfig,
     into: &mut MergedDirectory,
 ) -> Result<MergeResult, MergeError> {
+    let records = MergedRecords::read(sources).map_err(|error| match error {
+        RecordsError::Merge(error) => error,
+        RecordsError::OtherSystem { one, other, .. } => {
+            MergeError::Differ { one, other, difference: "the files that their programs read" }
+        }
+    })?;
+    records.write(into)?;
     merge_for(&TestedSystem::implied(), sources, config, into)
 }
 
 /// Like [`merge`], but builds replay commands for `system`. Nothing is run, so it need not be the system that the soak
-/// tested.
+/// tested. The caller compares and writes the [`MergedRecords`].
 pub fn merge_for(
     system: &TestedSystem,
     sources: &[SoakSource],

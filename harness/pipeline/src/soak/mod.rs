@@ -14,8 +14,11 @@ mod distribution;
 mod evidence;
 mod failure_groups;
 mod failure_quota;
+mod in_progress;
+mod journal;
 mod known_causes;
 mod merge;
+mod merged_records;
 mod next_step;
 mod reached_events;
 mod recovery;
@@ -27,11 +30,14 @@ mod statistics;
 mod tested_causes;
 #[doc(hidden)]
 pub mod throughput;
+mod usage;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
+use crate::experiment::Phase;
+use in_progress::SeedsInProgress;
 use squall_checker::Verdict;
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
@@ -46,9 +52,12 @@ pub use coverage::CoverageTable;
 pub use distribution::{Distribution, Percentiles};
 pub use failure_groups::{FailureExample, FailureGroup, StoredFailure};
 pub use failure_quota::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureQuota};
+pub use in_progress::AbandonedSeeds;
+pub use journal::{Resumption, SoakJournal, changed_files_warning};
 pub use known_causes::KnownCauses;
 pub use merge::{MergeError, MergeResult, merge, merged_config, stored_failures};
 pub use merge::{common_config, config_of, merge_for};
+pub use merged_records::{MergedRecords, RecordsError};
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
 pub use seed_line::{SeedLine, SeedRecord};
@@ -56,6 +65,7 @@ pub use seeds::{FinishedSeeds, Seeds, Shard};
 pub use shortfall::Shortfall;
 pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
 pub use statistics::{ConfigurationLine, FailureLine, SoakResult, SoakSummary, SoakTally, VerdictCounts};
+pub use usage::CpuTime;
 
 #[doc(hidden)]
 pub use crate::compat::names::in_soak::*;
@@ -112,11 +122,11 @@ pub fn soak_seeds<E: From<Panicked>>(
     is_interrupted: &dyn Fn() -> bool,
     take: &mut dyn FnMut(SeedResult) -> Result<(), E>,
 ) -> Result<(), E> {
-    soak_seeds_until(settings, move |_| should_stop(), is_interrupted, take)
+    soak_seeds_until(settings, move |_| should_stop(), is_interrupted, take).map(drop)
 }
 
 /// Like [`soak_seeds`], but tells `should_stop` whether a seed has been invalid. `take` would learn that too late,
-/// because a worker starts its next seed without waiting for it.
+/// because a worker starts its next seed without waiting for it. Returns the seeds that an interruption has abandoned.
 ///
 /// # Errors
 ///
@@ -127,7 +137,7 @@ pub fn soak_seeds_until<E: From<Panicked>>(
     should_stop: impl Fn(bool) -> bool + Send + Sync + 'static,
     is_interrupted: &dyn Fn() -> bool,
     take: &mut dyn FnMut(SeedResult) -> Result<(), E>,
-) -> Result<(), E> {
+) -> Result<AbandonedSeeds, E> {
     let jobs = settings.jobs;
     assert!(jobs <= JOBS_MAX, "a soak has at most {JOBS_MAX} threads");
     let (settings, position) = (Arc::new(settings), AtomicU64::new(0));
@@ -142,15 +152,20 @@ pub fn soak_seeds_until<E: From<Panicked>>(
             }
         }
     };
-    let tested = TestedCauses::default();
-    let work = move |seed: &u64| {
-        let result = run_seed(&settings, &tested, *seed);
-        has_failed.fetch_or(result.record.line.run.verdict == Verdict::Invalid, Ordering::Relaxed);
-        result
+    let (tested, in_progress) = (TestedCauses::default(), Arc::new(SeedsInProgress::default()));
+    let work = {
+        let (settings, in_progress) = (Arc::clone(&settings), Arc::clone(&in_progress));
+        move |seed: &u64| {
+            let result = run_seed(&settings, &tested, &in_progress, *seed);
+            has_failed.fetch_or(result.record.line.run.verdict == Verdict::Invalid, Ordering::Relaxed);
+            result
+        }
     };
     in_parallel_until(is_interrupted, jobs, next, work, &mut |seed, report| {
+        in_progress.end(seed);
         take(report.map_err(|message| Panicked { task: format!("seed {seed:#x}"), message })?)
-    })
+    })?;
+    Ok(in_progress.abandon(&settings.quota))
 }
 
 /// Returns the next unfinished seed in this shard.
@@ -164,7 +179,13 @@ fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
     }
 }
 
-fn run_seed(settings: &SoakSettings, tested: &TestedCauses, seed: u64) -> SeedResult {
+fn run_seed(
+    settings: &SoakSettings,
+    tested: &TestedCauses,
+    in_progress: &SeedsInProgress,
+    seed: u64,
+) -> SeedResult {
+    in_progress.begin(seed);
     let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
     let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
     let plan = experiment.spec(seed);
@@ -179,8 +200,14 @@ fn run_seed(settings: &SoakSettings, tested: &TestedCauses, seed: u64) -> SeedRe
             cpu_us,
         )
     };
+    let keep_failure = |next, record: &SeedRecord, outcome: &RunResult| {
+        if outcome.verdict() == Verdict::Invalid && !experiment.system().is_interrupted() {
+            in_progress.keep_failure(next, record, &plan, outcome);
+        }
+    };
     let outcome = &first.outcome;
     let mut report = SeedResult { record: record_of(outcome), failure: None };
+    keep_failure(Phase::Confirmation, &report.record, outcome);
     let resumed = outcome.uses_snapshots.then(|| (outcome.digest.clone(), outcome.verdict()));
     let (mut recorded, difference) = experiment.run_again(&plan, first, settings.check_determinism);
     let is_snapshot_wrong = recorded.activity.is_some_and(|activity| activity.differs_from_snapshot);
@@ -194,11 +221,15 @@ fn run_seed(settings: &SoakSettings, tested: &TestedCauses, seed: u64) -> SeedRe
         report.record.line.note_difference(&difference.to_string());
     }
     if report.record.line.cause().is_some() {
+        if can_test && experiment.system().has_programs() {
+            keep_failure(Phase::Counterfactual, &report.record, &recorded);
+        }
         let group = tested.group(experiment, &plan, &mut recorded, can_test);
         let is_example = group.as_ref().is_none_or(|group| !group.is_assumed);
         report.record.line.story_name = group.map(|group| group.name);
-        let is_stored =
-            is_example && report.record.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
+        let is_stored = is_example
+            && !experiment.system().is_interrupted()
+            && report.record.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
         report.failure = is_stored.then(|| Box::new((plan, recorded)));
     }
     report

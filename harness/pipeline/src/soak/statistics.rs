@@ -28,6 +28,7 @@ use super::next_step::NextStep;
 use super::recovery::{RecoveryLine, RecoveryTally};
 use super::seed_line::{SeedLine, SeedRecord};
 use super::shortfall::Shortfall;
+use super::usage::CpuTime;
 
 /// The maximum number of nondeterministic seeds listed in a summary.
 const SEEDS_NAMED_MAX: usize = 100;
@@ -229,7 +230,7 @@ pub struct SoakSummary {
     pub simulated_ms: u64,
     /// The wall time of the soak, in milliseconds.
     pub elapsed_ms: u64,
-    /// The CPU time of all runs, in milliseconds.
+    /// The CPU time of the first run of each seed, in milliseconds.
     pub cpu_ms: u64,
     /// The simulated time of all runs divided by their CPU time.
     pub simulated_seconds_per_cpu_second: f64,
@@ -269,6 +270,14 @@ pub struct SoakSummary {
 pub struct SoakResult {
     #[serde(flatten)]
     pub summary: SoakSummary,
+    /// The CPU time of all work, including the runs that follow the first one of a seed.
+    pub cpu_time: CpuTime,
+    /// True if the time limit has left seeds that the same command goes on to run.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub can_resume: bool,
+    /// The files of the programs that have changed while the soak ran.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub changed_files: BTreeSet<String>,
     /// The work that the soak has left undone.
     #[serde(rename = "incomplete", skip_serializing_if = "Shortfall::is_empty")]
     pub shortfall: Shortfall,
@@ -289,6 +298,21 @@ pub struct SoakResult {
 impl SoakResult {
     /// The prefix of the note that says why [`require_assertions`](Self::require_assertions) failed the soak.
     pub(crate) const ASSERTIONS_REQUIRED: &str = "--require-assertions fails this soak: ";
+
+    /// Returns a result that has nothing but its summary.
+    pub(crate) fn new(summary: SoakSummary) -> Self {
+        Self {
+            cpu_time: CpuTime::default().covering(summary.cpu_ms),
+            summary,
+            can_resume: false,
+            changed_files: BTreeSet::new(),
+            shortfall: Shortfall::default(),
+            fails_as_incomplete: false,
+            unmet_assertions: BTreeSet::new(),
+            fails_for_assertions: false,
+            next_steps: BTreeMap::new(),
+        }
+    }
 
     /// Returns the failure groups in the order to show them, with known causes last, and the advice for each.
     pub fn shown_groups(&self) -> impl Iterator<Item = (&FailureGroup, Option<&NextStep>)> {
@@ -383,6 +407,12 @@ impl SoakTally {
         self.all.simulated_ms
     }
 
+    /// Returns the CPU time of the first run of each seed, in milliseconds.
+    #[doc(hidden)]
+    pub fn cpu_ms(&self) -> u64 {
+        self.all.cpu_us / 1_000
+    }
+
     /// Returns the summed wall time of all runs, which can exceed the soak's duration when runs are parallel.
     pub fn elapsed(&self) -> Duration {
         Duration::from_millis(self.elapsed_ms)
@@ -401,14 +431,7 @@ impl SoakTally {
         let next_step =
             |group: &FailureGroup| Some((group.title(), self.failures.next_step(config, group, stored)?));
         let next_steps = summary.groups.iter().filter_map(next_step).collect();
-        SoakResult {
-            summary,
-            shortfall: Shortfall::default(),
-            fails_as_incomplete: false,
-            next_steps,
-            unmet_assertions: self.assertions.unmet(),
-            fails_for_assertions: false,
-        }
+        SoakResult { next_steps, unmet_assertions: self.assertions.unmet(), ..SoakResult::new(summary) }
     }
 
     /// Returns the summary of all seeds so far. `elapsed` is the wall time of the soak, `stored` holds the failures that are
@@ -446,7 +469,7 @@ impl SoakTally {
             faults: self.families.clone(),
             simulated_ms: all.simulated_ms,
             elapsed_ms: saturated(elapsed.as_millis()),
-            cpu_ms: all.cpu_us / 1_000,
+            cpu_ms: self.cpu_ms(),
             simulated_seconds_per_cpu_second: tenths(all.per_second(all.simulated_ms) / 1e3),
             operations_per_cpu_minute: tenths(60.0 * all.per_second(all.operations.ok)),
             seeds_per_cpu_minute: tenths(60.0 * all.per_second(verdicts.all())),

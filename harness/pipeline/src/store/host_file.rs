@@ -12,19 +12,19 @@ use super::build::checksum;
 pub(crate) const HOST: &str = "host.json";
 
 /// The maximum number of changed files listed in a message.
-const NAMED_FILES_MAX: usize = 5;
+pub(super) const NAMED_FILES_MAX: usize = 5;
 
 /// The width of the name column in `/proc/self/limits`.
 const LIMIT_NAME_BYTES: usize = 26;
 
 /// The host properties that a run depends on, as stored in the [`HOST`] file.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
     schema: u32,
     /// The kernel version, CPU and resource limits, keyed by their display names.
     properties: BTreeMap<String, String>,
     /// The size and checksum of each file that the programs read, keyed by path.
-    files: BTreeMap<String, String>,
+    pub(super) files: BTreeMap<String, String>,
 }
 
 impl HostFacts {
@@ -63,16 +63,27 @@ impl HostFacts {
         serde_json::to_string_pretty(self).expect("facts are plain data") + "\n"
     }
 
+    /// Returns the paths of the files whose contents `other` does not have. Contents are compared, because the project
+    /// directory may have moved or a library's file name may contain a new version.
+    pub(super) fn files_unknown_to(&self, other: &Self) -> Vec<&str> {
+        let known: BTreeSet<_> = other.files.values().collect();
+        self.files
+            .iter()
+            .filter(|(_, content)| !known.contains(content))
+            .map(|(path, _)| path.as_str())
+            .collect()
+    }
+
+    fn has_file_named_like(&self, path: &str) -> bool {
+        self.files.keys().any(|own| Path::new(own).file_name() == Path::new(path).file_name())
+    }
+
     /// Describes each difference between this host and the host of a stored run.
     pub(crate) fn changes_since(&self, stored: &Self) -> Vec<String> {
-        // Compare contents, because the project directory may have moved or a library's file name may contain a new
-        // version.
-        let known: BTreeSet<_> = stored.files.values().collect();
-        let name = |path: &str| Path::new(path).file_name().map(ToOwned::to_owned);
-        let was_read = |path: &str| stored.files.keys().any(|other| name(other) == name(path));
-        let mut files: Vec<_> = self.files.iter().filter(|(_, content)| !known.contains(content)).collect();
-        files.sort_by_cached_key(|(path, _)| !was_read(path));
-        let of_file = |(path, _): &(&String, _)| match was_read(path) {
+        let was_read = |path: &str| stored.has_file_named_like(path);
+        let mut files = self.files_unknown_to(stored);
+        files.sort_by_cached_key(|path| !was_read(path));
+        let of_file = |path: &&str| match was_read(path) {
             true => format!("the file {path} has changed"),
             false => format!("the stored run did not read {path}"),
         };

@@ -16,7 +16,7 @@ use super::error::StoreError;
 use super::files::{create_directory, files_below, sync_directory, write_file, write_new};
 use super::lines::read_lines;
 use super::run_directory::{record_text, stored_record};
-use super::soak_directory::{CONFIG, FAILURES, LINES, SUMMARY, SoakPages, write_pages};
+use super::soak_directory::{CONFIG, FAILURES, LINES, SoakPages, is_finished, write_pages};
 use super::unfinished::{StagingEntry, parent};
 
 /// The maximum directory depth when copying a stored failure.
@@ -56,10 +56,9 @@ impl SoakSource {
         &self.config
     }
 
-    /// Returns true if the soak has written its summary.
-    #[doc(hidden)]
-    pub fn is_finished(&self) -> bool {
-        self.path.join(SUMMARY).exists()
+    /// Returns true if the soak has run to its end.
+    pub(crate) fn is_finished(&self) -> bool {
+        is_finished(&self.path)
     }
 
     /// Passes every complete line with its offset to `take`. Returns true if an incomplete line follows.
@@ -109,6 +108,11 @@ impl MergedDirectory {
         let lines_path = unfinished.path().join(LINES);
         let lines = File::create(&lines_path).map_err(StoreError::refused("write", &lines_path))?;
         Ok(Self { path: path.to_owned(), unfinished, lines: BufWriter::new(lines) })
+    }
+
+    /// Returns the hidden directory that holds the files until the merge finishes.
+    pub(crate) fn staging_path(&self) -> &Path {
+        self.unfinished.path()
     }
 
     /// Appends a seed record to `seeds.jsonl`.

@@ -28,6 +28,8 @@ mod run_directory;
 #[cfg(feature = "soaks")]
 mod soak_directory;
 #[cfg(feature = "soaks")]
+pub(crate) mod soak_host;
+#[cfg(feature = "soaks")]
 mod soaks;
 mod sources;
 mod unfinished;
@@ -59,6 +61,8 @@ pub use run_directory::RunPlace;
 
 #[cfg(feature = "soaks")]
 pub use soak_directory::{SoakDirectory, SoakPages, read_failures};
+#[cfg(feature = "soaks")]
+pub(crate) use soak_directory::{USAGE, read_json, write_json};
 pub use sources::{SourceFiles, read_sources, write_sources};
 #[cfg(unix)]
 use unfinished::replace_link;

@@ -1,12 +1,12 @@
 //! Mirrors soaks to an object store such as S3.
 //!
 //! The mirror is updated as the soak runs: new seed records in numbered parts, complete failures, and `summary.json`
-//! last. As in a local directory, that file marks the soak as finished. Objects are only added, never modified, and
+//! last. As in a local directory, that file marks the soak as finished. Parts are only added, never modified, and
 //! duplicate records count once, so an upload can be interrupted at any time. If the local directory is lost, another
 //! machine can resume from the mirror. The soak still works in a local directory, because object stores cannot append,
 //! rename or lock.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::hash::Hasher;
 use std::io::{Read, Seek, SeekFrom};
@@ -14,11 +14,12 @@ use std::path::{Path, PathBuf};
 
 use siphasher::sip::SipHasher13;
 
-use super::below::below;
+use super::below::{below, read_below};
 use super::error::StoreError;
 use super::files::{create_directory, file_name, files_below, write_new};
+use super::host_file::HOST;
 use super::remote_error::RemoteError;
-use super::soak_directory::{CONFIG, LINES, SUMMARY, read_failures};
+use super::soak_directory::{CONFIG, LINES, SUMMARY, USAGE, can_resume, read_failures};
 use super::unfinished::StagingEntry;
 
 /// The key prefix under which the parts of `seeds.jsonl` are stored.
@@ -89,7 +90,8 @@ impl RemoteStore {
         names.retain(|name| name.ends_with(&digest(config)));
         for name in names.into_iter().rev() {
             let (_, objects) = self.list(&name)?;
-            let has_ended = objects.iter().any(|(name, _)| name == SUMMARY);
+            let has_ended = objects.iter().any(|(name, _)| name == SUMMARY)
+                && !can_resume(&self.get(&join(&name, SUMMARY))?);
             if !has_ended && self.get(&join(&name, CONFIG))? == config.as_bytes() {
                 return Ok(Some(name));
             }
@@ -148,6 +150,7 @@ impl RemoteStore {
             parts: parts.len(),
             bytes: parts.iter().map(|(_, bytes)| bytes).sum(),
             failures: BTreeSet::new(),
+            records: BTreeMap::new(),
             soak,
             store: self,
         })
@@ -183,6 +186,8 @@ pub struct SoakUpload {
     bytes: u64,
     /// The directories of the failures that were uploaded.
     failures: BTreeSet<PathBuf>,
+    /// The uploaded contents of the files that change while the soak runs.
+    records: BTreeMap<&'static str, Vec<u8>>,
 }
 
 impl SoakUpload {
@@ -194,6 +199,9 @@ impl SoakUpload {
     pub fn update(&mut self) -> Result<(), RemoteError> {
         while let Some(part) = self.next_part()? {
             assert!(self.parts < PARTS_MAX, "the copy of a soak has few parts");
+            // The record of the host is read after the lines and uploaded before them, so it always covers them.
+            self.update_record(HOST)?;
+            self.update_record(USAGE)?;
             let key = join(&self.soak, &format!("{PARTS}/{:06}.jsonl", self.parts + 1));
             let bytes = part.len() as u64;
             self.store.put(&key, part)?;
@@ -204,6 +212,18 @@ impl SoakUpload {
             if !self.failures.contains(&failure) {
                 self.upload_directory(&failure)?;
                 self.failures.insert(failure);
+            }
+        }
+        Ok(())
+    }
+
+    /// Uploads a file of the soak if it exists and has changed.
+    fn update_record(&mut self, name: &'static str) -> Result<(), RemoteError> {
+        if below(&self.directory, name)?.exists() {
+            let bytes = read_below(&self.directory, name)?;
+            if self.records.get(name) != Some(&bytes) {
+                self.store.put(&join(&self.soak, name), bytes.clone())?;
+                self.records.insert(name, bytes);
             }
         }
         Ok(())
@@ -273,7 +293,6 @@ fn digest(config: &str) -> String {
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
-    use std::collections::BTreeMap;
     use std::rc::Rc;
 
     use super::*;

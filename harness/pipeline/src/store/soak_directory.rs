@@ -1,14 +1,16 @@
 //! Writes a soak directory: `soak.json` first, then seed records and failures, and `summary.json` last.
 //!
 //! A soak can be killed at any time. Every finished seed then has a record, only the last line can be incomplete, and
-//! the missing `summary.json` marks the soak as unfinished. A later process with the same configuration resumes it. A
-//! lock on `seeds.jsonl`, released by the OS on exit, prevents two processes from writing to the same directory.
-//! Records are appended in completion order, so a slow seed does not delay others.
+//! the missing `summary.json` marks the soak as unfinished, as does a summary with `can_resume`. A later process with
+//! the same configuration resumes it. A lock on `seeds.jsonl`, released by the OS on exit, prevents two processes from
+//! writing to the same directory. Records are appended in completion order, so a slow seed does not delay others.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use squall_engine::trial::record::RunRecord;
 
 use super::below::{below, read_below};
@@ -23,6 +25,8 @@ pub(super) const CONFIG: &str = "soak.json";
 pub(super) const LINES: &str = "seeds.jsonl";
 /// The name of the summary file, which is written last.
 pub(super) const SUMMARY: &str = "summary.json";
+/// The name of the file with the time that the soak has used.
+pub(crate) const USAGE: &str = "usage.json";
 /// The name of the subdirectory for fully stored failures.
 pub(super) const FAILURES: &str = "failures";
 
@@ -63,13 +67,13 @@ impl SoakDirectory {
         soaks.retain(|path| file_name(path).starts_with("soak-"));
         for path in soaks.into_iter().rev() {
             let is_same = read_below(&path, CONFIG).is_ok_and(|text| text == config.as_bytes());
-            if !is_same || path.join(SUMMARY).exists() {
+            if !is_same || is_finished(&path) {
                 continue;
             }
             let lines = open_lines(&path)?;
             match lines.try_lock() {
                 // The soak may have finished since the check above.
-                Ok(()) if path.join(SUMMARY).exists() => {}
+                Ok(()) if is_finished(&path) => {}
                 Ok(()) => {
                     remove_unfinished(&path)?;
                     return Ok(Some(Self { path, lines }));
@@ -106,6 +110,31 @@ impl SoakDirectory {
         Ok(is_torn)
     }
 
+    /// Returns the first complete line of `seeds.jsonl`, if there is one.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read.
+    #[doc(hidden)]
+    pub fn first_line(&self) -> Result<Option<String>, StoreError> {
+        let mut first = None;
+        read_lines(&self.path.join(LINES), &mut |_, line| {
+            first.get_or_insert_with(|| line.to_owned());
+            Ok(())
+        })?;
+        Ok(first)
+    }
+
+    /// Removes the summary that a time limit has left, because more seeds follow.
+    pub(crate) fn remove_summary(&self) -> Result<(), StoreError> {
+        let path = self.path.join(SUMMARY);
+        if path.exists() {
+            fs::remove_file(&path).map_err(StoreError::refused("remove", &path))
+        } else {
+            Ok(())
+        }
+    }
+
     /// Appends the result of a seed, or of a batch of runs, to `seeds.jsonl`.
     ///
     /// # Errors
@@ -138,6 +167,35 @@ impl SoakDirectory {
         write_pages(&self.path, pages)?;
         Ok(self.path)
     }
+}
+
+/// Returns true if a soak has a summary that does not allow resuming.
+pub(super) fn is_finished(soak: &Path) -> bool {
+    soak.join(SUMMARY).exists() && !read_below(soak, SUMMARY).is_ok_and(|summary| can_resume(&summary))
+}
+
+/// Returns true if the text of `summary.json` belongs to a soak that its time limit stopped with seeds left to run.
+pub(super) fn can_resume(summary: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Head {
+        can_resume: bool,
+    }
+    serde_json::from_slice(summary).is_ok_and(|Head { can_resume }| can_resume)
+}
+
+/// Reads a JSON file in a soak directory. Returns `None` if it does not exist.
+pub(crate) fn read_json<T: DeserializeOwned>(soak: &Path, name: &str) -> Result<Option<T>, StoreError> {
+    let path = below(soak, name)?;
+    if !path.try_exists().map_err(StoreError::refused("read", &path))? {
+        return Ok(None);
+    }
+    serde_json::from_slice(&read_below(soak, name)?).map_err(StoreError::malformed(&path))
+}
+
+/// Creates or atomically replaces a JSON file in a soak directory.
+pub(crate) fn write_json(soak: &Path, name: &str, value: &impl Serialize) -> Result<(), StoreError> {
+    let text = serde_json::to_string_pretty(value).expect("plain data") + "\n";
+    write_file(&below(soak, name)?, text.as_bytes())
 }
 
 /// Writes a soak's report files, ending with the summary.

@@ -258,6 +258,7 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     let budget = ShrinkBudget {
         jobs: cpus(),
         limit: Some(ShrinkLimit::Cpu(time)),
+        wall_max: None,
         is_interrupted: &|| false,
         on_progress: &|_, _, _| {},
     };

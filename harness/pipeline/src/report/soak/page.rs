@@ -11,6 +11,7 @@ use crate::report::html::{STYLE, hash};
 use crate::shrink::PlanSize;
 use crate::soak::{
     ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakResult, SoakSummary,
+    changed_files_warning,
 };
 use squall_engine::facts::Unmet;
 use squall_engine::nemesis::Family;
@@ -119,7 +120,9 @@ fn headline(SoakResult { summary, unmet_assertions, .. }: &SoakResult) -> String
     }
 }
 
-fn facts(SoakResult { summary, shortfall, .. }: &SoakResult) -> Vec<(&'static str, String)> {
+fn facts(
+    SoakResult { summary, shortfall, cpu_time, changed_files, .. }: &SoakResult,
+) -> Vec<(&'static str, String)> {
     let operations = summary.operations;
     let recovery = |times: Percentiles| format!("{} / {} / {} ms", times.p50, times.p95, times.max);
     let bugs = if summary.bugs.is_empty() { "none".into() } else { summary.bugs.join(", ") };
@@ -135,12 +138,14 @@ fn facts(SoakResult { summary, shortfall, .. }: &SoakResult) -> Vec<(&'static st
             format!("{done} ({} ok, {} fail, {} info)", operations.ok, operations.fail, operations.info),
         ),
         ("simulated time", duration(summary.simulated_ms)),
-        ("CPU time", duration(summary.cpu_ms)),
+        ("CPU time", duration(cpu_time.total_ms)),
+        ("shares of CPU time", cpu_time.shares()),
         ("seeds per CPU minute", format!("{:.0}", summary.seeds_per_cpu_minute)),
         ("recovery: first operation (median / p95 / max)", recovery(summary.recovery_first_ms)),
         ("recovery: all keys (median / p95 / max)", recovery(summary.recovery_all_ms)),
         ("build", summary.build.clone()),
     ];
+    facts.extend(changed_files_warning(changed_files).map(|warning| ("warning", warning)));
     facts.extend(shortfall.sentences().into_iter().map(|sentence| ("incomplete", sentence)));
     let family = |(name, line): (&String, &RecoveryLine)| format!("{name} {}", recovery(line.full_ms));
     let families: Vec<String> = summary.recovery.iter().map(family).collect();

@@ -1,0 +1,309 @@
+//! Runs a soak: its seeds, then the shrinking of its failures, then its summary.
+//!
+//! After a signal, the seeds in progress are dropped, so that a resumed soak equals an uninterrupted one. At the time
+//! limit, those that have already failed are stored as they are.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::time::Duration;
+
+use squall_checker::Verdict;
+use squall_engine::trial::record::SCHEMA;
+use squall_pipeline::clocks::Stopwatch;
+use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
+use squall_pipeline::pipeline::FinishedRun;
+use squall_pipeline::report::soak::{duration, junit_with_error};
+use squall_pipeline::shrink::ShrinkLimit;
+use squall_pipeline::soak::{
+    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig,
+    SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until, stored_failures,
+};
+use squall_pipeline::store::{RunPlace, SoakDirectory, SoakPages, Store, StoreError, write_file};
+use squall_pipeline::workers::wait_for_abandoned;
+
+use super::deadline::Deadline;
+use super::exit_code;
+use super::output::{JUNIT, pages, print_seed, print_summary};
+use super::upload::PeriodicUpload;
+use crate::console::{Console, print_line};
+use crate::exit::Exit;
+use crate::heartbeat::Heartbeat;
+use crate::progress::ProgressMeter;
+use crate::signals;
+
+/// How long a stopped soak waits for its programs to be killed and their files to be removed.
+const CLEANUP_MAX: Duration = Duration::from_secs(5);
+
+/// The settings of a soak, as requested on the command line.
+pub(crate) struct SoakJob<'a> {
+    pub(crate) console: &'a Console,
+    pub(crate) system: &'a TestedSystem,
+    pub(crate) requested: ExperimentConfig,
+    pub(crate) seeds: Seeds,
+    /// Known failure causes, which do not fail the soak.
+    pub(crate) known: KnownCauses,
+    /// The address of the object store to which results are copied.
+    pub(crate) upload: Option<&'a str>,
+    /// True if an unfinished soak must not be resumed.
+    pub(crate) anew: bool,
+    pub(crate) jobs: usize,
+    pub(crate) budget: Option<Duration>,
+    pub(crate) deadline: Deadline,
+    /// True if the first invalid seed ends the soak.
+    pub(crate) fails_fast: bool,
+    pub(crate) check_determinism: bool,
+    /// The maximum allowed percentage of vacuous seeds.
+    pub(crate) vacuous_max: f64,
+    /// True if the soak should fail when an assertion is not met by any seed.
+    pub(crate) requires_assertions: bool,
+    pub(crate) json: bool,
+    /// The total budget for shrinking failures, or `None` for the default.
+    pub(crate) shrink: Option<ShrinkLimit>,
+}
+
+/// The places to which a running soak writes.
+pub(super) struct SoakOutput<'a> {
+    pub(super) directory: SoakDirectory,
+    pub(super) journal: &'a RefCell<SoakJournal>,
+    pub(super) upload: PeriodicUpload<'a>,
+}
+
+impl SoakOutput<'_> {
+    /// Stores the line of a run, after the record of the files that it has read.
+    pub(super) fn add_line(&mut self, line: &str) -> Result<(), StoreError> {
+        self.journal.borrow_mut().record_files()?;
+        self.directory.add_line(line)?;
+        self.upload.update(self.journal.borrow().elapsed());
+        Ok(())
+    }
+}
+
+impl SoakJob<'_> {
+    /// Runs the remaining seeds, shrinks the failures, and stores and prints the results. Returns the summary and, if a
+    /// signal interrupted the soak, the exit code for that signal.
+    pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakResult, Option<Exit>)> {
+        let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
+        let (mut tally, mut finished) = (SoakTally::default(), FinishedSeeds::default());
+        let heartbeat = self.heartbeat();
+        let origin = |seed| (&campaign.experiment_for(seed).experiment, seed);
+        let (directory, mut journal) = self.open(store, &config, &origin, &mut |text| {
+            let record: SeedRecord =
+                serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
+            let seed = record.line.run.seed;
+            let position = self.seeds.position(seed);
+            let position = position.ok_or_else(|| format!("seed {seed:#x} does not belong to this soak"))?;
+            let is_new = finished.insert(position);
+            if is_new {
+                tally.add_record(&record);
+            }
+            Ok(u64::from(is_new))
+        })?;
+        journal.cover(tally.elapsed() / u32::try_from(self.jobs).expect("bounded"), tally.cpu_ms());
+        let stored = stored_failures(directory.path())?;
+        let quota = FailureQuota::with_stored(stored.iter().map(|failure| failure.cause.as_str()));
+        let (seeds, jobs, check_determinism) = (self.seeds.clone(), self.jobs, self.check_determinism);
+        let settings = SoakSettings { campaign, seeds, finished, jobs, check_determinism, quota };
+        let upload = PeriodicUpload::begin(self.console, self.upload, &directory)?;
+        let journal = &RefCell::new(journal);
+        let mut output = SoakOutput { directory, journal, upload };
+        let (mut shortfall, can_resume) = self.run_seeds(settings, &mut output, &mut tally)?;
+        let is_shrinking = !self.deadline.must_stop();
+        let stored = read_failures(&output.directory, &mut tally)?;
+        shortfall.unshrunk_seeds =
+            self.shrink_failures(tally.shrinking_rounds(&stored), &|| self.poll(journal));
+        self.end_work(heartbeat, is_shrinking);
+
+        let stored = read_failures(&output.directory, &mut tally)?;
+        let changed_files = journal.borrow_mut().find_changed_files()?;
+        let mut soak = tally.result(&config, journal.borrow().elapsed(), &stored, output.directory.path());
+        (soak.cpu_time, soak.changed_files) = (journal.borrow().cpu_time(), changed_files);
+        (soak.shortfall, soak.can_resume) = (shortfall, can_resume);
+        self.judge(&mut soak);
+        if soak.summary.seeds == 0 && signals::caught().is_some() {
+            print_line("the signal came before the end of the first seed");
+        } else {
+            print_summary(self.console, self.system.invocation(), &soak);
+        }
+        self.known.warnings(&soak.summary.groups).iter().for_each(|warning| self.console.say(warning));
+        let caught =
+            self.finish(output, pages(self.system.invocation(), &soak)?, &soak.shortfall, can_resume)?;
+        Ok((soak, caught))
+    }
+
+    /// Runs and stores the remaining seeds. Returns what the time limit has cut short, and whether seeds are left to run.
+    fn run_seeds(
+        &self,
+        settings: SoakSettings,
+        output: &mut SoakOutput<'_>,
+        tally: &mut SoakTally,
+    ) -> anyhow::Result<(Shortfall, bool)> {
+        let (journal, stopwatch, failed_before) =
+            (output.journal, Stopwatch::start(), tally.verdicts().invalid > 0);
+        let (earlier, budget, fails_fast) = (journal.borrow().earlier(), self.budget, self.fails_fast);
+        let is_over = move |has_failed: bool| {
+            budget.is_some_and(|budget| earlier.saturating_add(stopwatch.wall()) >= budget)
+                || fails_fast && (has_failed || failed_before)
+        };
+        let left = |tally: &SoakTally| self.seeds.count() - tally.verdicts().all();
+        let mut progress =
+            ProgressMeter::new(self.console, "seeds", if self.seeds.is_endless() { 0 } else { left(tally) });
+        let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
+            self.note_verdict(report.record.line.run.verdict);
+            let failure = store_failure(self.system, &mut report, &output.directory)?;
+            let text = serde_json::to_string(&report.record).expect("a line is plain data");
+            output.add_line(&text)?;
+            progress.suspend(|| print_seed(self.console, &report.record.line, failure.as_ref()));
+            if self.json {
+                self.console.json_line(&text)?;
+            }
+            tally.add_record(&report.record);
+            progress.step(|| {
+                format!("{} failed, {} simulated", tally.verdicts().invalid, duration(tally.simulated_ms()))
+            });
+            Ok(())
+        };
+        let result =
+            soak_seeds_until(settings, is_over, &|| self.poll(journal), &mut take).and_then(|abandoned| {
+                if !self.deadline.has_timed_out() {
+                    return Ok(None);
+                }
+                abandoned.failures.into_iter().try_for_each(&mut take)?;
+                Ok(Some(abandoned.shortfall))
+            });
+        progress.finish();
+        let Some(mut shortfall) = result? else { return Ok((Shortfall::default(), false)) };
+        let can_resume = left(tally) > 0 && !is_over(tally.verdicts().invalid > 0);
+        shortfall.has_timed_out = can_resume || !shortfall.is_empty();
+        if can_resume && !self.seeds.is_endless() {
+            shortfall.missing_seeds = left(tally);
+        }
+        Ok((shortfall, can_resume))
+    }
+
+    /// Applies the flags that affect the verdict and the exit code.
+    fn judge(&self, soak: &mut SoakResult) {
+        self.known.mark(&mut soak.summary.groups);
+        if self.requires_assertions {
+            soak.require_assertions();
+        }
+        soak.require_complete();
+        if exit_code(soak) == Exit::Invalid {
+            self.deadline.note_failure();
+        }
+    }
+
+    /// Passes a failure on to the watchdog, unless its cause may be known.
+    pub(super) fn note_verdict(&self, verdict: Verdict) {
+        if verdict == Verdict::Invalid && self.known == KnownCauses::default() {
+            self.deadline.note_failure();
+        }
+    }
+
+    /// Starts the thread that prints the progress of programs and interrupts them.
+    pub(super) fn heartbeat(&self) -> Option<Heartbeat> {
+        let deadline = self.deadline.clone();
+        // A progress bar already shows that the soak is still running.
+        let is_quiet = self.console.is_quiet() || self.console.has_progress_bar();
+        self.system.has_programs().then(|| Heartbeat::start(is_quiet, None, move || deadline.must_stop()))
+    }
+
+    /// Stores the used time if that is due, and returns true if all work must stop.
+    pub(super) fn poll(&self, journal: &RefCell<SoakJournal>) -> bool {
+        journal.borrow_mut().tick();
+        self.deadline.must_stop()
+    }
+
+    /// Waits for the abandoned work that has files to remove: runs of programs, and shrinking.
+    pub(super) fn end_work(&self, heartbeat: Option<Heartbeat>, is_shrinking: bool) {
+        drop(heartbeat);
+        if self.system.has_programs() {
+            wait_for_abandoned(CLEANUP_MAX);
+        } else if is_shrinking {
+            wait_for_abandoned(CLEANUP_MAX / 10);
+        }
+    }
+
+    /// Finishes the soak and writes its report files. If a signal interrupted the soak, leaves it resumable, prints how
+    /// to resume it, and returns the signal's exit code.
+    pub(super) fn finish(
+        &self,
+        SoakOutput { directory, journal, upload }: SoakOutput<'_>,
+        pages: SoakPages,
+        shortfall: &Shortfall,
+        can_resume: bool,
+    ) -> anyhow::Result<Option<Exit>> {
+        let caught = signals::caught();
+        let summary = pages.summary.filter(|_| caught.is_none());
+        let (mut others, junit_path) = (pages.others, directory.path().join(JUNIT));
+        let junit = others.iter_mut().find(|(name, _)| *name == JUNIT).map(|(_, xml)| {
+            if caught.is_some() {
+                *xml = junit_with_error(xml, "a signal stopped the soak early");
+            }
+            xml.clone()
+        });
+        journal.borrow().save(caught.is_none() && !shortfall.lacks_seeds())?;
+        directory.finish(&SoakPages { summary, others })?;
+        if let Err(error) = upload.finish() {
+            junit
+                .map(|xml| write_file(&junit_path, junit_with_error(&xml, &error.to_string()).as_bytes()))
+                .transpose()?;
+            return Err(error.into());
+        }
+        if caught.is_some() || can_resume {
+            let anew = if self.anew { " without --anew" } else { "" };
+            let reason = if caught.is_some() { "interrupted" } else { "timed out" };
+            print_line(&format!("{reason}: the same command{anew} resumes this soak"));
+        }
+        Ok(caught)
+    }
+
+    /// Returns the configuration that identifies this soak for resuming. Guided soaks override some fields.
+    pub(super) fn config(&self) -> SoakConfig {
+        SoakConfig {
+            schema: SCHEMA,
+            build: self.system.build(),
+            requested: self.requested.clone(),
+            check_determinism: self.check_determinism,
+            vacuous_percent_max: self.vacuous_max,
+            seeds: self.seeds.clone(),
+            guided: false,
+        }
+    }
+}
+
+/// Reads the stored failures, and updates what the tally knows about them.
+fn read_failures(directory: &SoakDirectory, tally: &mut SoakTally) -> Result<Vec<StoredFailure>, StoreError> {
+    let stored = stored_failures(directory.path())?;
+    for failure in &stored {
+        tally.read_evidence(failure);
+    }
+    Ok(stored)
+}
+
+/// Removes a fully recorded failure from `report` and stores it. Adds its directory and replay command to the result
+/// line.
+fn store_failure(
+    system: &TestedSystem,
+    report: &mut SeedResult,
+    directory: &SoakDirectory,
+) -> anyhow::Result<Option<FinishedRun>> {
+    let Some(failure) = report.failure.take() else { return Ok(None) };
+    let ((plan, outcome), line) = (*failure, &mut report.record.line.run);
+    let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
+    let stored = run.store(RunPlace::Soak(directory, &format!("{}-{:#x}", line.mode, line.seed)));
+    let (_, record) = stored.inspect_err(|_| print_line(&run.summary(None))).map_err(UnstoredFailure)?;
+    (line.results, line.replay) = (record.run.results, record.run.replay);
+    Ok(Some(run))
+}
+
+/// The error returned when a soak finds a failure but cannot store it.
+#[derive(Debug)]
+pub(crate) struct UnstoredFailure(StoreError);
+
+impl fmt::Display for UnstoredFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl std::error::Error for UnstoredFailure {}
