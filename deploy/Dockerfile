@@ -1,4 +1,4 @@
-# The image that indexed-job.yaml uses. Build it from the repository root:
+# The base image for `squall job kubernetes`. Build it from the repository root:
 #
 #   docker build -f deploy/Dockerfile -t squall:latest .
 #

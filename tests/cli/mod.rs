@@ -2,4 +2,6 @@
 
 mod commands;
 mod help;
+#[cfg(unix)]
+mod jobs;
 mod user_input;

@@ -1,6 +1,5 @@
-//! Checks of the repository itself: layering, style, the manual and the deployment templates.
+//! Checks of the repository itself: layering, style and the manual.
 
-mod deploy;
 mod guides;
 mod layers;
 mod manual;

@@ -26,6 +26,7 @@ mod export;
 mod flags;
 mod heartbeat;
 mod init;
+mod job;
 mod list;
 mod maelstrom;
 mod manual;
@@ -95,6 +96,7 @@ enum Command {
     Maelstrom(Box<maelstrom::MaelstromCommand>),
     Explore(explore::ExploreCommand),
     Merge(merge::MergeCommand),
+    Job(job::JobCommand),
     Check(check::CheckCommand),
     Verify(verify::VerifyCommand),
     Replay(replay::ReplayCommand),
@@ -143,6 +145,7 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
         Some(Command::Maelstrom(command)) => command.execute(system),
         Some(Command::Explore(command)) => command.execute(),
         Some(Command::Merge(command)) => command.execute(system),
+        Some(Command::Job(command)) => command.execute(system),
         Some(Command::Check(command)) => command.execute(),
         Some(Command::Verify(command)) => command.execute(),
         Some(Command::Replay(command)) => command.execute(system),

@@ -257,8 +257,15 @@ impl ClusterFile {
     }
 
     /// Returns the number of machines, including the test machine.
-    pub(crate) fn machines(&self) -> u32 {
+    #[doc(hidden)]
+    pub fn machines(&self) -> u32 {
         count(self.members.len())
+    }
+
+    /// Returns the limit on the memory of all snapshots in one process.
+    #[doc(hidden)]
+    pub fn snapshots_bytes_max(&self) -> u64 {
+        self.limits.snapshots_bytes()
     }
 
     /// Returns the number of machines that run regardless of the workload.

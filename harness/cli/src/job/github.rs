@@ -1,0 +1,54 @@
+//! Writes a GitHub Actions workflow: one job installs Squall, a matrix runs the shards, and a last job merges them.
+//!
+//! All jobs use the first job's binary, because only soaks of the same build can be merged.
+
+use anyhow::ensure;
+
+use super::JobCommand;
+use super::quoting::{fill, shell_word, yaml_block};
+use super::soak_options::SoakOptions;
+
+/// GitHub's limits on the size of a matrix, and on the duration of a job on its own runners.
+const MATRIX_MAX: u32 = 256;
+const JOB_MINUTES_MAX: u64 = 360;
+/// The time that a job has beyond the soak's own timeout, for the setup and the upload.
+const MARGIN_MINUTES: u64 = 30;
+/// The column in which a step's script starts.
+const SCRIPT_INDENT: usize = 10;
+/// Ubuntu restricts user namespaces by default.
+const ALLOW_NAMESPACES: &str = "sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0";
+
+pub(super) fn workflow(job: &JobCommand, soak: &SoakOptions) -> anyhow::Result<String> {
+    ensure!(job.shards <= MATRIX_MAX, "a GitHub matrix has at most {MATRIX_MAX} jobs; reduce --shards");
+    let minutes = soak.timeout_minutes() + MARGIN_MINUTES;
+    ensure!(
+        minutes <= JOB_MINUTES_MAX,
+        "GitHub ends a job after {JOB_MINUTES_MAX} minutes; use a --timeout of at most {}m, and more --shards",
+        JOB_MINUTES_MAX - MARGIN_MINUTES
+    );
+    let setup = soak.simulates_programs().then_some(ALLOW_NAMESPACES).into_iter().chain(job.setup.as_deref());
+    let setup: String = setup.flat_map(|command| ["\n      - run: ".into(), script(command)]).collect();
+    let shards: Vec<String> = (0..job.shards).map(|shard| shard.to_string()).collect();
+    let shard = format!(
+        "run=squall-results shard=$SHARD\n# The share of vacuous seeds counts over all shards.\n{} || [ $? = 4 ]",
+        soak.shard_command(soak.threads())
+    );
+    Ok(fill(
+        include_str!("github.yaml.in"),
+        &[
+            ("NAME", &job.name),
+            ("INSTALL", &script(job.install.as_deref().expect("clap requires the flag"))),
+            ("SHARDS", &shards.join(", ")),
+            ("MINUTES", &minutes),
+            ("SETUP", &setup),
+            ("SOAK", &script(&shard)),
+            ("MERGE", &script(&format!("run=squall-results\n{}", soak.merge_command()))),
+        ],
+    ))
+}
+
+/// Returns shell code as the value of a step's `run` key, in which GitHub finds no expression to expand.
+fn script(code: &str) -> String {
+    let code = if code.contains("${{") { format!("eval {}", shell_word(code)) } else { code.to_owned() };
+    yaml_block(&(code + "\n"), SCRIPT_INDENT)
+}

@@ -1,0 +1,239 @@
+//! Checks the soak options of a job, and turns them into the shell commands of a shard and of the merge.
+//!
+//! The options are parsed with the definition of `squall soak`, so a new soak flag needs no change here. The commands
+//! use two shell variables: `run` is the directory of all results, and `shard` is the index of the shard.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{anyhow, ensure};
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use squall_engine::nemesis::Selection;
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::programs::{ClusterFile, ProgramError};
+use squall_pipeline::soak::Campaign;
+
+use super::quoting::shell_word;
+use crate::console::print_line;
+use crate::flags::{self, ExperimentFlags, SeedsFlags};
+use crate::program_flag::ProgramFlag;
+use crate::soak::SoakCommand;
+
+/// The flags that cannot be part of a job, each with the reason.
+const REFUSED: [(&str, &str); 3] = [
+    ("shard", "the job selects the shards, and --shards before the -- sets their number"),
+    ("anew", "every job starts from the first seed, and a restarted shard must resume"),
+    ("open", "a job has no browser"),
+];
+/// The flags that the merge takes too.
+const OF_MERGE: [&str; 5] = ["known", "require_assertions", "json", "quiet", "verbose"];
+/// The flags that shards do not take as given. An assertion needs to hold in only one shard.
+const NOT_OF_SHARD: [&str; 5] = ["require_assertions", "results", "jobs", "timeout", "program"];
+
+const TIMEOUT: Duration = Duration::from_secs(60 * 60);
+const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// The default time after `--budget` for the last seeds and for shrinking.
+const AFTER_BUDGET: Duration = Duration::from_secs(15 * 60);
+/// The number of CPUs that a shard requests by default.
+const CPUS: usize = 2;
+/// The memory estimate for one node of one run, and for one run of the built-in cluster.
+const NODE_MIB: u64 = 512;
+/// The number of Maelstrom nodes that the memory estimate assumes without `--nodes`.
+const PROGRAM_NODES: u32 = 5;
+
+/// The parsed arguments of `squall soak`.
+pub(super) struct SoakOptions {
+    definition: Command,
+    matches: ArgMatches,
+    shards: u32,
+    timeout: Duration,
+}
+
+/// What a shard needs on its machine.
+pub(super) struct ShardNeeds {
+    /// An estimate, because only a run shows how much memory the servers use.
+    pub(super) memory_mib: u64,
+    /// The programs and files that the cluster file and the commands name. A program may be a name in `PATH`.
+    pub(super) files: Vec<PathBuf>,
+}
+
+impl SoakOptions {
+    /// Parses the arguments. Ignores the environment, which the job does not share.
+    pub(super) fn parse(arguments: &[String], shards: u32) -> anyhow::Result<Self> {
+        let definition = SoakCommand::augment_args(Command::new("squall soak").no_binary_name(true));
+        let mut definition = definition.mut_args(|argument| argument.env(None)).disable_help_flag(true);
+        let matches = definition.try_get_matches_from_mut(arguments).map_err(|error| {
+            anyhow!(
+                "the soak options are invalid; see `squall soak --help`\n{}",
+                error.to_string().trim_end()
+            )
+        })?;
+        let mut options = Self { definition, matches, shards, timeout: TIMEOUT };
+        for (flag, reason) in REFUSED {
+            ensure!(!options.has(flag), "remove --{flag} from the soak options: {reason}");
+        }
+        let time = |flag| options.value(flag).map(flags::duration).transpose().map_err(anyhow::Error::msg);
+        let budget = time("budget")?;
+        options.timeout =
+            time("timeout")?.or(budget.map(|budget| budget.saturating_add(AFTER_BUDGET))).unwrap_or(TIMEOUT);
+        ensure!(
+            options.timeout <= TIMEOUT_MAX,
+            "a shard can run for at most 30 days; shorten --timeout or --budget"
+        );
+        ensure!(
+            budget < Some(options.timeout),
+            "--timeout must be longer than --budget, or no shard can finish"
+        );
+        let seeds = SeedsFlags::from_arg_matches(&options.matches)?.seeds(0..u64::MAX);
+        let count = seeds.end - seeds.start;
+        ensure!(
+            count >= shards.into(),
+            "some of the {shards} shards would have no seed; use --shards {count}, or more seeds"
+        );
+        Ok(options)
+    }
+
+    /// Returns true if the argument with this id is on the command line.
+    fn has(&self, id: &str) -> bool {
+        self.matches.value_source(id) == Some(ValueSource::CommandLine)
+    }
+
+    /// Returns the values of an argument as the user wrote them, without defaults.
+    fn values(&self, id: &str) -> impl Iterator<Item = &str> + use<'_> {
+        let values = self.matches.get_raw(id).filter(|_| self.has(id)).into_iter().flatten();
+        values.map(|value| value.to_str().expect("the arguments were strings"))
+    }
+
+    fn value(&self, id: &str) -> Option<&str> {
+        self.values(id).next()
+    }
+
+    fn cluster_file(&self) -> Option<&Path> {
+        self.value("cluster").or(self.value("programs")).map(Path::new)
+    }
+
+    /// Returns the files that the options name: the cluster file, the fault plan and the known causes.
+    pub(super) fn named_files(&self) -> impl Iterator<Item = &Path> {
+        self.cluster_file().into_iter().chain(self.values("plan").chain(self.values("known")).map(Path::new))
+    }
+
+    pub(super) fn results(&self) -> Option<&str> {
+        self.value("results")
+    }
+
+    /// Returns the value of `--jobs`.
+    pub(super) fn threads(&self) -> Option<usize> {
+        self.matches.get_one("jobs").copied()
+    }
+
+    /// Returns the number of CPUs that each shard requests.
+    pub(super) fn cpus(&self) -> usize {
+        self.threads().unwrap_or(CPUS)
+    }
+
+    /// Returns the time limit of a shard's soak in minutes, rounded up.
+    pub(super) fn timeout_minutes(&self) -> u64 {
+        self.timeout.as_secs().div_ceil(60)
+    }
+
+    /// Returns true if the soak needs ptrace and namespaces.
+    pub(super) fn simulates_programs(&self) -> bool {
+        (self.cluster_file().is_some() || self.has("program")) && !self.has("real_time")
+    }
+
+    /// Loads the system under test and checks the options against it, as a soak does before its first seed.
+    ///
+    /// The job may be written on a machine that lacks the programs or cannot simulate them. In that case, this checks
+    /// only the cluster file and the fault names, and prints a warning.
+    pub(super) fn check(&self, default: &TestedSystem) -> anyhow::Result<ShardNeeds> {
+        let program = ProgramFlag::from_arg_matches(&self.matches)?;
+        let requested = ExperimentFlags::from_arg_matches(&self.matches)?.requested();
+        ensure!(
+            program.names_programs() || default.traits().is_in_squall,
+            "a job runs the squall binary, which does not contain this Rust test; shard it with `soak --shard I/N`"
+        );
+        let cluster = self.cluster_file().map(ClusterFile::read).transpose()?;
+        let needs = self.needs(cluster.as_ref(), requested.nodes);
+        program.prepare_process();
+        match program.system(default, requested.workload.as_deref()) {
+            Ok(system) => {
+                if self.has("require_assertions") && !system.has_programs() {
+                    flags::warn_ignored("--require-assertions");
+                }
+                Campaign::on(&system, &flags::without_ignored(&system, requested))?;
+            }
+            Err(error) => {
+                let reason = match error.downcast_ref() {
+                    Some(missing @ ProgramError::Missing(_)) => missing.to_string(),
+                    Some(ProgramError::Machine(reason)) => reason.to_string(),
+                    _ => return Err(error),
+                };
+                requested.nemesis.as_deref().map(str::parse::<Selection>).transpose()?;
+                print_line(&format!(
+                    "warning: the soak cannot start on this machine, so its options are only partly checked: {reason}"
+                ));
+            }
+        }
+        Ok(needs)
+    }
+
+    fn needs(&self, cluster: Option<&ClusterFile>, nodes: Option<u32>) -> ShardNeeds {
+        let model = self.value("model_command").and_then(shlex::split).unwrap_or_default();
+        let mut files = Vec::new();
+        for command in
+            [self.values("program").collect(), model.iter().map(String::as_str).collect::<Vec<_>>()]
+        {
+            let words = command.into_iter().map(PathBuf::from).enumerate();
+            files.extend(words.filter(|(index, word)| *index == 0 || word.is_file()).map(|(_, word)| word));
+        }
+        let (nodes, snapshots_mib) = match cluster {
+            Some(cluster) => {
+                files.extend(cluster.programs().into_iter().map(PathBuf::from).chain(cluster.files()));
+                (cluster.machines(), cluster.snapshots_bytes_max() >> 20)
+            }
+            None if self.has("program") => (nodes.unwrap_or(PROGRAM_NODES), 0),
+            None => (1, 0),
+        };
+        ShardNeeds { memory_mib: snapshots_mib + self.cpus() as u64 * u64::from(nodes) * NODE_MIB, files }
+    }
+
+    /// Returns the given arguments whose ids `keeps` accepts, as shell words with a leading space each.
+    fn words(&self, keeps: impl Fn(&str) -> bool) -> String {
+        let id = |argument: &Arg| argument.get_id().to_string();
+        let given = self.definition.get_arguments().filter(|argument| self.has(&id(argument)));
+        let mut words = Vec::new();
+        for argument in given.filter(|argument| keeps(&id(argument))) {
+            let values = self.values(&id(argument)).map(shell_word);
+            match argument.get_long() {
+                None => words.extend(values),
+                Some(flag) if argument.get_action().takes_values() => {
+                    words.extend(values.map(|value| format!("--{flag}={value}")));
+                }
+                Some(flag) => words.push(format!("--{flag}")),
+            }
+        }
+        words.iter().flat_map(|word| [" ", word]).collect()
+    }
+
+    /// Returns the command that runs one shard. Without `threads`, the shard uses all CPUs of its machine.
+    pub(super) fn shard_command(&self, threads: Option<usize>) -> String {
+        let (shards, options) = (self.shards, self.words(|id| !NOT_OF_SHARD.contains(&id)));
+        let timeout = humantime::format_duration(self.timeout).to_string().replace(' ', "");
+        let jobs = threads.map(|threads| format!(" --jobs={threads}")).unwrap_or_default();
+        let program = if self.has("program") {
+            format!(" --{}", self.words(|id| id == "program"))
+        } else {
+            String::new()
+        };
+        format!(
+            "squall soak{options}{jobs} --timeout={timeout} --shard=\"$shard/{shards}\" --results=\"$run/shards/$shard\"{program}"
+        )
+    }
+
+    /// Returns the command that merges the shards into `$run/merged`.
+    pub(super) fn merge_command(&self) -> String {
+        let options = self.words(|id| OF_MERGE.contains(&id));
+        format!("squall merge --require-complete{options} --into=\"$run/merged\" -- \"$run\"/shards/*/soak-*")
+    }
+}
