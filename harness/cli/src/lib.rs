@@ -175,7 +175,8 @@ fn exit_code(execute: impl FnOnce() -> anyhow::Result<Exit>) -> Exit {
             Err(error) => {
                 console::print_error(&console::error_text(&error));
                 // A violation determines the exit code even if the run cannot be stored.
-                return if error.is::<soak::UnstoredFailure>() { Exit::Invalid } else { Exit::Usage };
+                let is_violation = error.is::<soak::UnstoredFailure>();
+                return if is_violation { Exit::Invalid } else { signals::caught().unwrap_or(Exit::Usage) };
             }
         },
         Err(panic) => panic_message(&*panic),
