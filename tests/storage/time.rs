@@ -16,8 +16,24 @@ use crate::common::replicas::{Replicas, assert_in_order};
 
 const SMALL: &str = "--mode single --clients 3 --duration 300ms --vacuous-max 100 --jobs 1";
 const FAILING: &str = "--bug no-deduplication --nemesis duplicate";
-/// The faults under which `machines/compacting.py` loses unsynced writes.
-const POWER_LOSS: &str = "at 700ms: crash n1 losing unsynced for 50ms";
+/// A server that never syncs its log, and makes few system calls.
+const NO_SYNC: &str = r#"
+import _socket
+log, listener = open("log", "ab+", 0), _socket.socket()
+log.seek(0)
+writes = [line.split(b"/") for line in log.read().split()]
+listener.bind(("0.0.0.0", 80))
+listener.listen()
+while True:
+    client = _socket.socket(fileno=listener._accept()[0])
+    for path in client.recv(4096).split()[1:2]:
+        key, _, value = path[1:].partition(b"/")
+        if value:
+            log.write(path[1:] + b"\n")
+            writes.append([key, value])
+        client.sendall(b"HTTP/1.0 200 OK\r\n\r\n[%s]" % b",".join(one[-1] for one in writes if one[0] == key))
+    client.close()
+"#;
 
 fn stored(soak: &Path, name: &str) -> Value {
     serde_json::from_slice(&fs::read(soak.join(name)).expect("a file")).expect("JSON")
@@ -152,10 +168,12 @@ fn a_failure_is_kept_if_its_confirmation_is_cut_short() {
 
 #[test]
 fn all_phases_are_counted_and_a_cause_that_is_cut_short_is_not_confirmed() {
-    let Some(server) = Replicas::compacting("no-sync", "") else { return };
-    fs::write(server.0.path().join("faults"), POWER_LOSS).expect("written");
+    let Some(server) = Replicas::of_command(1, "python3 -SI main.py", "") else { return };
+    fs::write(server.0.path().join("main.py"), NO_SYNC).expect("written");
+    fs::write(server.0.path().join("faults"), "at 150ms: crash n1 losing unsynced for 20ms")
+        .expect("written");
     let (code, text) = server.squall(
-        "soak --plan faults --clients 2 --duration 1s --seeds 0..8 --fail-fast --jobs 1 --shrink 1ms",
+        "soak --plan faults --clients 2 --duration 200ms --seeds 0..8 --fail-fast --jobs 1 --shrink 1ms",
     );
     assert_eq!(code, 1, "{text}");
     assert_in_order(
