@@ -233,7 +233,7 @@ fn the_tables_of_results_name_every_field() {
         (
             names(&text, "`summary.json` fields"),
             output(&format!("soak --seeds 0..1 {flags}")),
-            "common_remarks",
+            "code_coverage common_remarks incomplete can_resume changed_files",
         ),
     ];
     for (described, object, optional) in tables {
