@@ -131,8 +131,8 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "clocks determinism figures invocation observed seed_text vacuous_seeds workers",
             "explanation store swarm",
-            "code_coverage experiment",
-            "model_program",
+            "experiment",
+            "code_coverage model_program",
             "explore programs",
             "replay shrink",
             "soak",

@@ -6,6 +6,8 @@ mod applications;
 mod basics;
 #[cfg(unix)]
 mod behaviors;
+#[cfg(unix)]
+mod breakpoints;
 mod clients;
 mod determinism;
 mod disks;

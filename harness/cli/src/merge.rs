@@ -7,6 +7,7 @@ use clap::Args;
 use squall_engine::trial::SystemMode;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::clocks::Timestamp;
+use squall_pipeline::code_coverage::SoakCoverage;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::soak::{KnownCauses, MergedRecords, common_config, merge_for};
 use squall_pipeline::store::{DownloadedSoaks, MergedDirectory, SoakSource};
@@ -106,10 +107,12 @@ impl MergeCommand {
         }
         soak.shortfall = records.shortfall(&config, soak.summary.seeds);
         soak.cpu_time = records.cpu_time(soak.summary.cpu_ms);
+        let coverage = SoakCoverage::merge(&sources, soak.summary.seeds)?;
+        soak.code_coverage = coverage.summary(soak.summary.seeds);
         if self.require_complete {
             soak.require_complete();
         }
-        directory.finish(&pages(system.invocation(), &soak)?)?;
+        directory.finish(&pages(system.invocation(), &soak, &coverage)?)?;
         print_summary(&console, system.invocation(), &soak);
         known.warnings(&soak.summary.groups).iter().for_each(|warning| console.say(warning));
         if merged.repeated > 0 {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use squall_checker::Verdict;
 use squall_engine::trial::record::SCHEMA;
 use squall_pipeline::clocks::Stopwatch;
+use squall_pipeline::code_coverage::CoverageRecorder;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::{duration, junit_with_error};
@@ -105,8 +106,9 @@ impl SoakJob<'_> {
         let settings = SoakSettings { campaign, seeds, finished, jobs, check_determinism, quota };
         let upload = PeriodicUpload::begin(self.console, self.upload, &directory)?;
         let journal = &RefCell::new(journal);
+        let mut recorder = CoverageRecorder::open(directory.path(), self.system)?;
         let mut output = SoakOutput { directory, journal, upload };
-        let (mut shortfall, can_resume) = self.run_seeds(settings, &mut output, &mut tally)?;
+        let (mut shortfall, can_resume) = self.run_seeds(settings, &mut output, &mut tally, &mut recorder)?;
         let is_shrinking = !self.deadline.must_stop();
         let stored = read_failures(&output.directory, &mut tally)?;
         shortfall.unshrunk_seeds =
@@ -118,6 +120,8 @@ impl SoakJob<'_> {
         let mut soak = tally.result(&config, journal.borrow().elapsed(), &stored, output.directory.path());
         (soak.cpu_time, soak.changed_files) = (journal.borrow().cpu_time(), changed_files);
         (soak.shortfall, soak.can_resume) = (shortfall, can_resume);
+        let coverage = recorder.coverage();
+        soak.code_coverage = coverage.summary(soak.summary.seeds);
         self.judge(&mut soak);
         if soak.summary.seeds == 0 && signals::caught().is_some() {
             print_line("the signal came before the end of the first seed");
@@ -125,8 +129,12 @@ impl SoakJob<'_> {
             print_summary(self.console, self.system.invocation(), &soak);
         }
         self.known.warnings(&soak.summary.groups).iter().for_each(|warning| self.console.say(warning));
-        let caught =
-            self.finish(output, pages(self.system.invocation(), &soak)?, &soak.shortfall, can_resume)?;
+        let caught = self.finish(
+            output,
+            pages(self.system.invocation(), &soak, &coverage)?,
+            &soak.shortfall,
+            can_resume,
+        )?;
         Ok((soak, caught))
     }
 
@@ -136,6 +144,7 @@ impl SoakJob<'_> {
         settings: SoakSettings,
         output: &mut SoakOutput<'_>,
         tally: &mut SoakTally,
+        recorder: &mut CoverageRecorder,
     ) -> anyhow::Result<(Shortfall, bool)> {
         let (journal, stopwatch, failed_before) =
             (output.journal, Stopwatch::start(), tally.verdicts().invalid > 0);
@@ -152,6 +161,7 @@ impl SoakJob<'_> {
             let failure = store_failure(self.system, &mut report, &output.directory)?;
             let text = serde_json::to_string(&report.record).expect("a line is plain data");
             output.add_line(&text)?;
+            recorder.add_seed()?;
             progress.suspend(|| print_seed(self.console, &report.record.line, failure.as_ref()));
             if self.json {
                 self.console.json_line(&text)?;

@@ -79,6 +79,9 @@ pub(crate) struct SoakCommand {
     /// Run every seed twice, and fail if the two runs differ
     #[arg(long)]
     check_determinism: bool,
+    /// Do not measure the code coverage of native servers
+    #[arg(long)]
+    no_coverage: bool,
     /// Coverage-guided search: mutate the runs that reached new states, instead of generating each run at random
     #[arg(long, conflicts_with = "check_determinism")]
     guided: bool,
@@ -223,7 +226,7 @@ impl SoakCommand {
 
     fn run(self, system: &TestedSystem, deadline: Deadline) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let system = &self.prepare(system, &console, &deadline)?;
+        let system = &self.prepare(system, &console, &deadline)?.with_code_coverage(!self.no_coverage);
         if self.require_assertions && !system.has_programs() {
             flags::warn_ignored("--require-assertions");
         }

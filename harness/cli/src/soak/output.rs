@@ -8,6 +8,7 @@ use squall_checker::Verdict;
 use crate::console::{Console, print_error, print_line, print_workflow_command};
 use crate::run_output::print_run;
 use squall_engine::trial::run_summary::pluralize;
+use squall_pipeline::code_coverage::{CoverageSummary, SoakCoverage};
 use squall_pipeline::invocation::Invocation;
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::{
@@ -48,11 +49,14 @@ pub(super) fn print_seed(console: &Console, line: &SeedLine, failure: Option<&Fi
 }
 
 /// Returns the files that are written at the end of a soak. A new output format only needs an entry here.
-pub(crate) fn pages(invocation: &Invocation, soak: &SoakResult) -> anyhow::Result<SoakPages> {
-    Ok(SoakPages {
-        summary: Some(serde_json::to_string_pretty(soak)? + "\n"),
-        others: vec![(JUNIT, junit_for(invocation, soak)), ("index.html", index_for(invocation, soak))],
-    })
+pub(crate) fn pages(
+    invocation: &Invocation,
+    soak: &SoakResult,
+    coverage: &SoakCoverage,
+) -> anyhow::Result<SoakPages> {
+    let mut others = vec![(JUNIT, junit_for(invocation, soak)), ("index.html", index_for(invocation, soak))];
+    others.extend(coverage.files());
+    Ok(SoakPages { summary: Some(serde_json::to_string_pretty(soak)? + "\n"), others })
 }
 
 /// Prints annotations and writes the step summary if the command runs in GitHub Actions.
@@ -87,6 +91,9 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
     for table in &summary.coverage {
         console.say(format!("  {:<12} {}", "coverage", coverage_text(table)));
         console.detail(table.text());
+    }
+    for (name, text) in soak.code_coverage.iter().flat_map(CoverageSummary::lines) {
+        console.say(format!("  {name:<12} {text}"));
     }
     console.say(format!("  {:<12} {}/index.html", "results", summary.results));
     print_caveats(&soak.shortfall, &soak.changed_files);

@@ -3,6 +3,7 @@
 //! Coverage only describes a soak. No verdict or exit code depends on it.
 
 mod lcov;
+mod recorder;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -12,8 +13,9 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use squall_model::code_coverage::{CodeCoverage, CoveredExecutable};
 
-use crate::store::{StoreError, below, read_below, write_file};
+use crate::store::{SoakSource, StoreError, below, read_below};
 
+pub use recorder::CoverageRecorder;
 pub use summary::{CoverageSummary, ExecutableSummary, MissedFunctions};
 
 /// The file from which a soak is resumed and merged, and the file for other tools.
@@ -31,11 +33,7 @@ pub struct SoakCoverage {
 
 impl SoakCoverage {
     /// Reads the coverage of the soak in `directory`. It is empty if the soak has stored none.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the file cannot be read or parsed.
-    pub fn read(directory: &Path) -> Result<Self, StoreError> {
+    fn read(directory: &Path) -> Result<Self, StoreError> {
         let path = below(directory, STORED)?;
         if !path.exists() {
             return Ok(Self::default());
@@ -43,16 +41,23 @@ impl SoakCoverage {
         serde_json::from_slice(&read_below(directory, STORED)?).map_err(StoreError::malformed(&path))
     }
 
-    /// Stores the coverage in the directory of a running soak, so that it survives a kill.
+    /// Returns the union of the coverage of several soaks, which have `seeds` distinct seeds together.
     ///
     /// # Errors
     ///
-    /// Returns an error if the file cannot be written.
-    pub fn write(&self, directory: &Path) -> Result<(), StoreError> {
-        if self.is_empty() {
-            return Ok(());
+    /// Returns an error if a file cannot be read or parsed.
+    pub fn merge(sources: &[SoakSource], seeds: u64) -> Result<Self, StoreError> {
+        let (mut all, mut unmeasured) = (Self::default(), 0);
+        for source in sources {
+            let (own, mut lines) = (Self::read(source.path())?, 0_u64);
+            source.lines(&mut |_, _| {
+                lines += 1;
+                Ok(())
+            })?;
+            unmeasured += lines.saturating_sub(own.seeds);
+            all.add(own);
         }
-        write_file(&below(directory, STORED)?, self.json().as_bytes())
+        Ok(Self { seeds: seeds.saturating_sub(unmeasured), ..all })
     }
 
     /// Returns the name and content of each file that a finished soak has.
@@ -63,7 +68,7 @@ impl SoakCoverage {
     }
 
     /// Returns true if no server has been seen.
-    pub fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.code.executables.is_empty() && self.code.unmeasured.is_empty()
     }
 
@@ -72,7 +77,7 @@ impl SoakCoverage {
     }
 
     /// Adds the coverage of other seeds.
-    pub fn add(&mut self, other: Self) {
+    fn add(&mut self, other: Self) {
         self.seeds = self.seeds.saturating_add(other.seeds);
         self.code.unmeasured.extend(other.code.unmeasured);
         let executables = &mut self.code.executables;

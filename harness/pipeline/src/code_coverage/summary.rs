@@ -171,8 +171,13 @@ impl MissedFunctions {
         format!("{place}{}", self.list(printed))
     }
 
+    /// Lists all names that the summary has.
+    pub fn all(&self) -> String {
+        self.list(self.names.len())
+    }
+
     /// Lists up to `names_max` names, and counts the rest.
-    pub fn list(&self, names_max: usize) -> String {
+    fn list(&self, names_max: usize) -> String {
         let names = &self.names[..self.names.len().min(names_max)];
         match self.count - names.len() {
             0 => names.join(", "),

@@ -207,8 +207,11 @@ fn run_seed(
     };
     let outcome = &first.outcome;
     let mut report = SeedResult { record: record_of(outcome), failure: None };
-    keep_failure(Phase::Confirmation, &report.record, outcome);
-    let resumed = outcome.uses_snapshots.then(|| (outcome.digest.clone(), outcome.verdict()));
+    // Breakpoints must not decide a verdict, even if the time limit prevents the confirmation.
+    if !outcome.has_breakpoints {
+        keep_failure(Phase::Confirmation, &report.record, outcome);
+    }
+    let resumed = outcome.needs_confirmation().then(|| (outcome.digest.clone(), outcome.verdict()));
     let (mut recorded, difference) = experiment.run_again(&plan, first, settings.check_determinism);
     let is_snapshot_wrong = recorded.activity.is_some_and(|activity| activity.differs_from_snapshot);
     if is_snapshot_wrong

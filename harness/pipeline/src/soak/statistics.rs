@@ -11,6 +11,7 @@ use squall_checker::Verdict;
 use squall_model::protocols::Mode;
 
 use crate::clocks::saturated;
+use crate::code_coverage::CoverageSummary;
 use crate::experiment::{ExperimentConfig, parse_mode};
 use squall_engine::trial::OperationCounts;
 use squall_engine::trial::RunSettings;
@@ -278,6 +279,9 @@ pub struct SoakResult {
     /// The files of the programs that have changed while the soak ran.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub changed_files: BTreeSet<String>,
+    /// The code of the servers that the seeds have run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code_coverage: Option<CoverageSummary>,
     /// The work that the soak has left undone.
     #[serde(rename = "incomplete", skip_serializing_if = "Shortfall::is_empty")]
     pub shortfall: Shortfall,
@@ -306,6 +310,7 @@ impl SoakResult {
             summary,
             can_resume: false,
             changed_files: BTreeSet::new(),
+            code_coverage: None,
             shortfall: Shortfall::default(),
             fails_as_incomplete: false,
             unmet_assertions: BTreeSet::new(),

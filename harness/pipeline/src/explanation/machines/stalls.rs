@@ -90,6 +90,8 @@ fn race(run: &RecordedRun<'_>, named: &[&RecordedOperation]) -> Option<Suspect> 
                 one.server, first.call, first.client, second.call, second.client
             );
             let cause = Cause { name: RACE.into(), ..Cause::new(one.server.clone(), text, other.at_us) };
-            suspected(run, stall, one.at_us.max(other.at_us), stall.shown_in(cause))
+            let suspect = suspected(run, stall, one.at_us.max(other.at_us), stall.shown_in(cause))?;
+            // New timing before the second operation would move it out of a long stall in the control group too.
+            Some(Suspect { at_ms: suspect.at_ms.max(second.invoked_us / 1_000), ..suspect })
         })
 }

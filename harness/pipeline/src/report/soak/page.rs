@@ -6,6 +6,7 @@
 use askama::Template;
 use squall_checker::Verdict;
 
+use crate::code_coverage::CoverageSummary;
 use crate::invocation::Invocation;
 use crate::report::html::{STYLE, hash};
 use crate::shrink::PlanSize;
@@ -38,6 +39,7 @@ struct SoakPage<'a> {
     /// For each fault family: its name, its fault counts, and the percentage of faults that had an effect.
     families: Vec<(&'a str, FaultCounts, u64)>,
     coverage: Vec<CoverageSection>,
+    code_coverage: Option<&'a CoverageSummary>,
     not_deterministic: Vec<String>,
     /// The assertions that no seed met, each with the reason.
     unmet: Vec<(&'a str, Unmet)>,
@@ -91,6 +93,7 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
         groups: groups.collect(),
         families: summary.faults.iter().map(family).collect(),
         coverage: summary.coverage.iter().map(coverage).collect(),
+        code_coverage: soak.code_coverage.as_ref(),
         not_deterministic: summary.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
         unmet: soak.unmet_assertions.iter().map(|unmet| (unmet.name.as_str(), unmet.reason)).collect(),
     };

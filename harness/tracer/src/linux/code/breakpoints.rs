@@ -12,6 +12,7 @@ use libc::pid_t;
 use squall_durability::PAGE_BYTES;
 use squall_model::code_coverage::CoverageObstacle;
 
+use crate::linux::threads::spins::executable;
 use crate::linux::threads::thread::Thread;
 use crate::linux::tracing::mappings::Mappings;
 use crate::linux::tracing::memory::{Address, Memory};
@@ -83,9 +84,9 @@ impl Breakpoints {
         if self.collector.is_none() && !self.allows_stalls {
             return;
         }
-        let path = fs::read_link(format!("/proc/{process}/exe")).unwrap_or_default();
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into();
-        let code = Code::load(process, &path.to_string_lossy(), self.collector.as_deref());
+        let name = program_name(process);
+        let reached = |map: &Arc<CodeMap>| Some(self.collector.as_ref()?.sites_of(&name, map));
+        let code = Code::load(process, reached);
         self.has_measured |= self.collector.is_some() && code.is_ok();
         self.processes.insert(process, Process { name, code, is_server: false });
     }
@@ -161,20 +162,27 @@ impl Breakpoints {
     }
 }
 
+/// Returns the file name under which a program was started. Its executable may have another one, behind a link.
+fn program_name(process: pid_t) -> String {
+    let arguments = fs::read(format!("/proc/{process}/cmdline")).unwrap_or_default();
+    let first = arguments.split(|byte| *byte == 0).next().unwrap_or_default();
+    String::from_utf8_lossy(first.rsplit(|byte| *byte == b'/').next().unwrap_or_default()).into()
+}
+
 impl Code {
-    /// Maps the executable at `path`, and sets breakpoints at the sites that code coverage has not reached.
+    /// Maps the executable of a process, and sets breakpoints at the sites that code coverage has not reached.
     fn load(
         process: pid_t,
-        path: &str,
-        collector: Option<&CoverageCollector>,
+        reached: impl FnOnce(&Arc<CodeMap>) -> Option<Arc<ReachedSites>>,
     ) -> Result<Self, CoverageObstacle> {
         let file = File::open(format!("/proc/{process}/exe")).map_err(|_| CoverageObstacle::NoSymbols)?;
         let (map, mappings) = (CodeMap::of(&file)?, Mappings::read(process));
-        let text = mappings.iter().find(|mapping| mapping.is_code && mapping.path == path);
+        let path = executable(process);
+        let text = mappings.iter().find(|mapping| mapping.is_code && mapping.path == path.to_string_lossy());
         let shift = text.and_then(|text| map.object.shift(&text.addresses, text.start.offset));
         let mut code = Self {
             shift: shift.ok_or(CoverageObstacle::Unwritable)?,
-            reached: collector.map(|collector| collector.sites_of(&map)),
+            reached: reached(&map),
             removed: 0,
             stalls: StallSites::default(),
             map,

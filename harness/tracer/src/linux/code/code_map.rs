@@ -30,6 +30,8 @@ const RUNTIME_SYMBOLS: [&str; 10] = [
     "enif_alloc",
     "shell_builtins",
 ];
+/// The maximum length of a function name, in characters. C++ templates have much longer ones.
+const NAME_CHARS_MAX: usize = 200;
 /// Handwritten assembly may have data between its instructions.
 const ASSEMBLY: [&str; 3] = [".s", ".S", ".asm"];
 
@@ -141,7 +143,9 @@ impl CodeMap {
                 });
             }
         }
-        let name = if self.object.is_go { name } else { without_clone_suffix(&name).into() };
+        let name =
+            if self.object.is_go { without_instance(&name) } else { without_clone_suffix(&name).into() };
+        let name = name.chars().take(NAME_CHARS_MAX).collect();
         let sites = first_site..self.sites.len();
         self.functions.push(Function { name, bytes: code.len() as u64, first_line, sites });
     }
@@ -162,5 +166,27 @@ fn without_clone_suffix(name: &str) -> &str {
     match name.split_once(" [clone") {
         Some((own, _)) => own,
         None => name.split('.').next().filter(|own| !own.is_empty()).unwrap_or(name),
+    }
+}
+
+/// Returns the name that all instances of a generic Go function share, as a Go stack trace prints it.
+fn without_instance(name: &str) -> String {
+    match name.split_once('[').zip(name.rsplit_once(']')) {
+        Some(((before, _), (_, after))) => format!("{before}[...]{after}"),
+        None => name.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{without_clone_suffix, without_instance};
+
+    #[test]
+    fn the_parts_and_instances_of_a_function_share_its_name() {
+        assert_eq!(
+            ["apply.part.0", "Log::sync [clone .cold]"].map(without_clone_suffix),
+            ["apply", "Log::sync"]
+        );
+        assert_eq!(without_instance("queue.(*Queue[map[a.B]c.D]).pop"), "queue.(*Queue[...]).pop");
     }
 }

@@ -16,11 +16,10 @@ pub struct CoverageCollector(Mutex<Collected>);
 
 #[derive(Debug, Default)]
 struct Collected {
-    /// The executables that have started, by their id.
-    executables: BTreeMap<u64, Arc<ReachedSites>>,
-    /// The file names of the executables that have listened on a socket, by their id. The others are tools that a start
-    /// script has called.
-    servers: BTreeMap<u64, String>,
+    /// The file name and the sites of each executable that has started, by its id.
+    executables: BTreeMap<u64, (String, Arc<ReachedSites>)>,
+    /// The executables that have listened on a socket. The others are tools that a start script has called.
+    servers: BTreeSet<u64>,
     unmeasured: BTreeMap<String, CoverageObstacle>,
     has_stopped: bool,
 }
@@ -58,34 +57,35 @@ impl CoverageCollector {
     pub fn coverage(&self) -> CodeCoverage {
         let collected = self.collected();
         let mut coverage = CodeCoverage { executables: Vec::new(), unmeasured: collected.unmeasured.clone() };
-        for (id, name) in &collected.servers {
-            if collected.has_stopped {
-                coverage.unmeasured.insert(name.clone(), CoverageObstacle::ChangedRun);
-            } else {
-                let files = collected.executables[id].files();
+        for (id, (name, sites)) in &collected.executables {
+            let (name, is_server) = (name.clone(), collected.servers.contains(id));
+            // Breakpoints may have kept every server from listening.
+            if collected.has_stopped && (is_server || collected.servers.is_empty()) {
+                coverage.unmeasured.insert(name, CoverageObstacle::ChangedRun);
+            } else if is_server {
                 coverage.executables.push(CoveredExecutable {
-                    name: name.clone(),
+                    name,
                     id: format!("{id:016x}"),
-                    files,
+                    files: sites.files(),
                 });
             }
         }
         coverage
     }
 
-    pub(super) fn sites_of(&self, map: &Arc<CodeMap>) -> Arc<ReachedSites> {
+    pub(super) fn sites_of(&self, name: &str, map: &Arc<CodeMap>) -> Arc<ReachedSites> {
         let new = || {
             let log = SiteLog { is_reached: vec![false; map.sites.len()], order: Vec::new() };
-            Arc::new(ReachedSites { map: Arc::clone(map), log: log.into() })
+            (name.into(), Arc::new(ReachedSites { map: Arc::clone(map), log: log.into() }))
         };
-        Arc::clone(self.collected().executables.entry(map.id).or_insert_with(new))
+        Arc::clone(&self.collected().executables.entry(map.id).or_insert_with(new).1)
     }
 
-    /// Records that an executable has listened on a socket. If it has a map, it must have been passed to `sites_of`.
+    /// Records that an executable has listened on a socket.
     pub(super) fn note_server(&self, name: &str, map: Result<&CodeMap, CoverageObstacle>) {
         let mut collected = self.collected();
         match map {
-            Ok(map) => collected.servers.extend([(map.id, name.into())]),
+            Ok(map) => collected.servers.extend([map.id]),
             Err(obstacle) => collected.unmeasured.extend([(name.into(), obstacle)]),
         }
     }

@@ -44,15 +44,15 @@ fn add_unit(table: &mut LineTable, dwarf: &Dwarf<Bytes<'_>>, unit: &Unit<Bytes<'
             let path = path_of(dwarf, unit, header, row.file(header)?)?;
             FOREIGN_PATHS.iter().all(|part| !path.contains(part)).then(|| table.file(&path))
         });
-        let line = file.zip(row.line()).filter(|_| !row.end_sequence());
-        sequence.push((
-            row.address(),
-            line.map(|(file, number)| SourceLine { file, number: number.get() as u32 }),
-        ));
+        let line =
+            file.zip(row.line()).map(|(file, number)| SourceLine { file, number: number.get() as u32 });
+        sequence.push((row.address(), line));
         if row.end_sequence() {
             // The linker moves the rows of a discarded function to address 0.
             if sequence[0].0 != 0 {
-                table.rows.extend(&sequence);
+                // Rows at the end address would apply to whatever code follows.
+                table.rows.extend(sequence.iter().filter(|(address, _)| *address < row.address()));
+                table.rows.push((row.address(), None));
             }
             sequence.clear();
         }
