@@ -75,7 +75,11 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
     let summary = &soak.summary;
     let SoakSummary { verdict, mode, workload, verdicts, .. } = summary;
     let seeds = pluralize(summary.seeds, "seed");
-    console.verdict(*verdict, &format!("{verdict}: {seeds} of {mode} {workload}: {verdicts}"));
+    let headline = match summary.seeds {
+        0 => "no seed has finished".into(),
+        _ => format!("{seeds} of {mode} {workload}: {verdicts}"),
+    };
+    console.verdict(*verdict, &format!("{verdict}: {headline}"));
     let lines = summary_lines(soak).into_iter().chain(configuration_lines(summary));
     for (name, text) in lines.chain(failure_lines(invocation, soak)) {
         console.say(format!("  {name:<12} {text}"));

@@ -185,8 +185,10 @@ fn run_seed(
     in_progress: &SeedsInProgress,
     seed: u64,
 ) -> SeedResult {
-    in_progress.begin(seed);
     let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
+    if !experiment.system().is_interrupted() {
+        in_progress.begin(seed);
+    }
     let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
     let plan = experiment.spec(seed);
     let first = experiment.observe(&plan, SnapshotUse::Boot, settings.check_determinism);
