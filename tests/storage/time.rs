@@ -119,9 +119,11 @@ impl Runner for HangsInConfirmation {
     }
 
     fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
-        while context.options.trace {
+        if context.options.trace {
             self.1.store(true, Ordering::Relaxed);
-            std::thread::park();
+            loop {
+                std::thread::park();
+            }
         }
         self.0.execute(plan)
     }
