@@ -13,6 +13,7 @@ use squall_durability::PAGE_BYTES;
 use squall_model::code_coverage::CoverageObstacle;
 
 use crate::linux::threads::spins::executable;
+use crate::linux::threads::stalls::Staller;
 use crate::linux::threads::thread::Thread;
 use crate::linux::tracing::mappings::Mappings;
 use crate::linux::tracing::memory::{Address, Memory};
@@ -111,14 +112,16 @@ impl Breakpoints {
         }
     }
 
-    /// Updates a process's breakpoints before a time slice. `fault` is the key of the active stall fault, and
-    /// `stalls_at_ns` is the current time if that fault is not in its cooldown.
-    pub(crate) fn update(&mut self, thread: &Thread, fault: Option<u64>, stalls_at_ns: Option<u64>) {
+    /// Updates a process's breakpoints before a time slice.
+    pub(crate) fn update(&mut self, thread: &Thread, staller: Option<&Staller>, now_ns: u64) {
         let Some(Process { code: Ok(code), is_server, .. }) = self.processes.get_mut(&thread.process) else {
             return;
         };
-        let mut sites = code.stalls.select(fault.filter(|_| self.allows_stalls && *is_server), &code.map);
-        sites.extend(stalls_at_ns.map(|now_ns| code.stalls.rearm(now_ns)).unwrap_or_default());
+        let staller = staller.filter(|_| self.allows_stalls && *is_server);
+        let mut sites = code.stalls.select(staller.and_then(Staller::key), now_ns, &code.map);
+        if staller.is_some_and(|staller| staller.is_ready(now_ns)) {
+            sites.extend(code.stalls.rearm(now_ns));
+        }
         if let Some(log) = code.reached.as_ref().map(|reached| reached.log()) {
             sites.extend(&log.order[code.removed..]);
             code.removed = log.order.len();

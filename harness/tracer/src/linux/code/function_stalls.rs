@@ -1,6 +1,6 @@
 //! Selects the function entries at which a fault may stall the threads of one process.
 //!
-//! The selection depends only on the fault and the executable, and never on what code coverage has reached.
+//! The selection depends only on the fault, the time and the executable, and never on what code coverage has reached.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,15 @@ use super::code_map::CodeMap;
 /// A fault selects one in this many functions, but at least about `FUNCTIONS_MIN` of them.
 const ONE_IN_MAX: usize = 8;
 const FUNCTIONS_MIN: usize = 16;
+/// How long a selection lasts, in nanoseconds. A long fault thus reaches most functions.
+const SELECTION_NS: u64 = 1_000_000_000;
 /// How long a function runs at full speed after a hit, in nanoseconds.
 const REST_NS: u64 = 20_000_000;
 
 /// The selected function entries of a process.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StallSites {
-    /// The key of the active fault.
+    /// The key of the current selection, if a fault is active.
     key: Option<u64>,
     /// The selected sites that have a breakpoint.
     armed: BTreeSet<usize>,
@@ -32,7 +34,8 @@ impl StallSites {
     }
 
     /// Applies the fault with this key, or the end of a fault. Returns the sites whose breakpoints may have changed.
-    pub(super) fn select(&mut self, key: Option<u64>, map: &CodeMap) -> Vec<usize> {
+    pub(super) fn select(&mut self, fault: Option<u64>, now_ns: u64, map: &CodeMap) -> Vec<usize> {
+        let key = fault.map(|key| key ^ mix(now_ns / SELECTION_NS));
         if key == self.key {
             return Vec::new();
         }

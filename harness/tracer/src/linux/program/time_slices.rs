@@ -10,7 +10,6 @@ use crate::linux::machine::launch;
 use crate::linux::network::{isolation, keepalive};
 use crate::linux::threads::blocking::Blocked;
 use crate::linux::threads::signals;
-use crate::linux::threads::stalls::Staller;
 use crate::linux::threads::thread::{Event, Handled, State, Thread};
 use crate::linux::tracing::ptrace::Stop;
 use crate::linux::tracing::ticker::Ticking;
@@ -97,9 +96,7 @@ impl Program {
             let begun = loops.partition_point(|one| one.from_ns <= self.clock.tracer_ns());
             thread.spin.expect(thread.id, &loops[..begun]);
         }
-        let (staller, now_ns) = (self.staller.as_ref(), self.clock.tracer_ns());
-        let stalls_at_ns = staller.is_some_and(|staller| staller.is_ready(now_ns)).then_some(now_ns);
-        self.breakpoints.update(&thread, staller.and_then(Staller::key), stalls_at_ns);
+        self.breakpoints.update(&thread, self.staller.as_ref(), self.clock.tracer_ns());
         let thread = match self.reached_limit() {
             Some(ending) => {
                 self.give_up(&thread, ending);
