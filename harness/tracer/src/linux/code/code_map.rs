@@ -32,6 +32,9 @@ const RUNTIME_SYMBOLS: [&str; 10] = [
 ];
 /// The maximum length of a function name, in characters. C++ templates have much longer ones.
 const NAME_CHARS_MAX: usize = 200;
+/// What GCC and LLVM append to the name of a part or a specialized copy of a function.
+const CLONE_SUFFIXES: [&str; 7] =
+    [" [clone", ".cold", ".part.", ".isra.", ".constprop.", ".lto_priv.", ".llvm."];
 /// Handwritten assembly may have data between its instructions.
 const ASSEMBLY: [&str; 3] = [".s", ".S", ".asm"];
 
@@ -163,10 +166,7 @@ impl CodeMap {
 
 /// Returns the name of the function from which the compiler has split a part, such as `apply.cold`.
 fn without_clone_suffix(name: &str) -> &str {
-    match name.split_once(" [clone") {
-        Some((own, _)) => own,
-        None => name.split('.').next().filter(|own| !own.is_empty()).unwrap_or(name),
-    }
+    &name[..CLONE_SUFFIXES.iter().filter_map(|suffix| name.find(suffix)).min().unwrap_or(name.len())]
 }
 
 /// Returns the name that all instances of a generic Go function share, as a Go stack trace prints it.

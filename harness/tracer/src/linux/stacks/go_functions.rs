@@ -10,6 +10,9 @@ const NAME: u64 = 0;
 const FILE_VALUES: u64 = 4;
 const LINE_VALUES: u64 = 5;
 const UNIT: u64 = 7;
+/// The offsets of the address of the first Go function: in the table's header, and from Go 1.26 on in the module data.
+const TEXT_IN_HEADER: u64 = 3 * 8;
+const TEXT_IN_MODULE: u64 = 22 * 8;
 
 /// The section `.gopclntab`, and the offsets of its parts.
 #[derive(Debug, Default)]
@@ -40,16 +43,24 @@ impl<'a> GoTable<'a> {
     pub(crate) fn of(object: &impl Object<'a>) -> Option<Self> {
         let names = [".gopclntab", ".data.rel.ro.gopclntab"];
         let section = names.into_iter().find_map(|name| object.section_by_name(name))?;
-        Self::new(section.data().ok()?, object.section_by_name(".text")?.address())
+        // An external linker puts C code first, so Go's code need not begin with the section.
+        let text = || {
+            let module = object.section_by_name(".go.module");
+            let of_module = module.and_then(|module| pointer(object, &module, TEXT_IN_MODULE));
+            let stored = of_module.or_else(|| pointer(object, &section, TEXT_IN_HEADER));
+            stored.or_else(|| Some(object.section_by_name(".text")?.address()))
+        };
+        Self::new(section.data().ok()?, text)
     }
 
-    fn new(bytes: &'a [u8], text: u64) -> Option<Self> {
+    /// Parses the header. `text` returns the address of the first Go function, which is needed from Go 1.18 on.
+    fn new(bytes: &'a [u8], text: impl FnOnce() -> Option<u64>) -> Option<Self> {
         let plain = Self { bytes, index: 16, width: 8, ..Self::default() };
         let word = |nth: u64| plain.number(8 * nth, 8);
         let (first, width, base) = match plain.number(0, 4)? {
             0xffff_fffb => return Some(plain),
             0xffff_fffa => (3, 8, 0),
-            0xffff_fff0 | 0xffff_fff1 => (4, 4, word(3).filter(|start| *start != 0).unwrap_or(text)),
+            0xffff_fff0 | 0xffff_fff1 => (4, 4, text()?),
             _ => return None,
         };
         let [names, units, paths, values, index] = [0, 1, 2, 3, 4].map(|nth| word(first + nth));
@@ -129,6 +140,18 @@ impl<'a> GoTable<'a> {
     }
 }
 
+/// Reads a pointer at an offset in a section. In a position-independent executable, only its relocation may have it.
+fn pointer<'a>(object: &impl Object<'a>, section: &impl ObjectSection<'a>, offset: u64) -> Option<u64> {
+    let stored = u64::from_le_bytes(*section.data().ok()?.get(offset as usize..)?.first_chunk()?);
+    let relocated = || {
+        let mut relocations = object.dynamic_relocations()?;
+        let (_, relocation) =
+            relocations.find(|(address, _)| *address == section.address().wrapping_add(offset))?;
+        Some(relocation.addend() as u64)
+    };
+    Some(stored).filter(|address| *address != 0).or_else(relocated)
+}
+
 /// Returns true for a Go standard library function, such as `net/http.Serve`. Other import paths start with a domain
 /// name.
 pub(crate) fn is_of_standard_library(name: &str) -> bool {
@@ -165,7 +188,7 @@ mod tests {
     fn a_corrupt_table_has_no_functions() {
         let table = [[0xf1, 0xff, 0xff, 0xff, 0, 0, 1, 8].as_slice(), &[0xff; 72]].concat();
         for bytes in [&table[..], &table[..20]] {
-            assert!(GoTable::new(bytes, 0).and_then(|table| table.functions()).is_none());
+            assert!(GoTable::new(bytes, || Some(0)).and_then(|table| table.functions()).is_none());
         }
     }
 }
