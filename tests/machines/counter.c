@@ -4,6 +4,7 @@
 //   forks     a process for each connection
 //   racy      like threads, but an update is a read and a write, with no system call between them
 //   verifies  like threads, but the server aborts if its machine code has a breakpoint
+//   hesitates like threads, but such a breakpoint makes every response slow
 #include <netinet/in.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -50,6 +51,8 @@ NOT_INLINED void recover(void) {
     puts("recovered");
 }
 
+#define HAS_BREAKPOINT (*(volatile unsigned char *)store_counter == 0xcc)
+
 NOT_INLINED void *serve(void *argument) {
     int connection = (int)(long)argument;
     char request[1024], key[32], body[32];
@@ -58,6 +61,9 @@ NOT_INLINED void *serve(void *argument) {
         request[length] = 0;
         if (sscanf(request, "%*s /%31[^/ ]/%ld", key, &amount) == 2) {
             add_to_counter(slot_of(key), amount);
+        }
+        if (strcmp(mode, "hesitates") == 0 && HAS_BREAKPOINT) {
+            usleep(400000);
         }
         int bytes = snprintf(body, sizeof body, "%ld", load_counter(slot_of(key)));
         dprintf(connection, "HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: %d\r\n\r\n%s", bytes, body);
@@ -68,7 +74,7 @@ NOT_INLINED void *serve(void *argument) {
 
 int main(int count, char **arguments) {
     mode = arguments[count - 1];
-    if (strcmp(mode, "verifies") == 0 && *(volatile unsigned char *)store_counter == 0xcc) {
+    if (strcmp(mode, "verifies") == 0 && HAS_BREAKPOINT) {
         abort();
     }
     FILE *file = fopen("counters", "a+");

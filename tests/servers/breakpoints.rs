@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::common::command::{directory, done, stderr};
-use crate::common::needs::{can_simulate_servers, has_program};
+use crate::common::needs::{can_simulate_servers, has_program, skip};
 use crate::common::replicas::{Replicas, assert_in_order};
 use crate::project::tidy::root;
 
@@ -125,8 +125,8 @@ fn a_soak_says_what_it_cannot_measure() {
 
 #[test]
 fn breakpoints_decide_no_verdict() {
-    for keys in ["", "limits.snapshots_mib = 0\n"] {
-        let Some(server) = counter(WITH_LINES, "verifies") else { return };
+    for (mode, keys) in [("verifies", ""), ("verifies", "limits.snapshots_mib = 0\n"), ("hesitates", "")] {
+        let Some(server) = counter(WITH_LINES, mode) else { return };
         let file = server.0.path().join("cluster.toml");
         fs::write(&file, keys.to_owned() + &fs::read_to_string(&file).expect("a file")).expect("a file");
         let (code, text) = server.squall(&format!("soak --seeds 0..2 --nemesis none {SHORT}"));
@@ -135,14 +135,33 @@ fn breakpoints_decide_no_verdict() {
     }
 }
 
-#[test]
-fn a_stripped_go_server_has_the_lines_of_its_own_code() {
-    let Some(server) = counter("go build -ldflags=-s -o a.out counter.go", "racy") else { return };
+fn assert_go_has_lines(build: &str) {
+    let Some(server) = counter(build, "racy") else { return };
     let (_, text) = server.squall("soak --seeds 0..1 --nemesis none --duration 1s --clients 2 --shrink 0s");
     let lcov = server.file("coverage.lcov");
     assert!(functions(&lcov).keys().all(|name| name.starts_with("main.")), "{lcov}");
     assert!(has_run(&lcov, "counter.go", "= value") && !has_run(&lcov, "counter.go", "complain(err)"));
     assert_in_order(&text, &["never ran", "counter.go: main.complain"]);
+}
+
+#[test]
+fn a_stripped_go_server_has_the_lines_of_its_own_code() {
+    assert_go_has_lines("go build -ldflags=-s -o a.out counter.go");
+}
+
+/// An external linker moves Go's code, and each version and build mode stores its address in another place.
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn a_go_server_has_its_lines_however_it_was_linked() {
+    let Ok(newer) = std::env::var("SQUALL_NEWER_GO") else { return skip("SQUALL_NEWER_GO is not set") };
+    for (go, options) in [
+        ("go", "-buildmode=pie"),
+        ("go", "-ldflags=-linkmode=external"),
+        (&newer, "-ldflags=-linkmode=external"),
+        (&newer, "-buildmode=pie -ldflags=-linkmode=external"),
+    ] {
+        assert_go_has_lines(&format!("env CGO_ENABLED=1 CC=cc {go} build {options} -o a.out counter.go"));
+    }
 }
 
 #[test]

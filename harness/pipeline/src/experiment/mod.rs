@@ -236,7 +236,9 @@ impl Experiment {
     /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`].
     pub(crate) fn run_again(&self, plan: &RunSpec, first: ObservedRun, is_repeated: bool) -> ConfirmedRun {
         let (verdict, again) = (first.outcome.verdict(), self.in_phase(Phase::Confirmation));
-        if first.outcome.needs_confirmation() && (is_repeated || verdict >= Verdict::Unknown) {
+        // Breakpoints must not make a run vacuous either.
+        let confirmed_from = if first.outcome.has_breakpoints { Verdict::Vacuous } else { Verdict::Unknown };
+        if first.outcome.needs_confirmation() && (is_repeated || verdict >= confirmed_from) {
             return again.confirm_from_boot(plan, first);
         }
         let reference = self.system.traits().reference_simulator.filter(|_| verdict == Verdict::Invalid);
