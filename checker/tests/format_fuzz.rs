@@ -219,7 +219,7 @@ fn samples_are_histories() {
 #[test]
 fn mutated_samples_give_a_history_or_an_error() {
     let rounds = std::env::var("SQUALL_FUZZ_ROUNDS").ok().and_then(|text| text.parse().ok());
-    for round in 0..rounds.unwrap_or(ROUNDS) {
+    for round in 0..rounds.unwrap_or(crate::common::share(ROUNDS)) {
         let bytes = mutated_sample(&mut Random(round));
         let result = std::panic::catch_unwind(|| check_input(&bytes));
         assert!(result.is_ok(), "round {round}: {:?}", String::from_utf8_lossy(&bytes));

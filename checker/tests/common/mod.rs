@@ -8,7 +8,7 @@ pub(crate) mod forged;
 pub(crate) mod judged;
 mod random;
 pub(crate) mod verified;
-pub(crate) use cases::cases;
+pub(crate) use cases::{all_cases, cases, share};
 pub(crate) use random::Random;
 
 /// Returns true if the operations have a linearization. Tries all orders.

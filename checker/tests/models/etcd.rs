@@ -9,7 +9,7 @@ use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::{Bounds, CheckOutcome, Completion, Operation, ProcessId, Verdict};
 
 use super::versioned::{JsonOperation, porcupine_json};
-use super::{cases, interval};
+use super::{all_cases, cases, interval};
 use crate::common::{Random, brute_force_by};
 
 /// Maps each key to its value, revision, version and lease.
@@ -207,7 +207,7 @@ fn judged(text: &str) -> CheckOutcome {
 #[test]
 fn the_store_agrees_with_brute_force() {
     let mut counts = [0, 0];
-    for number in cases(400) {
+    for number in all_cases(400) {
         let traffic = Traffic {
             operations: 5 + number % 4,
             keys: 2,

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use squall_checker::judge::{JudgeOptions, Model};
 use squall_checker::{Bounds, Verdict};
 
-use super::cases;
+use super::all_cases;
 use crate::common::{Random, judged};
 
 /// A client operation. All operations use the same key.
@@ -259,7 +259,7 @@ fn an_exactly_once_log_agrees_with_brute_force() {
 fn compare_with_brute_force(model: Model, kinds_expected: usize) {
     let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
     let mut kinds = BTreeMap::<String, u64>::new();
-    for number in cases(12_000) {
+    for number in all_cases(12_000) {
         let mut random = Random(number ^ 0x0ff5e7);
         let mut events = random_events(&mut random);
         for event in events.iter_mut().filter(|_| model == Model::EXACTLY_ONCE_LOG) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use squall_checker::models::{LongFork, MultiRegister, MultiRegisterOp, RegisterStep};
 use squall_checker::{Bounds, Check, Completion, Value, Verdict};
 
-use super::cases;
+use super::all_cases;
 use super::certificates::{assert_proven, with_certificates};
 use super::objects::{KEYS, RegisterOperation, int, random_completion, random_operation};
 use crate::common::{Random, history, verify_edges};
@@ -100,7 +100,7 @@ fn expected_verdict(operations: &[RegisterOperation]) -> Verdict {
 #[test]
 fn two_reads_that_see_writes_in_opposite_orders_are_a_long_fork() {
     let mut tally = BTreeMap::<(Verdict, String), u64>::new();
-    for number in cases(10_000) {
+    for number in all_cases(10_000) {
         let mut random = Random(number);
         let operations = random_history(&mut random);
         let history = history(&operations);

@@ -26,7 +26,7 @@ use squall_checker::{
 
 use crate::common::forged::Forged;
 use crate::common::verified;
-use crate::common::{Random, brute_force, cases, verify_edges, verify_order};
+use crate::common::{Random, all_cases, brute_force, cases, verify_edges, verify_order};
 
 /// Returns a random interval around `effect_time`. Its ends often tie with those of other intervals.
 fn interval(random: &mut Random, effect_time: u64, stretch: u64) -> (u64, u64) {

@@ -9,7 +9,7 @@ use squall_checker::model_program::{Ask, ModelProgramError, judge};
 use squall_checker::{Bounds, Completion, Operation, ProcessId, Verdict};
 
 use super::versioned::{JsonOperation, porcupine_json};
-use super::{cases, interval};
+use super::{all_cases, interval};
 use crate::common::{Random, brute_force_by};
 
 /// Returns the possible next states of a register that supports reads (`null`), writes (`[n]`) and nondeterministic
@@ -36,7 +36,7 @@ fn register(question: &str) -> Result<String, String> {
 #[test]
 fn a_nondeterministic_program_agrees_with_brute_force() {
     let mut counts = [0, 0];
-    for number in cases(1_000) {
+    for number in all_cases(1_000) {
         let mut random = Random(number);
         let stretch = 1 + random.below(16);
         let operation = |index: u64| {

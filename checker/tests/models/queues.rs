@@ -12,7 +12,7 @@ use squall_checker::{
     Spec, Value, Verdict,
 };
 
-use super::{assert_agreement, cases, interval, returned};
+use super::{all_cases, assert_agreement, cases, interval, returned};
 use crate::common::{Random, brute_force_by, history, judged};
 
 type QueueOperation = Operation<QueueOp, QueueRet>;
@@ -301,7 +301,7 @@ fn without_drains(operations: &[QueueOperation]) -> Vec<QueueOperation> {
 #[test]
 fn a_recorded_drain_is_checked_as_many_removals() {
     let mut tally = BTreeMap::<Verdict, u64>::new();
-    for number in cases(2_000) {
+    for number in all_cases(2_000) {
         let mut random = Random(number ^ 0xD8A1);
         let (queue, model) =
             [(Queue::fifo(), "queue"), (Queue::unordered(), "unordered-queue")][random.pick(2)];

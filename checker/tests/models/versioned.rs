@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 use squall_checker::judge::JudgeOptions;
 use squall_checker::{Bounds, Completion, Operation, ProcessId, Verdict};
 
-use super::{cases, interval};
+use super::{all_cases, interval};
 use crate::common::{Random, brute_force_by, judged};
 
 /// An operation with JSON input and output. An indeterminate operation has no output.
@@ -55,7 +55,7 @@ fn random_operations(random: &mut Random, count: u64, faults: u64) -> Vec<JsonOp
 #[test]
 fn a_versioned_register_agrees_with_brute_force() {
     let mut counts = [0, 0];
-    for number in cases(600) {
+    for number in all_cases(600) {
         let operations = random_operations(&mut Random(number), 3 + number % 5, 3);
         if operations.iter().all(|operation| operation.ret().is_none()) {
             continue;

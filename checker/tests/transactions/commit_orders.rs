@@ -11,7 +11,7 @@ use squall_checker::{Bounds, Completion, OpId, Value, Verdict};
 use super::brute_force::PrintedCase;
 use super::random_history::{history, random_transactions};
 use super::verified::check_verified;
-use crate::common::{Random, cases};
+use crate::common::{Random, all_cases, cases};
 
 /// The index of a transaction in the history.
 type TransactionIndex = usize;
@@ -286,7 +286,7 @@ pub(crate) fn has_commit_order(datatype: Datatype, all: &[Transaction], level: I
 #[test]
 fn levels_below_snapshots_agree_with_their_definitions() {
     let mut counts = BTreeMap::<(bool, IsolationLevel, bool), u64>::new();
-    for number in cases(20_000) {
+    for number in all_cases(20_000) {
         let mut random = Random(number ^ 0x3ea4);
         let datatype = if random.one_in(2) { Datatype::Register } else { Datatype::ListAppend };
         let history = history(datatype, &random_transactions(&mut random, datatype, 5, false));
