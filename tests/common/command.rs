@@ -1,9 +1,30 @@
 //! Helpers that run the `squall` binary in a temporary directory, with its environment variables cleared.
 
+use std::ffi::OsString;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::LazyLock;
+use std::{env, fs};
 
 use tempfile::TempDir;
+
+/// The `PATH` of all commands. Version managers such as pyenv make `python3` a shell script, which starts dozens of
+/// processes in each simulated server. In that case, the directory of the real interpreter comes first.
+static PATH: LazyLock<OsString> = LazyLock::new(|| {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let python =
+        env::split_paths(&path).map(|directory| directory.join("python3")).find(|file| file.is_file());
+    let is_script = |file: &PathBuf| {
+        let mut start = [0; 2];
+        fs::File::open(file).and_then(|mut file| file.read_exact(&mut start)).is_ok() && start == *b"#!"
+    };
+    let Some(script) = python.filter(is_script) else { return path };
+    let output = Command::new(script).args(["-Sc", "import sys; print(sys.executable)"]).output();
+    let interpreter = PathBuf::from(stdout(&output.expect("python3 runs")).trim_end());
+    let first = interpreter.parent().map(Path::to_owned);
+    env::join_paths(first.into_iter().chain(env::split_paths(&path))).expect("plain paths")
+});
 
 /// Builds a `squall` command from space-separated arguments.
 pub(crate) fn squall(directory: &Path, arguments: &str) -> Command {
@@ -16,7 +37,7 @@ pub(crate) fn build_of_squall(program: &Path, directory: &Path, arguments: &str)
     for name in ["SQUALL_SEED", "SQUALL_SEEDS", "SQUALL_JOBS", "SQUALL_RESULTS", "GITHUB_ACTIONS"] {
         command.env_remove(name);
     }
-    command.env("SQUALL_CACHE", concat!(env!("CARGO_TARGET_TMPDIR"), "/cache"));
+    command.env("SQUALL_CACHE", concat!(env!("CARGO_TARGET_TMPDIR"), "/cache")).env("PATH", &*PATH);
     command.current_dir(directory).args(arguments.split_whitespace()).stdin(Stdio::null());
     command
 }
@@ -60,12 +81,12 @@ pub(crate) fn directory() -> TempDir {
 
 /// Returns the directory of the example binaries, which Cargo builds along with the tests.
 pub(crate) fn examples() -> PathBuf {
-    let program = std::env::current_exe().expect("a test program");
+    let program = env::current_exe().expect("a test program");
     program.ancestors().nth(2).expect("a directory of the build").join("examples")
 }
 
 /// Runs one test from this test binary in a child process, with an environment variable set.
 pub(crate) fn run_test(name: &str, variable: &str, value: &str) -> Output {
-    let program = std::env::current_exe().expect("this program");
+    let program = env::current_exe().expect("this program");
     Command::new(program).args([name, "--exact"]).env(variable, value).output().expect("it runs")
 }

@@ -260,7 +260,7 @@ fn a_stored_run_needs_its_program_again() {
     let squall = |options: &str, program: &[&str]| squall(directory.path(), options, program);
     let example = example().display().to_string();
     let program = [&*example, "unique-ids", "ids-without-node"];
-    let run = "maelstrom --workload unique-ids --nodes 2 --nemesis none --duration 1s --json";
+    let run = "maelstrom --workload unique-ids --nodes 2 --nemesis none --duration 1s --shrink 0s --json";
     let failed = squall(run, &program);
     assert_eq!(failed.status.code(), Some(1), "{}", stderr(&failed));
     let line: serde_json::Value = serde_json::from_slice(&failed.stdout).expect("a line of JSON");

@@ -1,5 +1,6 @@
 //! Enforces project rules that the compiler and linter cannot check: crate usage, file headers and file lengths.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -159,6 +160,7 @@ fn parsed_sentences(text: &str) -> Vec<String> {
 /// `kind` too, so other variables count only if they are parsed, or compared with one of `names`.
 fn compared_kinds(text: &str, names: &[&str]) -> Vec<String> {
     let joined = joined_code(text).replace(['&', '*', ' '], "").replace("!=", "==").replace("Some(", "");
+    let strings: BTreeSet<&str> = joined.split('"').collect();
     let mut patterns =
         vec!["check==\"".to_owned(), "matchcheck{\"".to_owned(), "match(check,kind)".to_owned()];
     for field in ["check", "kind"] {
@@ -169,7 +171,8 @@ fn compared_kinds(text: &str, names: &[&str]) -> Vec<String> {
                 ["\"==", "match", "matches!(", "contains("].map(|start| format!("{start}{owner}.{field}")),
             );
         }
-        for name in names {
+        // Few files mention any name, and the search for each pattern is slow.
+        for name in names.iter().filter(|name| strings.contains(*name)) {
             patterns.push(format!("{field}==\"{name}\""));
             patterns.push(format!("{field}{{\"{name}\""));
             patterns.push(format!("\"{name}\"].contains({field}"));

@@ -20,17 +20,17 @@ fn result(output: &Output) -> (Option<i32>, Vec<Value>) {
     (output.status.code(), fields)
 }
 
-/// Asserts that each flag adds one warning, and that the result is the same as without it.
+/// Asserts that each flag adds one warning, and that the result is the same as without the flags.
 fn assert_ignored(flags: &[&str], run: impl Fn(&str) -> Output) {
     let plain = run("");
     assert!(!stderr(&plain).contains("warning: --"), "{}", stderr(&plain));
+    let output = run(&flags.join(" "));
+    let text = stderr(&output);
     for flag in flags {
-        let output = run(flag);
         let name = flag.split(' ').next().expect("a name");
-        let text = stderr(&output);
         assert_eq!(text.matches(&format!("warning: {name} has no effect")).count(), 1, "{flag}: {text}");
-        assert_eq!(result(&output), result(&plain), "{flag}");
     }
+    assert_eq!(result(&output), result(&plain), "{flags:?}");
 }
 
 #[test]
@@ -74,10 +74,8 @@ fn a_rust_test_ignores_the_flags_of_other_systems() {
     let results = format!("--results {}", directory.path().display());
     for (command, more_flags) in [
         (format!("run {results}"), &["--workload bank"][..]),
-        (
-            format!("soak --seeds 0..1 {results}"),
-            &["--workload bank", "--workload all", "--require-assertions"],
-        ),
+        (format!("soak --seeds 0..1 {results}"), &["--workload bank", "--require-assertions"]),
+        (format!("soak --seeds 0..1 {results}"), &["--workload all"]),
         (format!("soak --guided --seeds 0..2 --jobs 1 {results}"), &["--workload bank"]),
         ("bench --seeds 0..1".into(), &["--workload bank"]),
         ("mutants --finds 1 --seeds 0..1".into(), &[]),

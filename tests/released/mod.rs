@@ -6,6 +6,7 @@
 mod assertions;
 mod ignored_flags;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -97,23 +98,24 @@ fn lost_fields(then: &Value, now: &Value, place: &str) -> Vec<String> {
 
 #[test]
 fn command_lines_give_their_exit_codes_and_json_fields() {
+    // Later releases repeat most commands, so each runs once and is compared with every release that has it.
+    let (directory, mut finished) = (workspace(None), BTreeMap::new());
     for release in RELEASES {
-        let directory = workspace(None);
         let [commands, outputs] =
             ["commands.txt", "outputs.jsonl"].map(|name| text(&released(release).join(name)));
         assert!(commands.lines().count() >= 20 && commands.lines().count() == outputs.lines().count());
         for (command, then) in
             commands.lines().zip(outputs.lines().map(json)).filter(|(line, _)| can_run(line))
         {
-            let output = squall(&directory, command);
+            let output = &*finished.entry(command.to_owned()).or_insert_with(|| squall(&directory, command));
             assert_eq!(
                 Value::from(output.status.code()),
                 then[0],
                 "{release}: {command}\n{}",
-                stderr(&output)
+                stderr(output)
             );
             if !then[1].is_null() {
-                let now = json(stdout(&output).lines().last().expect("a line of JSON"));
+                let now = json(stdout(output).lines().last().expect("a line of JSON"));
                 assert_eq!(lost_fields(&then[1], &now, ""), [""; 0], "{release}: {command}");
             }
         }
@@ -128,7 +130,7 @@ fn every_flag_is_known() {
         let (command, flags) = line.split_once(' ').expect("a command with flags");
         flags.split(' ').map(move |flag| format!("{command} {flag}"))
     });
-    let pairs: std::collections::BTreeSet<String> = pairs.collect();
+    let pairs: BTreeSet<String> = pairs.collect();
     assert!(pairs.len() > 250, "{}", pairs.len());
     for pair in pairs {
         // A known flag either takes no value, so the help is shown, or reports a missing value.

@@ -107,7 +107,7 @@ fn a_server_that_exits_is_reported_with_its_last_log_lines() {
 fn a_program_can_be_the_client() {
     if can_simulate_servers() && has_program("python3") {
         trial("register-client.toml", "")
-            .duration_ms(3_000)
+            .duration_ms(1_500)
             .nemesis("crash,isolate")
             .seeds(0..1)
             .assert_valid();

@@ -98,12 +98,35 @@ fn a_sync_that_is_repeated_after_an_error_loses_data() {
     assert!(runs.any(|text| text.contains("was acknowledged after an fsync of log had failed on n1")));
 }
 
-#[test]
-fn a_server_that_ignores_failed_syncs_is_not_said_to_make_none() {
+/// Runs seeds under a failed fsync. Stops at the first violation unless `is_sweep` is set.
+fn failed_syncs(server: &Server, for_ms: u32, seeds: u64, is_sweep: bool) -> Vec<(i32, String)> {
+    let mut runs = Vec::new();
+    for seed in 0..seeds {
+        runs.push(server.run(&format!("at 200ms: failed-sync n1 for {for_ms}ms"), seed));
+        if !is_sweep && runs.iter().any(|(code, _)| *code == 1) {
+            break;
+        }
+    }
+    runs
+}
+
+fn check_ignored_syncs(is_sweep: bool) {
     let Some(server) = Server::new("ignores-errors", "") else { return };
-    let texts: String = (0..8).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1).collect();
+    let texts: String = failed_syncs(&server, 100, 8, is_sweep).into_iter().map(|(_, text)| text).collect();
     assert!(texts.contains("was acknowledged after an fsync of log had failed on n1"), "{texts}");
     assert!(!texts.contains("had not synced") && !texts.contains("had finished the fsync"), "{texts}");
+}
+
+#[test]
+fn a_server_that_ignores_failed_syncs_is_not_said_to_make_none() {
+    check_ignored_syncs(false);
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn every_variant_of_a_failed_sync_is_explained() {
+    check_ignored_syncs(true);
+    check_unwritten_pages(true);
 }
 
 #[test]
@@ -122,8 +145,12 @@ fn a_file_whose_sync_failed_is_suspected_before_harmless_losses() {
 
 #[test]
 fn a_server_that_starts_again_without_a_reboot_trusts_pages_that_were_never_written() {
+    check_unwritten_pages(false);
+}
+
+fn check_unwritten_pages(is_sweep: bool) {
     let Some(server) = Server::new("pages", "") else { return };
-    let runs: Vec<_> = (0..6).map(|seed| server.run("at 200ms: failed-sync n1 for 200ms", seed)).collect();
+    let runs = failed_syncs(&server, 200, 6, is_sweep);
     let has_restarted = |text: &str| text.contains("n1 is restarted after a failed fsync, without a reboot");
     assert!(runs.iter().any(|(code, text)| *code == 1 && has_restarted(text)), "{runs:?}");
     assert!(runs.iter().all(|(code, text)| *code != 1 || has_restarted(text)), "{runs:?}");

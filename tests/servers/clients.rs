@@ -11,8 +11,8 @@ use crate::project::tidy::root;
 
 const WORKLOADS: [&str; 7] = ["register", "append", "transactions", "bank", "set", "counter", "log"];
 const RUN: &str = "run --nemesis none --duration 1s --clients 4 --shrink 0s";
-const SERVER: &str = "command = 'python3 server.py {client-port}'";
-const FORGETFUL: &str = "command = 'python3 server.py {client-port} forgetful'";
+const SERVER: &str = "command = 'python3 -S server.py {client-port}'";
+const FORGETFUL: &str = "command = 'python3 -S server.py {client-port} forgetful'";
 const HTTP: &str = r#"kind = "http"
 append = { post = "/append/{key}", json = "{value}" }
 read_list = { post = "/read_list/{key}", value = "/result", missing = { lacks = "/result" } }
@@ -27,7 +27,7 @@ fn can_run() -> bool {
 
 /// Returns the `[client]` table for the Python client, patched by the Python code in `change`.
 fn program(change: &str) -> String {
-    format!("kind = 'command'\ncommand = '''python3 client.py {{client-port}} \"{change}\" '''")
+    format!("kind = 'command'\ncommand = '''python3 -S client.py {{client-port}} \"{change}\" '''")
 }
 
 /// A single-server cluster.

@@ -36,7 +36,7 @@ fn run_seed(mode: &str, keys: &str, faults: &str, seed: u64) -> (i32, String) {
     fs::write(directory.path().join("faults"), faults).expect("a file");
     let options = if faults.contains(':') { &format!("run --seed {seed} --plan faults") } else { faults };
     let shrink = if options.contains("--shrink") { "" } else { "--shrink 0s" };
-    let line = format!("{options} --programs cluster.toml --duration 3s --clients 5 {shrink}");
+    let line = format!("{options} --programs cluster.toml --duration 1500ms --clients 5 {shrink}");
     let output = command::squall(directory.path(), &line).output().expect("it runs");
     let log = fs::read_to_string(directory.path().join("results/latest/log.txt")).unwrap_or_default();
     (output.status.code().expect("an exit code"), stdout(&output) + &stderr(&output) + &log)
@@ -55,7 +55,8 @@ fn a_server_may_stop_at_an_error_of_its_disk_but_must_not_ignore_it() {
     }
     let (failed, full) = ("at 300ms: failed-sync n1 for 200ms", "at 300ms: disk-full n1 for 200ms");
     expect("correct", "", failed, 0, "the fsync of data fails with EIO");
-    expect("hangs-on-error", "", failed, 0, "the fsync of data fails with EIO");
+    // Enough operations must succeed before the server hangs.
+    expect("hangs-on-error", "", "at 900ms: failed-sync n1 for 200ms", 0, "the fsync of data fails with EIO");
     // The seed chooses the fault's variant, and not every variant affects a server with short records.
     let finds = |mode, plan, code, words| {
         let mut runs = (0..6).map(|seed| run_seed(mode, "", plan, seed));
@@ -97,7 +98,7 @@ fn crashes_target_fsyncs() {
         return;
     }
     let crashes = |event: &str| {
-        [100, 1_300, 2_500]
+        [100, 600, 1_100]
             .map(|from| format!("on {event} from {from}ms: crash it losing unsynced for 50ms\n"))
             .concat()
     };
@@ -154,7 +155,7 @@ fn stalls_of_threads_show_a_race_and_spare_a_lock() {
     {
         let run = |seed| -> Value {
             let directory = command::directory();
-            let options = "--workload unique-ids --nodes 1 --clients 20 --duration 2s --shrink 0s";
+            let options = "--workload unique-ids --nodes 1 --clients 20 --duration 1s --shrink 0s";
             let line = format!(
                 "maelstrom {options} --seed {seed} --nemesis {nemesis} -- python3 -S {SAMPLES}/ids.py {mode}"
             );

@@ -124,7 +124,7 @@ fn long_seeds_outlast_a_slow_failover_and_a_soak_without_one_says_so() {
     let soak = "soak --nemesis partition --clients 2 --shrink 0s --vacuous-max 100";
     let (code, text) = servers.squall(&format!("{soak} --seeds 0..2 --duration 3s"));
     assert!(code == 0 && text.contains("the leader never changed"), "{text}");
-    let (code, text) = servers.squall(&format!("{soak} --seeds 0..8"));
+    let (code, text) = servers.squall(&format!("{soak} --seeds 0..8 --fail-fast --jobs 1"));
     assert!(code == 1 && text.contains("the leader changed"), "{text}");
 }
 

@@ -92,22 +92,30 @@ fn seeds_repeat_maintenance_whose_sync_has_failed() {
     panic!("no seed fails");
 }
 
-#[test]
-fn seeds_find_a_mistake_in_maintenance_and_say_what_they_have_reached() {
-    let soak = |mode| {
-        Replicas::compacting(mode, "").map(|server| {
-            server.squall(
-                "soak --nemesis maintain,crash --seeds 0..6 --clients 3 --shrink 0s --vacuous-max 100",
-            )
-        })
-    };
-    let Some((code, text)) = soak("correct") else { return };
+fn soak_maintenance(mode: &str, seeds: u64) -> Option<(i32, String)> {
+    let options = "--nemesis maintain,crash --clients 3 --shrink 0s --vacuous-max 100";
+    Some(Replicas::compacting(mode, "")?.squall(&format!("soak --seeds 0..{seeds} {options}")))
+}
+
+fn check_correct_maintenance(seeds: u64) {
+    let Some((code, text)) = soak_maintenance("correct", seeds) else { return };
     assert_eq!(code, 0, "{text}");
     assert_in_order(
         &text,
         &["servers crashed ", " faults began at crash points; maintenance succeeded ", "crashes hit "],
     );
-    let (code, text) = soak("removes-first").expect("it has run before");
+}
+
+#[test]
+fn seeds_run_maintenance_and_say_what_they_have_reached() {
+    check_correct_maintenance(2);
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn seeds_find_a_mistake_in_maintenance() {
+    check_correct_maintenance(6);
+    let Some((code, text)) = soak_maintenance("removes-first", 6) else { return };
     assert!(code == 1 && text.contains("the syscall to remove log"), "{text}");
 }
 

@@ -47,10 +47,10 @@ fn clients_ask_one_role_and_the_explanation_blames_another() {
     let text = format!(
         r#"port = 7000
         workload = "append"
-        roles.sequencer.command = "python3 {0}/lists.py sequencer"
-        roles.store = {{ command = "python3 {0}/lists.py store", faults = false }}
-        roles.web = {{ command = "python3 {0}/lists.py gateway", clients = true }}
-        client = {{ kind = "command", command = "python3 {0}/lists_client.py {{host}}" }}"#,
+        roles.sequencer.command = "python3 -S {0}/lists.py sequencer"
+        roles.store = {{ command = "python3 -S {0}/lists.py store", faults = false }}
+        roles.web = {{ command = "python3 -S {0}/lists.py gateway", clients = true }}
+        client = {{ kind = "command", command = "python3 -S {0}/lists_client.py {{host}}" }}"#,
         example.display()
     );
     let Some(cluster) = cluster(&text).filter(|_| has_program("python3")) else { return };

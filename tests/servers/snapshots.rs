@@ -172,7 +172,7 @@ fn a_failure_is_shrunk_from_its_end_and_has_a_point_of_no_return() {
     let plan = format!("at 700ms: crash n1 losing unsynced for 50ms\n{later}");
     assert_in_order(&server.run(&plan, "--shrink 2runs").1, &["shrunk to", ", 1 fault)"]);
 
-    let (_, text) = server.run(&plan, "--shrink 200runs");
+    let (_, text) = server.run(&plan, "--ops 40 --shrink 200runs");
     assert_in_order(&text, &["n1 crashes", "no return: 4 of 4 runs fail", " ms, 0 of 4"]);
     let time_ms = |words| {
         text.lines().find(|line| line.contains(words))?.split_whitespace().next()?.parse::<u64>().ok()

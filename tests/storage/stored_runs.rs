@@ -48,7 +48,8 @@ fn expect(directory: &Path, line: &str, code: i32) -> (String, String) {
 
 #[test]
 fn a_space_in_the_name_of_a_file_does_not_change_the_cause() {
-    for name in ["data", "my data", "a: b for 3 ms, in c"] {
+    // The next test has a plain name.
+    for name in ["my data", "a: b for 3 ms, in c"] {
         let Some((_directory, explanation)) = failure_of_a_server(name, "--shrink 0s") else { return };
         assert_in_order(
             &explanation,

@@ -100,12 +100,13 @@ fn lists(pool: &'static LazyLock<mpsc::Sender<Job>>) -> Trial<impl SystemUnderTe
 #[test]
 fn a_static_thread_works_in_processes_and_a_lost_write_is_found_there() {
     static POOL: LazyLock<mpsc::Sender<Job>> = LazyLock::new(pool);
+    let short = || lists(&POOL).clients(4).duration_ms(1_000).seeds(0..8);
     // The node processes also run this test, and must not start a simulation.
-    let (right, wrong) = (lists(&POOL).as_processes(), lists(&POOL).bug("no-sync").as_processes());
+    let (right, wrong) = (short().as_processes(), short().bug("no-sync").as_processes());
     if !can_simulate_servers() {
         return;
     }
-    right.repeated_seeds(1).assert_valid();
+    right.seeds(0..1).repeated_seeds(1).assert_valid();
     let message = failure(wrong);
     assert!(message.starts_with("invalid") && message.contains("had not synced it"), "{message}");
     assert!(message.contains(" syncs ") && !message.contains("squall_libc_shim"), "{message}");

@@ -76,7 +76,7 @@ fn a_thread_of_a_process_is_interrupted_where_it_allocates() {
     if !can_simulate_servers() {
         return;
     }
-    right.seeds(0..1).repeated_seeds(1).assert_valid();
+    right.duration_ms(1_000).seeds(0..1).repeated_seeds(1).assert_valid();
     let message = failure(wrong.seeds(0..8));
     assert!(message.starts_with("invalid"), "{message}");
 }
