@@ -20,6 +20,7 @@ mod user_system;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 use squall_model::protocols::Mode;
 
@@ -236,10 +237,18 @@ impl Experiment {
     /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`].
     pub(crate) fn run_again(&self, plan: &RunSpec, first: ObservedRun, is_repeated: bool) -> ConfirmedRun {
         let (verdict, again) = (first.outcome.verdict(), self.in_phase(Phase::Confirmation));
-        // Breakpoints must not make a run vacuous either.
-        let confirmed_from = if first.outcome.has_breakpoints { Verdict::Vacuous } else { Verdict::Unknown };
-        if first.outcome.needs_confirmation() && (is_repeated || verdict >= confirmed_from) {
+        if first.outcome.needs_confirmation() && (is_repeated || verdict >= Verdict::Unknown) {
             return again.confirm_from_boot(plan, first);
+        }
+        // A server that reacts to its breakpoints could make every seed vacuous, so one such seed is enough to tell.
+        let is_vacuity_tested = &self.system.is_vacuity_tested;
+        if first.outcome.has_breakpoints
+            && verdict == Verdict::Vacuous
+            && !is_vacuity_tested.load(Ordering::Relaxed)
+        {
+            let confirmed = again.confirm_from_boot(plan, first);
+            is_vacuity_tested.fetch_or(confirmed.0.verdict() == Verdict::Vacuous, Ordering::Relaxed);
+            return confirmed;
         }
         let reference = self.system.traits().reference_simulator.filter(|_| verdict == Verdict::Invalid);
         let options = RunOptions { simulator: reference.unwrap_or(self.options.simulator), ..self.options };

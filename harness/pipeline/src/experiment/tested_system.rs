@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -129,6 +130,8 @@ pub struct TestedSystem {
     pub(crate) is_in_real_time: bool,
     /// True if the seeds of a soak should measure code coverage.
     wants_coverage: bool,
+    /// True once a vacuous seed has turned out to be vacuous without its breakpoints too.
+    pub(super) is_vacuity_tested: Arc<AtomicBool>,
     /// What the runs have used, shared between all clones.
     usage: Arc<Mutex<Usage>>,
     /// Warnings about the configuration of the system.
@@ -144,6 +147,7 @@ impl TestedSystem {
             files_id: String::new(),
             is_in_real_time: false,
             wants_coverage: false,
+            is_vacuity_tested: Arc::default(),
             usage: Arc::default(),
             warnings: Vec::new(),
         }
