@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 /// The `PATH` of all commands. Version managers such as pyenv make `python3` a shell script, which starts dozens of
 /// processes in each simulated server. In that case, the directory of the real interpreter comes first.
-static PATH: LazyLock<OsString> = LazyLock::new(|| {
+pub(crate) static PATH: LazyLock<OsString> = LazyLock::new(|| {
     let path = env::var_os("PATH").unwrap_or_default();
     let python =
         env::split_paths(&path).map(|directory| directory.join("python3")).find(|file| file.is_file());

@@ -29,7 +29,10 @@ fn stored_soaks_merge_to_the_verdict_of_their_assertions() {
     ] {
         let (code, printed) = merge(&directory, soaks, flags);
         assert_eq!((code, printed.matches("never held").count()), (Some(expected), unmet), "{printed}");
-        assert!(!printed.contains("warning:") && !printed.contains("were met"), "{printed}");
+        // These soaks predate the record of files, and get no other warning.
+        let mut warnings = printed.lines().filter(|line| line.contains("warning:"));
+        assert!(warnings.all(|line| line.contains("no record of the files")), "{printed}");
+        assert!(!printed.contains("were met"), "{printed}");
     }
 }
 

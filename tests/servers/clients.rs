@@ -96,7 +96,7 @@ fn a_stored_run_repeats_with_a_longer_path() {
         let server = r#"command = "sh -c 'sleep 0.$(printenv PATH | wc -c); exec python3 $0 $1' server.py {client-port}""#;
         let cluster = Cluster::new(server, HTTP);
         cluster.expect(&format!("{RUN} --workload append"), 0, "valid: append");
-        let path = format!("/usr/lib/another/directory:{}", std::env::var("PATH").unwrap());
+        let path = format!("/usr/lib/another/directory:{}", command::PATH.display());
         let mut replay = command::squall(cluster.0.path(), "replay results/latest --programs cluster.toml");
         let text = stderr(&replay.env("PATH", path).output().unwrap());
         assert!(text.contains("same run as stored"), "{text}");
