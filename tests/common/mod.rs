@@ -6,6 +6,5 @@ pub(crate) mod command;
 pub(crate) mod needs;
 pub(crate) mod page;
 pub(crate) mod replicas;
-#[cfg(unix)]
 pub(crate) mod signals;
 pub(crate) mod written;
