@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether an interrupt was requested. The flag is global because signals apply to the whole process.
+/// True if an interrupt was requested. The flag is global because signals apply to the whole process.
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Makes all current and future unpacking in this process fail.

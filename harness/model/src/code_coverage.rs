@@ -35,7 +35,7 @@ pub struct CoveredFile {
     pub path: Option<String>,
     /// The functions, in the order of their addresses.
     pub functions: Vec<CoveredFunction>,
-    /// Whether each line that has machine code has run.
+    /// The lines that have machine code, each mapped to true if it has run.
     pub lines: BTreeMap<u32, bool>,
 }
 

@@ -55,7 +55,7 @@ pub struct Preemption {
     pub stack: Vec<String>,
 }
 
-/// Whether an interrupt was requested. The flag is global because signals apply to the whole process.
+/// True if an interrupt was requested. The flag is global because signals apply to the whole process.
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Kills every current and future program traced by this process at its next time slice.

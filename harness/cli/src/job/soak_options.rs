@@ -50,7 +50,7 @@ pub(super) struct SoakOptions {
     timeout: Duration,
 }
 
-/// What a shard needs on its machine.
+/// The resources that a shard needs on its machine.
 pub(super) struct ShardNeeds {
     /// An estimate, because only a run shows how much memory the servers use.
     pub(super) memory_mib: u64,

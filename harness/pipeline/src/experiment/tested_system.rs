@@ -132,7 +132,7 @@ pub struct TestedSystem {
     wants_coverage: bool,
     /// True once a vacuous seed has turned out to be vacuous without its breakpoints too.
     pub(super) is_vacuity_tested: Arc<AtomicBool>,
-    /// What the runs have used, shared between all clones.
+    /// The resource usage of the runs, shared between all clones.
     usage: Arc<Mutex<Usage>>,
     /// Warnings about the configuration of the system.
     #[doc(hidden)]

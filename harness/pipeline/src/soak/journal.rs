@@ -88,7 +88,7 @@ pub struct SoakJournal {
     /// `None` for a system without programs, which its build id identifies.
     host: Option<SoakHost>,
     id: String,
-    /// What earlier processes have used.
+    /// The time that earlier processes have used.
     earlier: ShardUsage,
     since_save: Stopwatch,
 }

@@ -38,7 +38,7 @@ impl From<StoreError> for RecordsError {
 pub struct MergedRecords {
     host: Option<SoakHost>,
     usage: SoakUsage,
-    /// What could not be compared, or differs without preventing the merge.
+    /// Warnings about files that could not be compared, or that differ without preventing the merge.
     pub warnings: Vec<String>,
 }
 

@@ -54,7 +54,7 @@ impl CpuTime {
     }
 }
 
-/// What one original soak has used, over all the processes that worked on it.
+/// The time that one original soak has used, over all the processes that worked on it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct ShardUsage {
     pub(super) shard: Shard,

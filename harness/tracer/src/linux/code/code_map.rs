@@ -32,7 +32,7 @@ const RUNTIME_SYMBOLS: [&str; 10] = [
 ];
 /// The maximum length of a function name, in characters. C++ templates have much longer ones.
 const NAME_CHARS_MAX: usize = 200;
-/// What GCC and LLVM append to the name of a part or a specialized copy of a function.
+/// The suffixes that GCC and LLVM append to the name of a part or a specialized copy of a function.
 const CLONE_SUFFIXES: [&str; 7] =
     [" [clone", ".cold", ".part.", ".isra.", ".constprop.", ".lto_priv.", ".llvm."];
 /// Handwritten assembly may have data between its instructions.
