@@ -41,6 +41,7 @@ pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBu
 /// Runs a command and returns its stdout, which must fit into a pipe. If the command fails, its stderr becomes the
 /// error. An interrupt kills it.
 fn run(command: &mut Command, cache: &Path) -> io::Result<Vec<u8>> {
+    interrupt::check()?;
     let mut errors = tempfile::tempfile_in(cache)?;
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
