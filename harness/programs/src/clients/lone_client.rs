@@ -73,9 +73,11 @@ impl LoneClient {
         // The program starts again if the tracer detects a busy loop, and must then see the same requests.
         let asked = RefCell::new(Vec::<String>::new());
         let ended = ProgramRun::make(self.is_in_real_time, &RunContext::default(), |programs| {
-            let (directory, mut now) = (TemporaryDirectory::new("client"), NodeTime::default());
+            let mut now = NodeTime::default();
+            // A sandbox closes all of this thread's descriptors, which would include the directory's lock.
+            let directory = self.is_in_real_time.then(|| TemporaryDirectory::new("client")).transpose();
             let directory = directory.map_err(|error| format!("has no directory: {error}"))?;
-            let site = if self.is_in_real_time {
+            let site = if let Some(directory) = &directory {
                 Site::on_host(directory.path().into(), directory.path().join("assertions"))
             } else {
                 Site::sandbox(lone_machine(&self.cluster, &self.cluster.simulated_ports())?)

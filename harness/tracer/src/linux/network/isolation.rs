@@ -11,6 +11,7 @@ use std::time::Duration;
 use libc::c_int;
 
 use crate::LaunchError;
+use crate::linux::tracing::cpu;
 use crate::linux::tracing::ptrace::REQUESTS;
 
 use super::{addresses, netlink};
@@ -49,8 +50,10 @@ pub fn isolate_network() -> Result<(), LaunchError> {
     let _ = netlink::acknowledge_at_once();
     // The sandbox user is unprivileged. If this fails, servers just cannot bind ports below 1024.
     let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-    // SAFETY: the call takes no pointers. It closes only this thread's copies, which are unused.
-    unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, libc::CLOSE_RANGE_UNSHARE) };
+    cpu::without_lock(|| {
+        // SAFETY: the call takes no pointers. It closes only this thread's copies, which are unused.
+        unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, libc::CLOSE_RANGE_UNSHARE) };
+    });
     IS_ISOLATED.set(true);
     Ok(())
 }

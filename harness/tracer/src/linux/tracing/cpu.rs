@@ -1,5 +1,6 @@
 //! Pins a tracer thread and its tracees to the same CPU.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -8,6 +9,8 @@ use libc::cpu_set_t;
 thread_local! {
     /// This thread's CPU reservation, made when it first traces a program.
     static CPU: Cpu = Cpu::reserve();
+    /// The reserved CPU and the lock that keeps other processes away from it, if it was free.
+    static LOCK: Cell<Option<(usize, File)>> = const { Cell::new(None) };
 }
 
 /// Pins the current thread, and the programs it starts, to one CPU for the rest of its lifetime.
@@ -17,13 +20,18 @@ pub(crate) fn bind_thread() {
     CPU.with(|_| {});
 }
 
+/// Releases the lock on the thread's CPU while `close_all` closes the thread's descriptors.
+pub(crate) fn without_lock(close_all: impl FnOnce()) {
+    let locked = LOCK.take().map(|(cpu, _)| cpu);
+    close_all();
+    LOCK.set(locked.and_then(|cpu| Some((cpu, try_lock(cpu)?))));
+}
+
 /// A thread's CPU reservation.
 struct Cpu {
     /// The thread's CPU affinity before it was pinned.
     before: cpu_set_t,
     reserved: Option<usize>,
-    /// The lock that keeps other processes away from the CPU, if it was free.
-    _lock: Option<File>,
 }
 
 impl Cpu {
@@ -49,7 +57,8 @@ impl Cpu {
             unsafe { libc::CPU_SET(cpu, &mut chosen) };
             bind(&chosen);
         }
-        Self { before, reserved, _lock: lock }
+        LOCK.set(free.zip(lock));
+        Self { before, reserved }
     }
 }
 
