@@ -96,8 +96,8 @@ pub use not_simulated::NotSimulated;
 pub use platform::COVERAGE;
 #[doc(hidden)]
 pub use platform::confined::{
-    Process, StaticVariables, confine, escape, has_met_static_thread, heartbeat, interrupt_allocations,
-    is_confined, lock_waits, notice_thread_locals, place, watch,
+    Process, StaticVariables, can_write_working_directory, confine, escape, has_met_static_thread, heartbeat,
+    hide_entries, interrupt_allocations, is_confined, lock_waits, notice_thread_locals, place, watch,
 };
 pub use simulated::EPOCH_S;
 

@@ -53,6 +53,14 @@ pub fn has_met_static_thread() -> bool {
 /// Does nothing, because this platform does not preempt threads.
 pub fn interrupt_allocations(_: fn() -> u64) {}
 
+/// Does nothing.
+pub fn hide_entries(_: &[String]) {}
+
+/// Returns true.
+pub fn can_write_working_directory() -> bool {
+    true
+}
+
 /// Always returns an empty list, because this platform does not track threads.
 pub fn lock_waits() -> Vec<LockWait> {
     Vec::new()

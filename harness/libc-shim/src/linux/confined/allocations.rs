@@ -65,7 +65,7 @@ pub fn interrupt_allocations(draw: fn() -> u64) {
 /// # Safety
 ///
 /// `replacement` must be the address of a C function with the same contract as the function `name`.
-unsafe fn redirect(name: &CStr, stored: &AtomicUsize, replacement: usize) {
+pub(super) unsafe fn redirect(name: &CStr, stored: &AtomicUsize, replacement: usize) {
     // SAFETY: the name is NUL-terminated, and the second call takes no pointers.
     let (original, page) = unsafe {
         (libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) as usize, libc::sysconf(libc::_SC_PAGESIZE) as usize)
@@ -74,9 +74,7 @@ unsafe fn redirect(name: &CStr, stored: &AtomicUsize, replacement: usize) {
     let size = size_of::<usize>();
     let words = own_variables()
         .flat_map(|part| (part.start.next_multiple_of(size)..part.end - size + 1).step_by(size));
-    for address in
-        words.filter(|address| ![MALLOC.as_ptr(), REALLOC.as_ptr()].contains(&(*address as *mut usize)))
-    {
+    for address in words.filter(|address| *address != stored.as_ptr() as usize) {
         // SAFETY: the word is aligned and stays mapped. Its page was writable when the program was loaded.
         unsafe {
             let word = AtomicUsize::from_ptr(address as *mut usize);

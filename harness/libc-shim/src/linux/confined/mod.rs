@@ -19,6 +19,7 @@ mod files;
 mod filter;
 mod functions;
 mod futex;
+mod hidden_entries;
 mod mappings;
 mod paths;
 mod place;
@@ -47,6 +48,7 @@ use world::{World, is_inside, with_world};
 
 pub use allocations::interrupt_allocations;
 pub use futex::{has_met_static_thread, lock_waits};
+pub use hidden_entries::{can_write_working_directory, hide_entries};
 pub use statics::StaticVariables;
 pub use supervision::confine;
 pub use thread_locals::notice_thread_locals;
