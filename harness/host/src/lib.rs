@@ -53,5 +53,7 @@ pub mod net;
 mod process;
 pub(crate) mod wakeups;
 
+#[doc(hidden)]
 pub use disk::{DiskFaults, Loss};
+#[doc(hidden)]
 pub use kernel::Draw;

@@ -30,4 +30,14 @@ pub trait Links {
 
     /// Returns true if a message that is due now can be delivered. A partition may have started since it was sent.
     fn arrive(&mut self, message: Message<'_>) -> bool;
+
+    /// Returns true if a message that is due now must wait on its link, and notes that it does.
+    fn hold(&mut self, _from: usize, _to: usize) -> bool {
+        false
+    }
+
+    /// Returns true if the messages that wait on a link can be delivered now, and notes that they are.
+    fn release(&mut self, _from: usize, _to: usize) -> bool {
+        true
+    }
 }

@@ -14,6 +14,7 @@ use crate::disk::{Disk, DiskConfig, Inode, Loss, SyncTicket};
 use crate::links::{Links, Message};
 
 mod datagrams;
+mod holds;
 mod readiness;
 mod streams;
 
@@ -80,6 +81,8 @@ pub struct Kernel {
     /// Pending events, ordered by due time and then by insertion order.
     events: BTreeMap<(u64, u64), Event>,
     last_event: u64,
+    /// The events that wait on held links, by sending and receiving host.
+    held: BTreeMap<(usize, usize), Vec<Event>>,
     connections: Vec<Option<Connection>>,
     unused: Vec<usize>,
     last_generation: u64,
@@ -152,6 +155,7 @@ pub(crate) fn start(
         sync_ms,
         events: BTreeMap::new(),
         last_event: 0,
+        held: BTreeMap::new(),
         connections: Vec::new(),
         unused: Vec::new(),
         last_generation: 0,
@@ -173,6 +177,7 @@ pub(crate) fn stop() {
         kernel.machines.clear();
         kernel.connections.clear();
         kernel.events.clear();
+        kernel.held.clear();
     }
 }
 
@@ -188,8 +193,11 @@ impl Kernel {
     pub(crate) fn advance(&mut self, now_ms: u64) {
         assert!(now_ms >= self.now_ms, "simulated time never goes backwards");
         (self.now_ms, self.decisions) = (now_ms, 0);
+        self.release_held();
         while let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= now_ms) {
-            match next.remove() {
+            let event = next.remove();
+            let Some(event) = self.unless_held(event) else { continue };
+            match event {
                 Event::Head { connection, side } => self.advance_send_queue(connection, side),
                 Event::Reset { connection, side, error } => self.receive_reset(connection, side, error),
                 Event::Writes { host } => self.disk_of(host).apply_deferred_writes(None),

@@ -307,6 +307,11 @@ impl Kernel {
         self.schedule(due_ms, Event::Head { connection: id, side });
     }
 
+    /// Returns the host of one side of a connection and the host of its peer.
+    pub(super) fn hosts_of(&mut self, id: ConnectionId, side: Side) -> Option<(usize, usize)> {
+        self.connection(id).map(|connection| (connection.ends[side].host, connection.ends[1 - side].host))
+    }
+
     /// Processes a segment that has arrived at an endpoint.
     fn receive(&mut self, id: ConnectionId, side: Side, segment: Segment) {
         let connection = self.connection(id).expect("it is open");
