@@ -141,7 +141,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "pipeline",
         ],
     ),
-    ("harness/squall", &["testing", "prelude"]),
+    ("harness/squall", &["nodes sans_io testing workloads", "prelude"]),
 ];
 
 /// Names that any layer may import: compatibility code, and a crate-root type to which a module adds methods.

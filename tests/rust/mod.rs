@@ -7,4 +7,6 @@ mod divergence;
 mod effects;
 mod panics;
 mod sans_io;
+#[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+mod scenarios;
 mod systems;

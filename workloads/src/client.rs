@@ -56,3 +56,9 @@ impl<E: Error> From<E> for OpError {
         Self::Indeterminate(error.to_string())
     }
 }
+
+impl From<OpError> for Box<dyn Error> {
+    fn from(error: OpError) -> Self {
+        error.message().into()
+    }
+}

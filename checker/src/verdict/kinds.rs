@@ -65,6 +65,7 @@ named_enum! {
         Monitor "monitor",
         Panic "panic",
         Recovery "recovery",
+        Scenario "scenario",
         Settled "settled",
         Start "start",
     }

@@ -46,6 +46,10 @@ impl ShrinkCommand {
         let console = self.output.console();
         let heartbeat = self.program.watch(&console)?;
         let stored = replay::read_for(&self.program.system_of(system, &self.path)?, &self.path)?;
+        anyhow::ensure!(
+            !stored.plan.config.rules.scripted,
+            "cannot shrink a scripted scenario; shorten its code instead"
+        );
         let run = FinishedRun::execute(&stored.experiment, stored.plan.clone(), false);
         drop(heartbeat);
         signals::check()?;

@@ -1,12 +1,15 @@
 //! The trait that a user's system implements to run in the simulation.
 
+use std::any::TypeId;
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::error::Error;
 use std::fmt;
 use std::future::Future;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::LazyLock;
+use std::task::{Context, Poll};
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -33,6 +36,12 @@ impl NodeName {
 
     /// Returns the node name as a string slice.
     pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl AsRef<str> for NodeName {
+    fn as_ref(&self) -> &str {
         &self.0
     }
 }
@@ -103,6 +112,25 @@ pub(crate) fn has_checks<S: System>(system: &S) -> bool {
     !(is_default(system.probe()) && is_default(system.settled()))
 }
 
+/// The future of the default `one_time_setup`.
+struct NoSetup;
+
+impl Future for NoSetup {
+    type Output = Result<(), Box<dyn Error>>;
+
+    fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Returns true if the system overrides `one_time_setup`, without calling it.
+pub(crate) fn has_setup<S: System>() -> bool {
+    fn future_type<S, F: 'static>(_: fn(Rc<S>) -> F) -> TypeId {
+        TypeId::of::<F>()
+    }
+    future_type(S::one_time_setup) != TypeId::of::<NoSetup>()
+}
+
 /// A distributed system that Squall can test. The [crate documentation](crate) has an example.
 ///
 /// Every run creates a new instance, so runs share no state. When a node crashes, the future returned by
@@ -138,6 +166,17 @@ pub trait System: 'static {
         process: ProcessId,
     ) -> impl Future<Output = Result<Self::Client, OpError>> + 'static {
         async move { panic!("{process:?} cannot connect to {node}, because the system has no method `connect`") }
+    }
+
+    /// Prepares the running cluster once per run, for example by creating a table. It runs on a client's host, before
+    /// any client connects and before the first fault, and is not part of the history.
+    ///
+    /// # Errors
+    ///
+    /// The nodes may not be ready yet, so Squall calls it again after an error. If it has not succeeded within the
+    /// trial's start timeout, the verdict is unknown.
+    fn one_time_setup(self: Rc<Self>) -> impl Future<Output = Result<(), Box<dyn Error>>> + 'static {
+        NoSetup
     }
 
     /// Returns the current role of a node. Faults such as `isolate leader` act on the node whose role is `leader`.

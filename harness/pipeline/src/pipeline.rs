@@ -171,7 +171,7 @@ impl KeptRun {
 
 impl ShrunkRun {
     /// Shrinks and explains a failing plan, and stores the result in the original run's directory. Returns `None` if
-    /// the plan does not fail, the budget is zero, or the caller interrupts.
+    /// the plan does not fail or is scripted, the budget is zero, or the caller interrupts.
     pub fn new(
         system: &TestedSystem,
         plan: &RunSpec,
@@ -181,7 +181,7 @@ impl ShrunkRun {
     ) -> Result<Option<Self>, StoreError> {
         let ShrinkBudget { jobs, limit, wall_max, is_interrupted, on_progress } = budget;
         let limit = limit.unwrap_or_else(|| ShrinkLimit::usual(system));
-        if limit.percent(Effort::default()) == 100 {
+        if limit.percent(Effort::default()) == 100 || plan.config.rules.scripted {
             return Ok(None);
         }
         let experiment =

@@ -368,7 +368,8 @@ impl ServerSystem {
         self.cluster.notes.iter().cloned().for_each(|note| programs.gaps.add_note(note));
         programs.progress().names = self.names();
         programs.progress().stage = Stage::Boot;
-        let context = program_context(context, self.is_in_real_time);
+        let mut context = program_context(context, self.is_in_real_time);
+        context.rules.external_setup = self.cluster.rust.is_some().then(|| Arc::clone(&readiness) as _);
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
         let activity = Arc::new(Mutex::new(Activity::new(self.reports_leader())));
         let run = Arc::new(ServerRun {

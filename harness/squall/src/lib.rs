@@ -1,192 +1,140 @@
 //! Squall tests distributed systems by injecting faults in a deterministic simulation.
 //!
-//! The nodes of a system run in a simulated network. Clients issue concurrent operations while a *nemesis* injects
-//! faults: partitions, crashes, delays, full disks and clock skew. A checker then decides whether the *history* of all
-//! operations is linearizable. If it is not, Squall explains the violation using the few operations that prove it.
+//! Each node of your system runs on a simulated host, with its own address, clock and disk. On Linux, ordinary tokio and
+//! `std` code runs there unchanged. Time is simulated, and the same *seed* always produces the same run.
 //!
-//! A run depends only on its *seed*. The same seed produces the same run, event for event, so every failure can be
-//! reproduced and debugged.
+//! This page builds up a test in four steps. Add Squall as a dev-dependency with `default-features = false`.
 //!
-//! # A first test
+//! # 1. Script a scenario
 //!
-//! Squall includes a replicated key-value store to experiment with. This test runs three replicas under partitions and
-//! crashes, once per seed, and panics on the first history that is not linearizable:
+//! A [`trial()`] runs a system once per seed. Its [scenario](Trial::scenario) is async code that uses the system, injects
+//! [faults](scenario::Fault) and makes assertions. This one partitions a client from an echo server:
 //!
 //! ```
-//! squall::trial(squall::paxos(3), squall::workloads::append(3))
-//!     .nemesis("partition,process")
-//!     .seeds(6..8)
-//!     .duration_ms(1_000)
-//!     .assert_valid();
-//! ```
-//!
-//! # Testing your own system
-//!
-//! Any software written for [tokio](https://docs.rs/tokio) can run in the simulation. On Linux, its files, sockets and
-//! threads are simulated without code changes, including those of an embedded database. On other platforms, use the
-//! sockets and files from [`squall::host`](host), or run `squall test`, which replaces tokio's. Each node is a host
-//! with its own runtime, clock and disk, and is subject to every kind of fault. Software written for
-//! [turmoil](https://docs.rs/turmoil) runs with `.simulator(Simulator::Turmoil)`. Two traits connect your code to
-//! Squall:
-//!
-//! - [`System`] lists the nodes, runs the software of one node, and connects a client to a node.
-//! - [`Client`](workloads::Client) executes one operation and returns its result.
-//!
-//! [`workloads::custom`] builds a workload from custom operations. With [`workloads::none`], a system needs no clients.
-//!
-//! This minimal example has a single node, and its clients access the data directly. See `examples/systems` for a guide
-//! and examples with real servers.
-//!
-//! ```
-//! use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 //! use squall::prelude::*;
+//! use squall::{Nodes, scenario::AllClients};
+//! use std::time::Duration;
+//! use tokio::io::{AsyncReadExt, AsyncWriteExt};
+//! use tokio::net::{TcpListener, TcpStream};
 //!
-//! type Data = Rc<RefCell<BTreeMap<String, Vec<i64>>>>;
-//!
-//! #[derive(Default)]
-//! struct MyStore {
-//!     data: Data,
+//! async fn echo(_: NodeContext) -> Result<(), Box<dyn std::error::Error>> {
+//!     let (mut stream, _) = TcpListener::bind("0.0.0.0:7000").await?.accept().await?;
+//!     loop {
+//!         let byte = stream.read_u8().await?;
+//!         stream.write_u8(byte).await?;
+//!     }
 //! }
 //!
-//! impl System for MyStore {
-//!     type Client = Connection;
+//! let test = trial(|| Nodes::new().node("server", echo), workloads::none()).scenario(async |sim| {
+//!     let mut stream = TcpStream::connect("server:7000").await?;
+//!     sim.partition(AllClients, "server").await;
+//!     stream.write_u8(7).await?;
+//!     assert!(tokio::time::timeout(Duration::from_secs(1), stream.read_u8()).await.is_err());
+//!     sim.heal().await;
+//!     assert_eq!(stream.read_u8().await?, 7); // TCP has retransmitted the byte.
+//!     Ok(())
+//! });
+//! # #[cfg(target_os = "linux")]
+//! test.seeds(0..4).assert_valid();
+//! ```
+//!
+//! # 2. Let Squall search
+//!
+//! Without a scenario, Squall generates the test. Clients issue concurrent operations from a [workload](workloads),
+//! while a *nemesis* injects partitions, crashes, disk errors and clock skew. A checker then decides whether the
+//! *history* of all operations is linearizable. Two traits connect your code: [`System`] starts the nodes, and
+//! [`Client`](workloads::Client) performs one operation.
+//!
+//! This server keeps its data only in memory, so it survives a pause but not a crash:
+//!
+//! ```
+//! use squall::checker::Verdict;
+//! use squall::prelude::*;
+//! use std::{collections::HashMap, error::Error, rc::Rc, time::Duration};
+//! use tokio::io::{AsyncReadExt, AsyncWriteExt};
+//! use tokio::net::{TcpListener, TcpStream};
+//!
+//! struct Store;
+//! struct Session(NodeName);
+//!
+//! impl System for Store {
+//!     type Client = Session;
 //!
 //!     fn nodes(&self) -> Vec<NodeName> {
 //!         NodeName::numbered(1)
 //!     }
 //!
-//!     async fn serve(self: Rc<Self>, _: NodeContext) -> Result<(), Box<dyn std::error::Error>> {
-//!         std::future::pending().await // the main loop of your server
+//!     async fn serve(self: Rc<Self>, _: NodeContext) -> Result<(), Box<dyn Error>> {
+//!         let (listener, mut data) = (TcpListener::bind("0.0.0.0:7000").await?, HashMap::new());
+//!         loop {
+//!             let (mut stream, mut request) = (listener.accept().await?.0, Vec::new());
+//!             let _ = stream.read_to_end(&mut request).await;
+//!             let Ok(op) = serde_json::from_slice::<KvOp>(&request) else { continue };
+//!             let result = op.execute(data.entry(op.key().clone()).or_insert(Value::Nil));
+//!             let _ = stream.write_all(&serde_json::to_vec(&result)?).await;
+//!         }
 //!     }
 //!
-//!     async fn connect(self: Rc<Self>, _: NodeName, _: ProcessId) -> Result<Connection, OpError> {
-//!         Ok(Connection(self.data.clone()))
+//!     async fn connect(self: Rc<Self>, node: NodeName, _: ProcessId) -> Result<Session, OpError> {
+//!         Ok(Session(node))
 //!     }
 //! }
 //!
-//! struct Connection(Data);
-//!
-//! impl Client<KvSpec> for Connection {
+//! impl Client<KvSpec> for Session {
+//!     // An error from `?` means that the operation may or may not have taken effect.
 //!     async fn invoke(&mut self, op: KvOp) -> Result<KvRet, OpError> {
-//!         tokio::time::sleep(Duration::from_millis(5)).await;
-//!         let mut data = self.0.borrow_mut();
-//!         match op {
-//!             KvOp::Get { key } => Ok(KvRet::Value(data.get(&*key).map_or(Value::Nil, |list| Value::list(list.clone())))),
-//!             KvOp::Append { key, value: Value::Int(element) } => {
-//!                 data.entry(key.to_string()).or_default().push(element);
-//!                 Ok(KvRet::Done)
-//!             }
-//!             _ => Err(OpError::Definite("not supported".into())),
-//!         }
+//!         let (mut stream, mut response) = (TcpStream::connect((self.0.as_str(), 7000)).await?, Vec::new());
+//!         stream.write_all(&serde_json::to_vec(&op)?).await?;
+//!         stream.shutdown().await?;
+//!         stream.read_to_end(&mut response).await?;
+//!         Ok(serde_json::from_slice(&response)?)
 //!     }
 //! }
 //!
-//! let outcome = squall::trial(MyStore::default, squall::workloads::append(1))
-//!     .nemesis("none")
-//!     .clients(2)
-//!     .operations_per_client(2)
-//!     .duration_ms(600)
-//!     .run();
-//! assert!(outcome.violations.is_empty());
-//! assert!(outcome.history_text().contains("append k"));
+//! let test = || trial(|| Store, workloads::append(2)).duration(Duration::from_secs(2)).seeds(0..2);
+//! # if cfg!(target_os = "linux") {
+//! test().nemesis("pause").assert_valid();
+//! assert_eq!(test().nemesis("crash").run().verdict, Verdict::Invalid);
+//! # }
 //! ```
 //!
-//! # Sans-IO nodes
+//! A run explores one ordering of events. Many seeds find most bugs, but do not prove their absence.
 //!
-//! Most consensus libraries are *sans-IO*: they have no tasks or sockets, and react to ticks, messages and requests.
-//! Such a node implements a single trait, [`SansIoNode`]. It then runs in the same simulator as the built-in cluster,
-//! several times faster than a server with sockets, and supports every fault: dropped and duplicated messages, pauses,
-//! clock skew and loss of unsynced writes.
+//! # 3. Read the failure
 //!
-//! ```
-//! use std::collections::BTreeMap;
-//! use squall::prelude::*;
-//!
-//! /// Node 1 has the data. The other nodes send clients to it.
-//! struct Store {
-//!     node: u64,
-//!     data: BTreeMap<String, Value>,
-//! }
-//!
-//! impl Store {
-//!     fn new(boot: Boot<KvOp>) -> Self {
-//!         let mut store = Store { node: boot.node, data: BTreeMap::new() };
-//!         for operation in boot.records() {
-//!             store.execute(&operation);
-//!         }
-//!         store
-//!     }
-//!
-//!     fn execute(&mut self, operation: &KvOp) -> KvRet {
-//!         operation.execute(self.data.entry(operation.key().to_string()).or_insert(Value::Nil))
-//!     }
-//! }
-//!
-//! impl SansIoNode for Store {
-//!     type Spec = KvSpec;
-//!     type Message = (); // These nodes do not talk to each other.
-//!     type Record = KvOp;
-//!
-//!     fn tick(&mut self, _: &mut Io<Self>) {}
-//!
-//!     fn receive(&mut self, _: u64, _: (), _: &mut Io<Self>) {}
-//!
-//!     fn request(&mut self, id: RequestId, operation: KvOp, io: &mut Io<Self>) {
-//!         if self.node != 1 {
-//!             return io.redirect(id, Some(1));
-//!         }
-//!         let result = self.execute(&operation);
-//!         io.write(operation);
-//!         io.sync(); // Without this line, Squall finds appends that are lost in a crash.
-//!         io.reply(id, Ok(result));
-//!     }
-//!
-//!     fn is_leader(&self) -> bool {
-//!         self.node == 1
-//!     }
-//! }
-//!
-//! squall::trial(squall::sans_io(3, Store::new), squall::workloads::append(3))
-//!     .seeds(0..4)
-//!     .duration_ms(4_000)
-//!     .assert_valid();
-//! ```
-//!
-//! `examples/systems/raft-rs` tests TiKV's Raft library this way.
-//!
-//! # When a test fails
-//!
-//! The panic message contains the violation, the path of an HTML report with all events of the run, and the command
-//! that reproduces it: `SQUALL_REPLAY=results/… cargo test name_of_the_test -- --exact`. Squall also shrinks the
-//! failure to a few operations and faults, and lists them.
-//!
-//! `SQUALL_SEED=0x2a cargo test` runs a single seed. `SQUALL_COMMAND` runs any `squall` subcommand except `explore`
-//! against your test's system. The following command runs seeds on all cores for half an hour and groups the failures.
-//! It can be interrupted and resumed:
+//! [`assert_valid`](Trial::assert_valid) shrinks a failing run to a few operations and faults. It panics with an
+//! explanation, the path of an HTML report, and the command that reproduces the run:
 //!
 //! ```text
-//! SQUALL_COMMAND='soak --budget 30m' cargo test name_of_the_test -- --exact
+//! SQUALL_REPLAY=results/latest/shrunk cargo test NAME -- --exact
 //! ```
 //!
-//! On Linux, time and random numbers come from the simulation, so `HashMap`, `rand`, `Instant` and `SystemTime` behave
-//! the same in every run of a seed. If the message says *not deterministic*, your code has another source of
-//! nondeterminism: a static variable, an unbiased `select!` or tokio's `watch` channel. Either `squall test` or
-//! `RUSTFLAGS="--cfg tokio_unstable"` makes the last two deterministic. The failure is stored either way.
+//! If the message says *not deterministic*, your code depends on a static variable, an unbiased `select!` or tokio's
+//! `watch` channel. Either `squall test` or `RUSTFLAGS="--cfg tokio_unstable"` makes the last two deterministic.
 //!
-//! # What is documented
+//! # 4. Keep it as a regression test
 //!
-//! These pages cover what a test needs, and [`prelude`] imports most of it. Hidden items are internals of the `squall`
-//! command. An item that was part of a released API and was hidden later keeps working, but gets no documentation or
-//! new features. An item that has always been hidden is not part of the API and may change in any release. See
-//! `docs/compatibility.md`.
+//! A later release may generate another run from the same seed. Copy the failure's `plan.json` into your project and pass
+//! it to [`plan_file`](Trial::plan_file), or list its faults in [`plan_text`](Trial::plan_text).
 //!
-//! # Limits
+//! # Where to go next
 //!
-//! A run explores one ordering of events, not all of them. Running many seeds with many faults finds most bugs, but
-//! does not prove their absence.
+//! | To test | See |
+//! |---|---|
+//! | Your own operations | [`workloads::custom`] |
+//! | Invariants inside the nodes | [`System::probe`] |
+//! | Code with static variables | `Trial::as_processes`, with the `programs` feature |
+//! | A state machine without I/O, such as a consensus library | [`mod@sans_io`] |
+//! | Code that uses turmoil's sockets | [`Trial::simulator`] |
+//! | On macOS or Windows | [`host`] |
+//! | For half an hour on all cores | `SQUALL_COMMAND='soak --budget 30m'`, with the `cli` feature |
+//!
+//! These pages show what a test needs. Items of earlier releases keep working even if they are not listed.
 
 mod compat;
+mod nodes;
 pub mod prelude;
+pub mod sans_io;
 #[doc(hidden)]
 pub mod testing;
 
@@ -194,26 +142,70 @@ pub mod testing;
 #[doc(hidden)]
 pub use squall_cli as cli;
 #[cfg(feature = "programs")]
+#[doc(hidden)]
 pub use squall_pipeline::programs;
 #[doc(hidden)]
-pub use squall_pipeline::{determinism, experiment, explanation, report, shrink, store};
-pub use squall_pipeline::{explore, replay};
+pub use squall_pipeline::{determinism, experiment, explanation, replay, report, shrink, store};
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use squall_pipeline::{guided, mutants, soak};
 
-pub use squall_checker as checker;
-pub use squall_host as host;
-pub use squall_workloads as workloads;
+/// Operations, specifications and verdicts. Every other item of [`squall_checker`] is also available under this path.
+pub mod checker {
+    #[doc(inline)]
+    pub use squall_checker::kv::{KvOp, KvRet, KvSpec};
+    #[doc(hidden)]
+    pub use squall_checker::*;
+    #[doc(inline)]
+    pub use squall_checker::{ProcessId, Spec, Value, Verdict, Violation};
+}
 
+/// Simulated replacements for `tokio::fs` and `tokio::net`, with the same API. Tests on Linux do not need them.
+///
+/// On other platforms, import them in test builds, or run `squall test`, which substitutes them for tokio's.
+pub mod host {
+    #[doc(hidden)]
+    pub use squall_host::*;
+    #[doc(no_inline)]
+    pub use squall_host::{fs, net};
+}
+
+/// The handles and faults of a [scripted scenario](Trial::scenario).
+pub mod scenario {
+    #[doc(inline)]
+    pub use squall_engine::trial::scenario::{
+        AllClients, Fault, FaultHandle, HostGroup, Scenario, ScenarioClient, ScenarioError,
+    };
+}
+
+/// The operations that clients issue. The other workloads of [`squall_workloads`], such as `bank`, `set` and
+/// `transactions`, are also available under this path.
+pub mod workloads {
+    #[doc(hidden)]
+    pub use squall_workloads::*;
+    #[doc(inline)]
+    pub use squall_workloads::{
+        Client, CustomWorkload, OpError, Workload, append, custom, decide::Draw, get_put, none, queue,
+        register,
+    };
+}
+
+pub use nodes::Nodes;
+#[doc(no_inline)]
+pub use sans_io::{SansIoNode, sans_io};
 #[cfg(feature = "built-in")]
-pub use squall_engine::built_in::{paxos, primary_backup, sharded, single};
-pub use squall_engine::sans_io;
-pub use squall_engine::sans_io::{SansIoNode, sans_io};
+pub use squall_engine::built_in::paxos;
+#[cfg(feature = "built-in")]
+#[doc(hidden)]
+pub use squall_engine::built_in::{primary_backup, sharded, single};
 pub use squall_engine::system::{NodeContext, NodeName, System};
-pub use squall_engine::trial::{Outcome, Plan, Simulator, SystemUnderTest, has_bug};
-pub use squall_explore::explore;
+#[doc(hidden)]
+pub use squall_engine::trial::Plan;
+pub use squall_engine::trial::{Outcome, Simulator, SystemUnderTest, has_bug};
+#[doc(inline)]
 pub use testing::{Trial, trial};
+#[doc(no_inline)]
+pub use {squall_explore::explore, squall_pipeline::explore};
 
 // Re-exports the engine's `nemesis`, `sim` and `trial` modules, and `built_in` under its released name `node`.
 #[doc(hidden)]

@@ -11,10 +11,13 @@ pub use squall_engine::system::{NodeContext, NodeName, System};
 #[doc(no_inline)]
 pub use squall_engine::trial::{Simulator, has_bug};
 #[doc(no_inline)]
-pub use squall_workloads::{self as workloads, Client, OpError, decide::Draw};
+pub use squall_workloads::{Client, OpError, decide::Draw};
 
 #[doc(no_inline)]
-pub use crate::testing::{Trial, trial};
+pub use crate::{
+    testing::{Trial, trial},
+    workloads,
+};
 
 // Former names, kept for compatibility.
 #[doc(hidden)]

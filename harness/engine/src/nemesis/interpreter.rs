@@ -187,6 +187,30 @@ impl Interpreter {
         std::mem::take(&mut self.events)
     }
 
+    /// Adds a fault and injects it at once. If it is withheld, only [`tick`](Self::tick) tries again.
+    pub(crate) fn begin_now(
+        &mut self,
+        planned: PlannedFaultSpec,
+        surface: &mut dyn Surface,
+    ) -> Vec<FaultChange> {
+        let now_ms = planned.at_ms;
+        self.faults.push(RunningFault { planned, actor: None, later_ms: 0, state: FaultState::Waiting });
+        self.attempt(self.faults.len() - 1, now_ms, surface);
+        std::mem::take(&mut self.events)
+    }
+
+    /// Ends an active fault early.
+    pub(crate) fn end_now(&mut self, id: FaultId, surface: &mut dyn Surface) -> Vec<FaultChange> {
+        let position = self.faults.iter().position(|fault| fault.planned.id == id);
+        self.end(position.expect("the fault has begun"), surface);
+        std::mem::take(&mut self.events)
+    }
+
+    /// Returns true if the fault has crashed the server and not restarted it.
+    pub(crate) fn keeps_down(&self, id: FaultId, server: usize) -> bool {
+        self.holders.get(&server).is_some_and(|faults| faults.contains(&id))
+    }
+
     /// Cancels the faults that have not started. Active faults continue as planned.
     pub(crate) fn cancel_pending(&mut self, surface: &mut dyn Surface) {
         for fault in self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_))) {

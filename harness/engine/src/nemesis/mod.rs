@@ -49,6 +49,7 @@ pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SystemKind, Tolerance, Tol
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
 pub use planned::{FaultId, PlannedFault, in_words};
 pub use read::{ParsedPlan, ReadError, read};
+pub(crate) use steps::links;
 pub use surface::{ClockChange, DiskEffect, Endpoint, LinkEffect, Surface};
 pub use target::{ClientSide, Links, Target};
 pub use trigger::{FiredTrigger, Trigger, TriggerPhase};

@@ -119,7 +119,7 @@ pub(super) fn cut_both_ways(left: &[Endpoint], right: &[Endpoint]) -> Vec<Surfac
 
 /// Iterates over the one-way network links from each sender to each receiver. Clients have no links to each other, and an
 /// endpoint has none to itself.
-pub(super) fn links(
+pub(crate) fn links(
     senders: &[Endpoint],
     receivers: &[Endpoint],
 ) -> impl Iterator<Item = (Endpoint, Endpoint)> {

@@ -188,6 +188,9 @@ pub trait Surface {
 
     /// Blocks the link from `from` to `to`, including in-flight messages. The other direction is not affected.
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint);
+    /// Keeps the messages from `from` to `to`, including those in flight, and delivers them when the fault is lifted.
+    #[doc(hidden)]
+    fn hold(&mut self, _fault: FaultId, _from: Endpoint, _to: Endpoint) {}
     /// Applies an effect to the messages from `from` to `to`.
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect);
     /// Crashes a server, unless it is already down. Use [`start`](Self::start) to restart it; [`lift`](Self::lift) does

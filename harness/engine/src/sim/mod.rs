@@ -8,6 +8,7 @@ mod clock;
 mod contents;
 mod coverage;
 mod event_loop;
+mod held_links;
 mod lost_message;
 mod message_counts;
 mod network;
@@ -34,7 +35,7 @@ pub use message_counts::MessageCounts;
 pub(crate) use network::Latency;
 pub(crate) use node_log::NodeLog;
 pub use panics::{NEEDS_TURMOIL, PanicRecorder};
-pub(crate) use panics::{Panic, in_place};
+pub(crate) use panics::{Panic, in_place, source_line};
 pub use planned_schedule::{PlannedAction, PlannedEvent, PlannedSchedule};
 pub(crate) use recorded_world::RecordedWorld;
 #[doc(hidden)]

@@ -66,6 +66,7 @@ pub(crate) struct Arrival {
 #[derive(Clone, Debug, Default)]
 struct Link {
     cuts: Vec<FaultId>,
+    holds: Vec<FaultId>,
     effects: Vec<(FaultId, LinkEffect)>,
     /// The individual messages that the plan drops on this link.
     lost: Vec<LostMessage>,
@@ -155,6 +156,16 @@ impl Network {
         }
     }
 
+    /// Makes the messages from one node to another wait at the end of their link.
+    pub(crate) fn hold(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
+        self.link(from, to).holds.push(fault);
+    }
+
+    /// Returns the id of a fault that holds the messages from `from` to `to`, if there is one.
+    pub(crate) fn held_by(&mut self, from: Endpoint, to: Endpoint) -> Option<FaultId> {
+        self.link(from, to).holds.first().copied()
+    }
+
     /// Applies a fault that drops, delays, duplicates or corrupts the messages from one node to another.
     pub(crate) fn degrade(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
         let effects = &mut self.link(from, to).effects;
@@ -171,6 +182,7 @@ impl Network {
     pub(crate) fn lift(&mut self, fault: FaultId) {
         for link in &mut self.links {
             link.cuts.retain(|cut| *cut != fault);
+            link.holds.retain(|hold| *hold != fault);
             link.effects.retain(|(by, _)| *by != fault);
         }
     }

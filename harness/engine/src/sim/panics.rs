@@ -4,7 +4,7 @@
 //! panic on a simulation thread, with its source location.
 
 use std::cell::RefCell;
-use std::panic::{self, PanicHookInfo};
+use std::panic::{self, Location, PanicHookInfo};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Once;
@@ -48,6 +48,12 @@ const SETS_STATIC: &str = ". All nodes and runs share static variables. Skip tha
 pub const NEEDS_TURMOIL: &str =
     ". If the software uses turmoil::net, add .simulator(Simulator::Turmoil) to the trial.";
 
+/// Tokio's panic messages for a missing runtime, and the hint for a scenario that has none.
+const NO_RUNTIME: [&str; 2] =
+    ["must be called from the context of a Tokio", "`spawn_local` called from outside"];
+const SCENARIO_WITHOUT_RUNTIME: &str = ". A scenario has tokio's timers, tasks and sockets only if it tests a System without \
+ .as_processes(). Use its own `sleep` and `client` methods.";
+
 thread_local! {
     /// The recorded panics, or `None` if this thread is not running a simulation.
     static PANICS: RefCell<Option<Rc<RefCell<Vec<Panic>>>>> = const { RefCell::new(None) };
@@ -59,10 +65,10 @@ pub(crate) struct Panic {
     /// The index of the server, if it is known.
     server: Option<usize>,
     /// The panic's source file and line, or `None` if the software returned an error instead of panicking.
-    place: Option<String>,
-    text: String,
+    pub(crate) place: Option<String>,
+    pub(crate) text: String,
     /// The test setup error that the panic indicates, if any.
-    mistake: Option<GapCause>,
+    pub(crate) mistake: Option<GapCause>,
     /// The `exit` or `abort` call, if the software terminated that way instead of panicking.
     exit: Option<NodeExit>,
 }
@@ -81,8 +87,7 @@ impl From<&PanicHookInfo<'_>> for Panic {
         if let Some((.., remedy)) = hint {
             text += remedy;
         }
-        let place =
-            info.location().map(|at| format!("{}:{}", from_its_package(at.file()).display(), at.line()));
+        let place = info.location().map(source_line);
         Self {
             server: NodeLog::selected(),
             place,
@@ -91,6 +96,11 @@ impl From<&PanicHookInfo<'_>> for Panic {
             exit: None,
         }
     }
+}
+
+/// Formats a source location as `FILE:LINE`.
+pub(crate) fn source_line(location: &Location<'_>) -> String {
+    format!("{}:{}", from_its_package(location.file()).display(), location.line())
 }
 
 /// Formats a source location as the message suffix `, in PLACE`. Returns an empty string if it is unknown.
@@ -181,6 +191,17 @@ impl PanicRecorder {
     /// Discards all panics after the first `count`, because an injected fault explains them.
     pub(crate) fn excuse_from(count: usize) {
         with_panics(|panics| panics.truncate(count));
+    }
+
+    /// Removes and returns the latest panic, which a scenario has caught.
+    pub(crate) fn take_from_scenario() -> Panic {
+        // Another panic hook may have replaced the recorder.
+        let mut panic = with_panics(Vec::pop).flatten().unwrap_or_else(|| "it panicked".to_owned().into());
+        if NO_RUNTIME.iter().any(|sign| panic.text.contains(sign)) {
+            panic.text += SCENARIO_WITHOUT_RUNTIME;
+            panic.mistake = Some(GapCause::Setup);
+        }
+        panic
     }
 
     /// Drains and returns the recorded panics.

@@ -1,5 +1,7 @@
 //! Limits on the sizes and durations in a plan, and the error type for invalid plans.
 
+use std::time::Duration;
+
 use crate::nemesis;
 
 use super::spec::SCHEMA_LATEST;
@@ -34,6 +36,11 @@ pub mod limits {
     pub const WAIT_MS_MAX: u64 = 60_000;
     /// The maximum number of operations in a run.
     pub const OPERATIONS_MAX: u64 = 200_000;
+}
+
+/// Converts a duration to simulated milliseconds, rounding up.
+pub fn whole_millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 /// The reason why a plan cannot run.

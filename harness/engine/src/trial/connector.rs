@@ -17,9 +17,11 @@ use super::hosted_system::{ConnectClient, Service};
 use super::recorder::OpOf;
 
 /// A type-erased workload operation.
-pub(super) type AnyOp = Box<dyn Any>;
+pub(crate) type AnyOp = Box<dyn Any>;
 /// A type-erased operation result.
-pub(super) type AnyRet = Box<dyn Any>;
+pub(crate) type AnyRet = Box<dyn Any>;
+/// A callback for the result of an operation.
+pub(crate) type Reply = Box<dyn FnOnce(&Result<AnyRet, OpError>)>;
 
 type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, OpError>> + 'a>>;
 

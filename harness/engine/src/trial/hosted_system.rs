@@ -4,6 +4,7 @@
 //! the cluster's simulated world. Code that uses `dyn HostedSystem` is compiled once rather than per system and
 //! workload.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::future::Future;
@@ -15,15 +16,25 @@ use squall_workloads::OpError;
 
 use crate::facts::Finding;
 use crate::sim::{HostFuture, SimulatedWorld, first_difference};
-use crate::system::{NodeContext, NodeName, System, check};
+use crate::system::{NodeContext, NodeName, System, check, has_setup};
 
 /// The interface through which a run controls the servers under test.
-pub(crate) trait HostedSystem {
+pub(crate) trait HostedSystem: Any {
     /// Returns the names of all nodes of the system.
     fn nodes(&self) -> Vec<NodeName>;
 
     /// Returns the future that runs the software of one node under turmoil.
     fn serve(self: Rc<Self>, context: NodeContext) -> HostFuture;
+
+    /// Returns true if the system has a [`setup`](Self::setup).
+    fn has_setup(&self) -> bool {
+        false
+    }
+
+    /// Makes one attempt at the system's one-time setup.
+    fn setup(self: Rc<Self>) -> HostFuture {
+        unreachable!("the system has no setup");
+    }
 
     /// Checks the system's internal invariants and returns the first violation.
     fn probe(&self) -> Result<(), Vec<Finding>>;
@@ -101,6 +112,14 @@ impl<S: System> HostedSystem for S {
 
     fn serve(self: Rc<Self>, context: NodeContext) -> HostFuture {
         Box::pin(System::serve(self, context))
+    }
+
+    fn has_setup(&self) -> bool {
+        has_setup::<S>()
+    }
+
+    fn setup(self: Rc<Self>) -> HostFuture {
+        Box::pin(self.one_time_setup())
     }
 
     fn probe(&self) -> Result<(), Vec<Finding>> {

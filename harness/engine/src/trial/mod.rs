@@ -2,6 +2,7 @@
 
 mod built_in_settings;
 mod call_record;
+mod caller_runtime;
 mod client_clock;
 mod client_executor;
 mod client_task;
@@ -31,7 +32,9 @@ mod rules;
 mod run;
 pub mod run_summary;
 mod running_cluster;
+pub mod scenario;
 mod settings;
+mod setup;
 mod simulated_thread;
 mod spec;
 mod spec_file;
@@ -59,13 +62,15 @@ pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations
 #[doc(hidden)]
 pub use {
     call_record::{CallLog, CallRecord, PlacedCall, RecordedCall},
+    caller_runtime::outside_runtime,
+    config::whole_millis,
     context::{Debugger, DebuggerStop, RunContext, SnapshotUse},
     counterfactual::{Comparison, Counterfactual, Retiming},
     crash_point_kinds::CrashPointKinds,
     mode::{ModeTraits, SystemMode},
     result::ServerActivity,
     result::{BranchResults, FaultEpisode, RunResult},
-    rules::{Activity, TrialRules},
+    rules::{Activity, ExternalSetup, TrialRules},
     run::ONE_THREAD,
     settings::{EnabledBug, RunSettings, SystemRules},
     spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},

@@ -29,8 +29,10 @@ pub const ANSWER_MARK: &str = "squall answers ";
 /// resulting error explains itself.
 const TEMPORARY_LINK: &str = "/dev/shm/only-in-the-closure-of-the-trial";
 /// The targets of `TEMPORARY_LINK`: the node's durable directory, and one that is empty on every boot.
-const DURABLE: &str = "/tmp/squall";
+const DURABLE: &str = "/tmp/squall-node";
 const EMPTY: &str = "/dev/shm/squall-empty";
+/// The working directory of a process whose sandbox cannot make that of the test writable.
+const SUBSTITUTE_DIRECTORY: &str = "/squall/data";
 
 /// The exit code of a process that panicked.
 const PANIC_STATUS: i32 = 101;
@@ -47,6 +49,8 @@ pub struct Assignment {
     /// The index of the node that this process runs, or that its clients connect to.
     pub node: usize,
     pub role: Role,
+    /// The names of the real files in the test's working directory.
+    pub real_files: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -55,6 +59,8 @@ pub enum Role {
     Node { boot: u64 },
     /// Runs the node's clients, with the given operation timeout.
     Clients { timeout: Duration },
+    /// Makes one attempt at the system's one-time setup.
+    Setup,
 }
 
 impl Role {
@@ -62,7 +68,7 @@ impl Role {
     pub fn temporary_directory(self) -> &'static str {
         match self {
             Self::Node { .. } => TEMPORARY_LINK,
-            Self::Clients { .. } => "/dev/shm",
+            Self::Clients { .. } | Self::Setup => "/dev/shm",
         }
     }
 }
@@ -101,6 +107,8 @@ pub struct SystemOutline {
     pub names: Vec<String>,
     /// True if the system overrides `probe` or `settled`.
     pub has_checks: bool,
+    /// True if the system overrides `one_time_setup`.
+    pub has_setup: bool,
 }
 
 impl Assignment {
@@ -133,6 +141,7 @@ impl Assignment {
         }));
         enable_bugs_process_wide(&self.bugs);
         squall_host::net::resolve_real_names();
+        self.prepare_working_directory().expect("a machine has a data directory");
         let system = Rc::new(self.construct(new_system).expect("a machine has temporary directories"));
         let runtime = Builder::new_current_thread().enable_all().build().expect("a machine has descriptors");
         let (index, nodes) = (self.node, system.nodes());
@@ -140,6 +149,10 @@ impl Assignment {
         LocalSet::new().block_on(&runtime, async {
             match self.role {
                 Role::Clients { timeout } => serve_requests::<S, M>(system, node, timeout).await,
+                Role::Setup => match system.one_time_setup().await {
+                    Ok(()) => process::exit(0),
+                    Err(error) => drop(writeln!(io::stderr(), "one_time_setup returned an error: {error}")),
+                },
                 Role::Node { boot } => {
                     squall_libc_shim::interrupt_allocations(|| RandomState::new().hash_one(()));
                     match system.serve(NodeContext { node, index, nodes, boot, key: self.key }).await {
@@ -151,6 +164,22 @@ impl Assignment {
             }
         });
         process::exit(1)
+    }
+
+    /// Makes the working directory behave as it does in the test's process: it is writable, and its real files can be
+    /// opened but are not listed.
+    fn prepare_working_directory(&self) -> io::Result<()> {
+        if !squall_libc_shim::can_write_working_directory() {
+            let real = env::current_dir()?;
+            env::set_current_dir(SUBSTITUTE_DIRECTORY)?;
+            for name in &self.real_files {
+                // The link may remain from an earlier boot.
+                #[expect(deprecated, reason = "only this function exists on every platform")]
+                let _ = fs::soft_link(real.join(name), name);
+            }
+        }
+        squall_libc_shim::hide_entries(&self.real_files);
+        Ok(())
     }
 
     /// Constructs the system, identically in every process of the run.

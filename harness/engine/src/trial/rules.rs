@@ -1,9 +1,12 @@
-//! Trial settings that concern the host machine: wall-clock limits and allowed simulation escapes.
+//! Trial settings that concern the host machine or the test's code: wall-clock limits, allowed simulation escapes
+//! and the scenario.
 
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use super::scenario::ScenarioFunction;
 use super::settings::SystemRules;
 use squall_checker::verdict::Progress;
 
@@ -28,6 +31,16 @@ pub struct TrialRules {
     pub check_max: Option<Duration>,
     /// Counters that the trial's runs update for progress reporting.
     pub activity: Arc<Activity>,
+    /// The scenario that a scripted plan runs.
+    pub scenario: Option<Arc<ScenarioFunction>>,
+    /// The one-time setup of a system whose nodes run as processes.
+    pub external_setup: Option<Arc<dyn ExternalSetup>>,
+}
+
+/// A one-time setup that runs in another process.
+pub trait ExternalSetup: std::fmt::Debug + Send + Sync + RefUnwindSafe {
+    /// Returns true until the setup has succeeded.
+    fn is_pending(&self) -> bool;
 }
 
 /// The checker's progress across all runs of a trial.
@@ -51,6 +64,8 @@ impl Default for TrialRules {
             stall_max: Duration::from_secs(20),
             check_max: None,
             activity: Arc::default(),
+            scenario: None,
+            external_setup: None,
         }
     }
 }

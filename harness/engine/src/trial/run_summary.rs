@@ -155,6 +155,7 @@ pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Viola
         Some(CheckKind::Recovery | CheckKind::Availability | CheckKind::Start) => {
             " has a liveness violation".into()
         }
+        Some(CheckKind::Scenario) => " fails its scenario".into(),
         Some(CheckKind::Health) => " does not become healthy again".into(),
         Some(CheckKind::Settled) => " has diverged replicas".into(),
         Some(CheckKind::Panic) if violation.is(ViolationKind::Exit) => " makes a node exit".into(),

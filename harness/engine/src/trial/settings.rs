@@ -85,6 +85,12 @@ pub struct SystemRules {
     /// True if a Rust system's disks provide only the durability that POSIX guarantees.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub strict_disks: bool,
+    /// True if the scenario of a Rust test issues the operations and injects the faults. The duration is its time limit.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub scripted: bool,
+    /// True if the servers are the nodes of a Rust test, which run as processes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rust_nodes: bool,
     /// The time limit for the system's first response, in simulated milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start_ms: Option<u64>,
@@ -174,6 +180,7 @@ impl SystemRules {
     pub fn or(self, other: Self) -> Self {
         Self {
             strict_disks: self.strict_disks || other.strict_disks,
+            rust_nodes: self.rust_nodes || other.rust_nodes,
             start_ms: self.start_ms.or(other.start_ms),
             final_reads_ms: self.final_reads_ms.or(other.final_reads_ms),
             ..self
@@ -289,6 +296,7 @@ impl RunSettings {
     /// Returns an error for the first value that is out of range or incompatible with the mode.
     pub fn check(&self) -> Result<(), InvalidPlan> {
         let ModeTraits { nodes_max, clients_min, clients_max, .. } = self.mode.traits();
+        let clients_min = if self.needs_its_test() { 1 } else { clients_min };
         let bounds = [
             ("nodes", u64::from(self.nodes), 1, nodes_max.into()),
             ("clients", u64::from(self.clients), clients_min.into(), clients_max.into()),
@@ -308,6 +316,11 @@ impl RunSettings {
         check_bounds(&bounds)?;
         self.check_built_in()?;
         self.mode_contradiction().map_or(Ok(()), |reason| Err(InvalidPlan::Contradiction(reason)))
+    }
+
+    /// Returns true if only the Rust test that made a run can replay it.
+    pub fn needs_its_test(&self) -> bool {
+        self.mode.traits().is_of_a_test || self.rules.scripted || self.rules.rust_nodes
     }
 
     /// Describes the first setting that is incompatible with the mode, if any.

@@ -83,6 +83,10 @@ impl<T> RunSpec<T> {
             )));
         }
         let steps = self.script.iter().map(|script| script.steps.len() as u64).sum();
+        if self.config.rules.scripted && (steps > 0 || !self.faults.is_empty() || self.schedule.is_some()) {
+            let reason = "a scripted plan gets its operations and faults from its scenario: remove them";
+            return Err(InvalidPlan::Contradiction(reason.into()));
+        }
         let drift_ppm = self.limits.clock_error_ppm_max.unwrap_or(0);
         check_bounds(&[
             ("operations", steps, 0, limits::OPERATIONS_MAX),
@@ -191,6 +195,12 @@ impl<T> RunSpec<T> {
         }
     }
 
+    /// Replaces the faults with handwritten ones, at least one of which must have an effect.
+    pub fn replace_faults(&mut self, faults: &[PlannedFaultSpec]) {
+        self.faults = faults.to_vec();
+        self.minima = self.minima.map(|minima| Minima { effective_faults: 1, ..minima });
+    }
+
     /// Deterministically generates a plan from a seed.
     pub fn generate<W: Workload<Step = T>>(settings: &SeedSettings, workload: &W, seed: u64) -> Self {
         let decide = Decide::new(seed);
@@ -228,7 +238,7 @@ impl<T> RunSpec<T> {
             effective_faults: u64::from(!faults.is_empty() && workload.needs_messages()),
         };
         let key = decide.at("key", &[]).u64();
-        Self {
+        let mut plan = Self {
             seed,
             key,
             config,
@@ -238,7 +248,12 @@ impl<T> RunSpec<T> {
             schedule: None,
             lost_messages: Vec::new(),
             script,
+        };
+        if plan.config.rules.scripted {
+            plan.script.iter_mut().for_each(|script| script.steps.clear());
+            (plan.faults, plan.minima, plan.limits.may_leave) = (Vec::new(), None, true);
         }
+        plan
     }
 }
 

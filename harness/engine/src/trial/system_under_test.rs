@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use squall_workloads::{Client, Workload};
 
-use crate::system::{System, has_checks};
+use crate::system::{NodeName, System, has_checks, has_setup};
 
 use super::context::RunContext;
 use super::mode::SystemMode;
@@ -62,6 +62,12 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
         crate::compat::runs::run_spec(self, workload, spec, context)
     }
 
+    /// Returns the names of the servers.
+    #[doc(hidden)]
+    fn server_names(&self) -> Vec<String> {
+        NodeName::numbered(self.nodes()).iter().map(ToString::to_string).collect()
+    }
+
     /// Describes the system if its nodes can run as separate processes, and returns `None` otherwise.
     #[doc(hidden)]
     fn outline(&self) -> Option<SystemOutline> {
@@ -104,10 +110,14 @@ where
         Simulator::Tokio
     }
 
+    fn server_names(&self) -> Vec<String> {
+        self().nodes().iter().map(ToString::to_string).collect()
+    }
+
     fn outline(&self) -> Option<SystemOutline> {
         let system = self();
         let names = system.nodes().iter().map(ToString::to_string).collect();
-        Some(SystemOutline { names, has_checks: has_checks(&system) })
+        Some(SystemOutline { names, has_checks: has_checks(&system), has_setup: has_setup::<S>() })
     }
 
     fn run_assigned(&self, assignment: &Assignment) -> ! {
@@ -121,7 +131,7 @@ where
             context.options.simulator != Simulator::EventLoop,
             "the event loop runs only state machines: use Simulator::Turmoil or Simulator::Tokio"
         );
-        let nodes = &|| self().nodes().iter().map(ToString::to_string).collect();
+        let nodes = &|| SystemUnderTest::<W>::server_names(self);
         SimulatedThread { key: plan.key, config: &plan.config, context, nodes }.run(Box::new(|| {
             let system = Rc::new(self());
             run(system.clone(), system, Rc::new(workload.clone()), plan, context)

@@ -29,7 +29,7 @@ use crate::compat::experiment::ReleasedConfig;
 use crate::determinism::{ConfirmedRun, ObservedRun, Subject, conclude, confirm};
 use crate::explanation::prove;
 use squall_engine::trial::InvalidStep;
-use squall_engine::trial::{Minima, RunOptions, Simulator, SnapshotUse, limits};
+use squall_engine::trial::{RunOptions, Simulator, SnapshotUse, limits};
 
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
@@ -140,9 +140,8 @@ impl Experiment {
                 .for_each(|minima| minima.effective_faults *= u64::from(!plan.faults.is_empty()));
         }
         if let Some(faults) = &self.faults {
-            plan.faults.clone_from(faults);
+            plan.replace_faults(faults);
             plan.limits.may_leave |= self.may_leave_model;
-            plan.minima = plan.minima.map(|minima| Minima { effective_faults: 1, ..minima });
         }
         plan
     }
@@ -318,6 +317,10 @@ impl Experiment {
         outcome: &mut RunResult,
         should_stop: &dyn Fn() -> bool,
     ) -> bool {
+        // A counterfactual run cannot remove or move the faults of a scenario.
+        if plan.config.rules.scripted {
+            return true;
+        }
         let (experiment, is_cut_short) = (self.in_phase(Phase::Counterfactual), Cell::new(false));
         let execute = |plan: &RunSpec| {
             let is_skipped = is_cut_short.get() || should_stop() || self.system.is_interrupted();

@@ -115,14 +115,14 @@ impl Subject for UserSystem {
             reads,
             until_breach,
             mode: _,
-            nemesis: _,
+            nemesis,
             nodes: _,
             clients: _,
-            operations: _,
+            operations,
             duration_ms: _,
             recovery_ms: _,
             bugs: _,
-            plan: _,
+            plan,
             simulator: _,
         } = requested;
         let usual = &self.usual.config;
@@ -136,6 +136,9 @@ impl Subject for UserSystem {
             ("--scenario", scenario.take().is_some()),
             ("--keys", keys.take().is_some()),
             ("--reads", reads.take().is_some()),
+            ("--nemesis", nemesis.take_if(|_| usual.rules.scripted).is_some()),
+            ("--ops", operations.take_if(|_| usual.rules.scripted).is_some()),
+            ("--plan", plan.take_if(|plan| usual.rules.scripted && !plan.is_whole()).is_some()),
             // A run of programs always ends when one of them fails.
             ("--until-breach", usual.mode.nodes().has_programs && std::mem::take(until_breach)),
         ];

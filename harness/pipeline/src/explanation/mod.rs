@@ -13,6 +13,7 @@ mod fault_words;
 mod logs;
 mod machines;
 mod record;
+mod scenario;
 mod steps;
 mod words;
 mod writes;
@@ -137,7 +138,9 @@ pub(crate) fn find_explanation_against(
     }
     let run = RecordedRun::new(outcome, u64::from(config.clients));
     let missed = MissedWrite::from_violation(violation);
-    let mut explanation = if config.mode.nodes().has_programs {
+    let mut explanation = if violation.is_from(CheckKind::Scenario) {
+        scenario::explain_scenario(&run)
+    } else if config.mode.nodes().has_programs {
         machines::Failure::new(&run, violation).explain(describe_needs(needed_faults))
     } else {
         explain_nodes(&run, violation, missed)
@@ -292,7 +295,9 @@ fn headline(run: &RecordedRun<'_>, violation: &Violation, missed: Option<MissedW
                 "{call} by client {client} returned \"{result}\", which no order of the operations explains"
             ))
         }
-        None if violation.is_from(CheckKind::Application) => capitalized(&violation.message),
+        None if violation.is_from(CheckKind::Application) || violation.is_from(CheckKind::Scenario) => {
+            capitalized(&violation.message)
+        }
         None => capitalized(&with_clients(&violation.message, run.clients)),
     }
 }

@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 
 use squall_checker::Verdict;
 
-use crate::experiment::{Experiment, ExperimentError, TestedSystem};
+use crate::experiment::{Experiment, ExperimentError, PlanText, TestedSystem};
 use crate::store::host_file::{HOST, HostFacts};
 use crate::store::{StoreError, below};
 use squall_engine::trial::record::RunRecord;
 
 use squall_engine::trial::SCHEMA_LATEST;
-use squall_engine::trial::{RunResult, RunSpec};
+use squall_engine::trial::{InvalidPlan, RunResult, RunSpec};
 
 #[cfg(feature = "built-in")]
 #[doc(hidden)]
@@ -137,8 +137,13 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
     let (path, mut plan, record) = read_files(path)?;
     system.add_rules_to(&mut plan);
     let directory = record.as_ref().and(path.parent()).map(Path::to_owned);
-    let is_of_a_test = plan.config.mode.traits().is_of_a_test;
-    match system.experiment_of(&plan) {
+    let is_of_a_test = plan.config.needs_its_test();
+    let experiment = if plan.config.rules.scripted && system.traits().is_in_squall {
+        Err(InvalidPlan::Contradiction("the built-in cluster has no scenario".into()).into())
+    } else {
+        system.experiment_of(&plan)
+    };
+    match experiment {
         Ok(experiment) => Ok(LoadedPlan { path, plan, experiment, record, directory }),
         // Only the user's test binary contains this system.
         Err(_) if is_of_a_test => {
@@ -156,7 +161,7 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
 #[doc(hidden)]
 pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
-    let plan = read_plan(&path)?;
+    let plan = parse_plan(&path, &read_bytes(&path, "a plan")?)?;
     let directory = path.parent().unwrap_or(Path::new(""));
     // A record belongs to the file `plan.json`, not to other plans in the same directory.
     let has_record = path.file_name().is_some_and(|name| name == "plan.json");
@@ -178,7 +183,7 @@ pub fn assert_valid(plan: &str) {
     let experiment = TestedSystem::implied()
         .experiment_of(&plan)
         .unwrap_or_else(|error| panic!("the plan cannot run: {error}"));
-    let outcome = experiment.execute(&plan);
+    let outcome = squall_engine::trial::outside_runtime(|| experiment.execute(&plan));
     let account = squall_engine::trial::run_summary::ResultSummary {
         config: &plan.config,
         seed: plan.seed,
@@ -190,17 +195,25 @@ pub fn assert_valid(plan: &str) {
     assert!(outcome.verdict() == Verdict::Valid, "{account}");
 }
 
-fn read_plan(path: &Path) -> Result<RunSpec, ReplayError> {
+/// Reads a plan file of either format, or the plan in a run directory.
+#[doc(hidden)]
+pub fn read_text(path: &Path) -> Result<PlanText, ReplayError> {
+    let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
+    let text = String::from_utf8_lossy(&read_bytes(&path, "a plan")?).trim_start_matches('\u{feff}').into();
+    Ok(PlanText { path: path.display().to_string(), text })
+}
+
+/// Parses a JSON plan. Errors refer to it as `path`.
+#[doc(hidden)]
+pub fn parse_plan(path: &Path, bytes: &[u8]) -> Result<RunSpec, ReplayError> {
     /// Deserializes only the schema version of a plan.
     #[derive(serde::Deserialize)]
     struct PlanHead {
         schema: u32,
     }
-    let bytes = read_bytes(path, "a plan")?;
-    serde_json::from_slice(&bytes).map_err(|error| match serde_json::from_slice::<PlanHead>(&bytes) {
+    serde_json::from_slice(bytes).map_err(|error| match serde_json::from_slice::<PlanHead>(bytes) {
         Ok(PlanHead { schema }) if !(1..=SCHEMA_LATEST).contains(&schema) => {
-            let source =
-                ExperimentError::InvalidPlan(squall_engine::trial::InvalidPlan::Schema { found: schema });
+            let source = ExperimentError::InvalidPlan(InvalidPlan::Schema { found: schema });
             ReplayError::Impossible { path: path.to_owned(), source }
         }
         _ => ReplayError::malformed(path, &error, "a plan"),

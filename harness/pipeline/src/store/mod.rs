@@ -100,6 +100,17 @@ impl Store {
         Ok(Self { root: root.to_owned() })
     }
 
+    /// Like [`open`](Self::open), but makes git ignore the directory if it is new.
+    #[doc(hidden)]
+    pub fn open_ignored(root: &Path) -> Result<Self, StoreError> {
+        let is_new = !root.exists();
+        let store = Self::open(root)?;
+        if is_new {
+            write_file(&root.join(".gitignore"), b"*\n")?;
+        }
+        Ok(store)
+    }
+
     /// Rewrites a stored run's report by applying `change`. Does nothing if the run has no report.
     ///
     /// # Errors

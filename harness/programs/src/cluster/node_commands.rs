@@ -124,6 +124,7 @@ impl ClusterFile {
         let files = self.lifecycle.files.values().map(|text| Command::new(&self.directory).arg(text));
         own.chain(client)
             .chain(files)
+            .chain(self.rust.iter().map(|nodes| nodes.file_references()))
             .chain(self.tests.iter().map(|(directory, _)| Command::new(directory)))
             .collect()
     }

@@ -11,13 +11,16 @@ impl ClusterFile {
     pub(crate) fn of_rust_nodes(nodes: RustNodes, settings: &RunSettings) -> Result<Self, String> {
         let words = nodes.plain_words();
         let command = shlex::try_join(words.iter().map(String::as_str)).map_err(|error| error.to_string())?;
-        let text = format!(
+        let mut text = format!(
             "nodes = {}\ncommand = {}\nport = 1\nready_timeout_s = {}\ndisk = {:?}\nclient.kind = 'redis'",
             nodes.names.len(),
             serde_json::json!(command),
             settings.rules.start_ms().div_ceil(1_000).max(1),
             if settings.rules.strict_disks { "strict" } else { "ext4" },
         );
+        if nodes.has_setup {
+            text += &format!("\nafter_start = {}", serde_json::json!(command));
+        }
         let mut cluster = Self::parse(&text, "/nonexistent".into())?;
         (cluster.survives, cluster.rust) = (settings.survives, Some(nodes));
         Ok(cluster)

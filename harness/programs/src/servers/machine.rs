@@ -266,6 +266,11 @@ impl Machine {
     ) -> Result<MachineProgram, String> {
         let command =
             self.site(Side::Server)?.with_python_module(self.command(Side::Server, words.words())?)?;
+        let command = match &self.cluster().rust {
+            // The only helper command of a Rust system is its one-time setup.
+            Some(nodes) => nodes.assign(command, self.number, own_process::Role::Setup),
+            None => command,
+        };
         self.start_at(Side::Server, key.into(), command)
     }
 
@@ -426,6 +431,8 @@ impl Machine {
         is_listening |= port.is_none()
             && run.cluster.has_roles
             && (is_checked || self.health(|health| health.has_settled()));
+        // Nor is the node of a Rust test, whose clients wait for the first response.
+        is_listening |= run.cluster.rust.is_some();
         if run.is_in_real_time() && self.now.steady >= self.probed + PROBE {
             self.probed = self.now.steady;
             is_listening |= self.connect(PortKind::Client).is_ok()

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
 use squall_engine::facts::{Finding, GapCause};
-use squall_engine::trial::{RunPhase, RunResult, RunSettings};
+use squall_engine::trial::{ExternalSetup, RunPhase, RunResult, RunSettings};
 use squall_workloads::OpError;
 use squall_workloads::application::APPLICATION;
 use squall_workloads::test_commands::HEALTH;
@@ -182,6 +182,12 @@ impl NodeHealth {
             }
             None => None,
         }
+    }
+}
+
+impl ExternalSetup for Readiness {
+    fn is_pending(&self) -> bool {
+        self.lock().after_start.is_some()
     }
 }
 

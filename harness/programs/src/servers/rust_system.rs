@@ -38,6 +38,10 @@ impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<
         u32::try_from(self.outline.names.len()).expect("few nodes")
     }
 
+    fn server_names(&self) -> Vec<String> {
+        self.outline.names.clone()
+    }
+
     released_run_functions!(W);
 
     fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
@@ -47,6 +51,10 @@ impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<
             names: self.outline.names.clone(),
             key: plan.key,
             bugs: plan.config.bugs.iter().map(|bug| bug.name.clone()).collect(),
+            directory: std::env::current_dir().unwrap_or_else(|error| {
+                panic!(".as_processes(): the test has no working directory: {error}")
+            }),
+            has_setup: self.outline.has_setup,
         };
         let cluster = ClusterFile::of_rust_nodes(nodes, &plan.config);
         let servers = ServerSystem::new(cluster.unwrap_or_else(|reason| panic!(".as_processes(): {reason}")));

@@ -11,13 +11,13 @@ use squall_checker::{CheckKind, Verdict};
 use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
 use squall_workloads::Workload;
 
-use squall_engine::facts::ServerEventKind;
+use squall_engine::facts::{Finding, ServerEventKind};
 use squall_engine::trial::own_process::Assignment;
-use squall_engine::trial::{ONE_THREAD, SystemUnderTest};
-use squall_engine::trial::{RunContext, RunSpec};
+use squall_engine::trial::{ONE_THREAD, SystemUnderTest, outside_runtime};
+use squall_engine::trial::{RunContext, RunResult, RunSpec};
 use squall_engine::trial::{RunOptions, Simulator};
 use squall_pipeline::determinism::{ConfirmedRun, confirm};
-use squall_pipeline::experiment::{ExperimentError, TestedSystem};
+use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::run_log;
 use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget};
 use squall_pipeline::replay::{self, Comparison};
@@ -29,8 +29,8 @@ use squall_pipeline::workers::{cpus, in_parallel};
 use super::progress::{Stage, with_progress};
 use super::{Trial, environment};
 
-/// The maximum number of static variables listed in a failure message.
-const STATICS_MAX: usize = 3;
+/// The maximum number of static variables or files listed in a failure message.
+const NAMES_MAX: usize = 3;
 
 /// The combined results of running several seeds.
 struct SeedFindings {
@@ -54,9 +54,16 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             // This process was spawned as a node for a later trial in the same test.
             return;
         }
+        if let Some(message) = outside_runtime(|| self.execute()) {
+            panic!("{message}");
+        }
+    }
+
+    /// Does what the environment variables ask for, or runs the seeds. Returns the panic message if these do not pass.
+    fn execute(&self) -> Option<String> {
         let (system, statics) = (self.tested_system(), StaticVariables::now());
         let is_in_this_process = self.settings.config.mode.traits().is_of_a_test;
-        let seeds = environment::seeds().unwrap_or_else(|| self.seeds.clone());
+        let seeds = self.stored_seed().or_else(environment::seeds).unwrap_or_else(|| self.seeds.clone());
         let mut stopped = None;
         if !system.traits().is_in_squall && !system.has_programs() {
             // Some libraries consume random numbers once per process. This warm-up run triggers that, both here and in
@@ -66,7 +73,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 self.run_once(&self.spec(self.seeds.start), &self.options.into())
             });
             if let Some(trial) = self.adapted_to(&first) {
-                return trial.assert_valid();
+                return trial.execute();
             }
             if self.rules.has_one_thread {
                 let _ = writeln!(std::io::stderr(), "warning: {ONE_THREAD}");
@@ -76,23 +83,30 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             }
             // A rerun would wait for the same timeout, and might miss an escape that happens only once per process.
             stopped = Some(first)
-                .filter(|first| first.verdict() == Verdict::Unknown && seeds.start == self.seeds.start);
+                .filter(|first| first.verdict() == Verdict::Unknown && seeds.start == self.seeds.start)
+                .filter(|first| !self.is_unfinished_scenario(first));
         }
         if let Some(path) = std::env::var_os("SQUALL_REPLAY") {
-            return self.replay(&system, Path::new(&path));
+            self.replay(&system, Path::new(&path));
+            return None;
         }
         if let Ok(command) = std::env::var("SQUALL_COMMAND") {
-            return execute_command(&system, &command);
+            if self.pinned.is_some() {
+                let _ = writeln!(
+                    std::io::stderr(),
+                    "warning: SQUALL_COMMAND ignores the trial's plan; pass it with --plan"
+                );
+            }
+            execute_command(&system, &command);
+            return None;
         }
         self.print_log(&self.spec(seeds.start));
         let failure = with_progress(&self.rules.activity, |stage| match stopped {
             Some(first) => Some(self.report(&system, seeds.start, (first, None), stage)),
             None => self.find_failure(&system, &seeds, stage),
-        });
-        if let Some(message) = failure {
-            let advice = if is_in_this_process { advice_on_statics::<S>(&statics) } else { String::new() };
-            panic!("{message}{advice}");
-        }
+        })?;
+        let advice = if is_in_this_process { advice_on_statics::<S>(&statics) } else { String::new() };
+        Some(failure + &advice)
     }
 
     /// Runs the seeds, and returns the panic message if they do not pass.
@@ -129,7 +143,15 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         // A failure of the built-in cluster is confirmed in turmoil.
         let is_for_turmoil = self.system.is_built_in() && first.verdict() == Verdict::Invalid;
         let simulator = if is_for_turmoil { Simulator::Turmoil } else { self.options.simulator };
-        confirm(&run, RunOptions { simulator, ..self.options }, first, is_repeated)
+        // The second run records the messages, which show what an unfinished scenario was waiting for.
+        let is_unfinished = self.is_unfinished_scenario(&first);
+        confirm(&run, RunOptions { simulator, ..self.options }, first, is_repeated || is_unfinished)
+    }
+
+    fn is_unfinished_scenario(&self, outcome: &RunResult) -> bool {
+        self.rules.scenario.is_some()
+            && outcome.is_repeatable
+            && outcome.findings.0.iter().any(|finding| matches!(finding, Finding::Undecided { .. }))
     }
 
     /// Runs the seeds on all cores, up to the first failure.
@@ -189,8 +211,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             }
             _ => "",
         };
+        let advice = scenario_failure(&run.outcome) + advice + &advice_on_files(&run.outcome);
         match run.plan.check() {
-            Ok(()) => report(run, &results, Duration::from_secs(self.shrink_s)) + advice,
+            Ok(()) => report(run, &results, self.shrink_limit) + &advice,
             Err(error) => format!(
                 "{}\n  not shrunk, and no replay will read it: {error}",
                 report(run, &results, Duration::ZERO)
@@ -202,20 +225,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     fn replay(&self, system: &TestedSystem, path: &Path) {
         let stored = replay::read_files(path);
         let (path, mut stored, record) = stored.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {error}"));
-        // Schema 1 plans do not include the system's rules.
-        stored.config.rules = stored.config.rules.or(self.settings.config.rules);
-        let (config, own) = (&stored.config, &self.settings.config);
-        assert!(
-            (&config.mode, config.workload_choice()) == (&own.mode, own.workload_choice())
-                && self.system.can_have(config.nodes),
-            "SQUALL_REPLAY: {} is not a run of this test",
-            path.display()
-        );
-        let plan = stored
-            .check()
-            .map_err(ExperimentError::from)
-            .and_then(|()| Ok(stored.with_steps_of(&self.workload)?));
-        let plan = plan.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {}: {error}", path.display()));
+        let plan = self
+            .adopt(&mut stored)
+            .unwrap_or_else(|error| panic!("SQUALL_REPLAY: {} {error}", path.display()));
         self.print_log(&plan);
         let run = FinishedRun::new(system, stored, self.run_plan(&plan, false), 0);
         let (summary, outcome) = (run.summary(None), &run.outcome);
@@ -241,13 +253,36 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 fn advice_on_statics<S>(before: &StaticVariables) -> String {
     let crates = environment::own_crates::<S>();
     let mut changed = before.changed(&crates.iter().map(String::as_str).collect::<Vec<_>>());
-    changed.truncate(STATICS_MAX);
+    changed.truncate(NAMES_MAX);
     if changed.is_empty() {
         return String::new();
     }
     format!(
         "\nAll nodes share the static variables of your code, and these have changed: {}. If each node needs its own, {OWN_PROCESSES}.",
         changed.join(", ")
+    )
+}
+
+/// Returns a line with the scenario's own failure, if the explanation is about another violation.
+fn scenario_failure(outcome: &RunResult) -> String {
+    let own = outcome.findings.violations().skip(1).find(|violation| violation.is_from(CheckKind::Scenario));
+    own.map(|violation| format!("\nIn addition, {}", violation.message)).unwrap_or_default()
+}
+
+/// Returns a hint that lists the files in the working directory which nodes have opened as processes.
+fn advice_on_files(outcome: &RunResult) -> String {
+    let (Ok(directory), Ok(program)) = (std::env::current_dir(), std::env::current_exe()) else {
+        return String::new();
+    };
+    let files = outcome.files_read.iter().filter(|path| **path != program && path.is_file());
+    let names: Vec<_> =
+        files.filter_map(|path| path.strip_prefix(&directory).ok()?.to_str()).take(NAMES_MAX).collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(
+        "\nThe nodes have opened real files: {}. Remove any that a server has left there.",
+        names.join(", ")
     )
 }
 
@@ -262,7 +297,7 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
         is_interrupted: &|| false,
         on_progress: &|_, _, _| {},
     };
-    let text = match Store::open(results).and_then(|store| run.keep(&store, budget)) {
+    let text = match Store::open_ignored(results).and_then(|store| run.keep(&store, budget)) {
         Ok(kept) => {
             let links = run.system.invocation().links(kept.shown_directory());
             let not_stored =
@@ -281,6 +316,8 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
 /// Runs a `squall` subcommand against the trial's system.
 #[cfg(feature = "cli")]
 fn execute_command(system: &TestedSystem, command: &str) {
+    // The command reports an error itself, if it needs this directory.
+    let _ = Store::open_ignored(&environment::results());
     let words = std::iter::once("squall").chain(command.split_whitespace());
     let exit = squall_cli::main_for(system, words.map(Into::into));
     assert!(exit == squall_cli::Exit::Valid, "squall {command}: {exit:?}");

@@ -8,15 +8,18 @@
 
 mod assert_valid;
 mod environment;
+mod plans;
 #[cfg(feature = "programs")]
 mod processes;
 mod progress;
+mod time_limits;
 
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use squall_checker::Verdict;
 use squall_workloads::Workload;
 
 use squall_engine::facts::GapCause;
@@ -25,16 +28,18 @@ use squall_engine::trial::own_process::Assignment;
 use squall_engine::trial::{
     EnabledBug, OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
 };
-use squall_engine::trial::{Outcome, Plan};
-use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules, limits};
+use squall_engine::trial::{Outcome, outside_runtime};
+use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules};
 use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem, TrialSubject};
 use squall_pipeline::invocation::Invocation;
+
+use plans::PinnedPlan;
 
 /// The number of seeds that a trial runs twice to check for determinism.
 const REPEATED_SEEDS: u64 = 2;
 
-/// The default time limit for shrinking a failure, in seconds.
-const SHRINK_S: u64 = 20;
+/// The default time limit for shrinking a failure.
+const SHRINK_LIMIT: Duration = Duration::from_secs(20);
 
 /// The default CPU time limit for checking one history from a user's system, in seconds.
 const CHECK_S: u64 = 20;
@@ -49,7 +54,7 @@ const CHECK_S: u64 = 20;
 /// squall::trial(squall::paxos(3), squall::workloads::register(2))
 ///     .nemesis("partition,process")
 ///     .seeds(6..8)
-///     .duration_ms(1_000)
+///     .duration(std::time::Duration::from_secs(1))
 ///     .assert_valid();
 /// ```
 pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workload: W) -> Trial<S, W> {
@@ -76,9 +81,8 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
     let options = RunOptions { simulator: system.default_simulator(), ..RunOptions::default() };
     let mut rules = TrialRules::default();
     rules.check_max = Some(Duration::from_secs(CHECK_S));
-    let (system, shrink_s) = (Arc::new(system), SHRINK_S);
     Trial {
-        system,
+        system: Arc::new(system),
         workload,
         settings,
         options,
@@ -86,7 +90,8 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
         seeds: 0..64,
         has_simulator: false,
         repeated_seeds: REPEATED_SEEDS,
-        shrink_s,
+        shrink_limit: SHRINK_LIMIT,
+        pinned: None,
         results: None,
         mutants: Vec::new(),
     }
@@ -106,7 +111,8 @@ pub struct Trial<S, W> {
     /// True if the test selected a simulator explicitly.
     has_simulator: bool,
     repeated_seeds: u64,
-    shrink_s: u64,
+    shrink_limit: Duration,
+    pinned: Option<PinnedPlan>,
     results: Option<PathBuf>,
     mutants: Vec<String>,
 }
@@ -176,65 +182,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Sets how long clients issue operations and faults are injected, in simulated milliseconds.
-    #[must_use]
-    pub fn duration_ms(mut self, duration_ms: u64) -> Self {
-        assert!(duration_ms > 0, "duration_ms must be greater than 0");
-        self.settings.config.duration_ms = duration_ms;
-        self
-    }
-
     /// Sets the number of operations per client. By default, clients issue operations for the whole duration.
     #[must_use]
     pub fn operations_per_client(mut self, operations: u32) -> Self {
         self.settings.steps_per_client = Some(operations);
-        self
-    }
-
-    /// Sets the time after which a client gives up on an operation, in simulated milliseconds.
-    #[must_use]
-    pub fn timeout_ms(mut self, timeout_ms: u64) -> Self {
-        assert!(timeout_ms > 0, "timeout_ms must be greater than 0");
-        self.settings.config.timeout_ms = timeout_ms;
-        self
-    }
-
-    /// Sets how soon operations must succeed again after the faults end, in simulated milliseconds; 2,000 by default.
-    /// Allow for several elections: the final fault under `all` makes the leader unavailable for about half of this
-    /// time.
-    #[must_use]
-    pub fn recovery_ms(mut self, recovery_ms: u64) -> Self {
-        self.settings.config.recovery_ms = recovery_ms;
-        self
-    }
-
-    /// Sets the deadline for the system's first response, in simulated milliseconds; 10,000 by default.
-    #[must_use]
-    pub fn start_ms(mut self, start_ms: u64) -> Self {
-        self.settings.config.rules.start_ms = Some(start_ms.min(limits::DURATION_MS_MAX));
-        self
-    }
-
-    /// Sets the time limit for a run's final reads, in simulated milliseconds; 20,000 by default.
-    #[must_use]
-    pub fn final_reads_ms(mut self, final_reads_ms: u64) -> Self {
-        self.settings.config.rules.final_reads_ms = Some(final_reads_ms.min(limits::DURATION_MS_MAX));
-        self
-    }
-
-    /// Sets the checker's CPU time limit per run, in seconds; 20 by default. If it is exceeded, the verdict is unknown.
-    #[must_use]
-    pub fn check_s(mut self, seconds: u64) -> Self {
-        self.rules.check_max = Some(Duration::from_secs(seconds));
-        self
-    }
-
-    /// Sets how long your code may run without letting simulated time advance, in wall-clock seconds; 20 by default. If
-    /// the limit is exceeded, the verdict is unknown and the node and code location are reported. Linux only.
-    #[must_use]
-    pub fn stall_s(mut self, seconds: u64) -> Self {
-        assert!(seconds > 0, "stall_s must be greater than 0");
-        self.rules.stall_max = Duration::from_secs(seconds);
         self
     }
 
@@ -311,33 +262,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Sets the CPU time budget for shrinking a failure, in seconds; 20 by default. 0 disables shrinking.
-    #[must_use]
-    pub fn shrink_s(mut self, seconds: u64) -> Self {
-        self.shrink_s = seconds;
-        self
-    }
-
-    /// Sets the directory for the reports of failing runs; `results` by default.
+    /// Sets the directory for the reports of failing runs; `results` by default. If Squall creates it, git ignores it.
     #[must_use]
     pub fn results(mut self, directory: impl Into<PathBuf>) -> Self {
         self.results = Some(directory.into());
         self
-    }
-
-    /// Returns the plan that a seed generates under these settings.
-    ///
-    /// # Panics
-    ///
-    /// Panics if none of the selected faults applies to the system in its simulator.
-    pub fn plan(&self, seed: u64) -> Plan<W::Step> {
-        self.spec(seed).into()
-    }
-
-    fn spec(&self, seed: u64) -> RunSpec<W::Step> {
-        let checked = self.settings.nemesis.check(&self.settings.config.topology());
-        checked.unwrap_or_else(|error| panic!("{error}"));
-        squall_pipeline::swarm::plan(&self.settings, &self.workload, seed)
     }
 
     /// Runs the first seed and returns the outcome, valid or not.
@@ -346,16 +275,22 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             Assignment::of_this_process().is_none(),
             "call .as_processes() before any trial of the test calls .run()"
         );
-        let outcome = self.run_once(&self.spec(self.seeds.start), &self.options.into());
+        let outcome = outside_runtime(|| self.run_once(&self.spec(self.seeds.start), &self.options.into()));
         self.adapted_to(&outcome).map_or_else(|| outcome.into(), |trial| trial.run())
     }
 
     fn run_once(&self, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
-        self.system.run_spec(
+        let outcome = self.system.run_spec(
             &self.workload,
             plan,
             &RunContext { rules: self.rules.clone(), ..context.clone() },
-        )
+        );
+        assert!(
+            outcome.verdict() > Verdict::Vacuous
+                || self.rules.scenario.iter().all(|scenario| scenario.has_started()),
+            "a custom SystemUnderTest cannot run a scenario; implement System instead"
+        );
+        outcome
     }
 
     /// Returns an adjusted trial if a run showed that the system needs turmoil, or needs all nodes on a single thread.
@@ -369,7 +304,17 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             let (seeds, results, mutants) = (seeds.clone(), results.clone(), mutants.clone());
             let mut rules = self.rules.clone();
             rules.has_one_thread |= needs_one_thread;
-            let trial = Self { system, workload, settings, seeds, results, mutants, rules, ..*self };
+            let trial = Self {
+                system,
+                workload,
+                settings,
+                seeds,
+                results,
+                mutants,
+                rules,
+                pinned: self.pinned.clone(),
+                ..*self
+            };
             if needs_turmoil { trial.simulator(Simulator::Turmoil) } else { trial }
         })
     }
@@ -379,6 +324,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         // The CLI can look up the built-in cluster and its workloads by name, so it does not need this test.
         #[cfg(feature = "built-in")]
         if self.system.is_built_in()
+            && self.rules.scenario.is_none()
             && squall_pipeline::experiment::find_workload(self.workload.name(), 1).is_ok()
         {
             return TestedSystem::built_in();

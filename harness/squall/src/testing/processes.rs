@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use squall_checker::Spec;
 use squall_engine::trial::own_process::Assignment;
-use squall_engine::trial::{RunOptions, Simulator, SystemMode, SystemUnderTest};
+use squall_engine::trial::{RunOptions, Simulator, SystemMode, SystemUnderTest, outside_runtime};
 use squall_pipeline::programs::{ProcessSystem, WITHOUT_CHECKS};
 use squall_workloads::Workload;
 
@@ -25,7 +25,8 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
     /// logger work. Runs are slower, and nodes and clients share nothing but the network: `probe`, `settled`,
     /// `contents` and `role` are not called.
     ///
-    /// Each process re-executes the test up to this call, so do no more work before it than a node should do at
+    /// Each process has the working directory and environment of the test.
+    /// It re-executes the test up to this call, so do no more work before it than a node should do at
     /// startup.
     ///
     /// # Panics
@@ -37,7 +38,7 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
         let trial = TRIALS.replace(TRIALS.get() + 1);
         if let Some(assignment) = Assignment::of_this_process().filter(|assignment| assignment.trial == trial)
         {
-            self.system.run_assigned(&assignment);
+            outside_runtime(|| self.system.run_assigned(&assignment));
         }
         let outline = self.system.outline().expect(".as_processes() needs a closure that returns a System");
         if outline.has_checks {
@@ -51,12 +52,14 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
             rules,
             seeds,
             repeated_seeds,
-            shrink_s,
+            shrink_limit,
+            pinned,
             results,
             mutants,
             ..
         } = self;
         settings.config.mode = SystemMode::Servers;
+        settings.config.rules.rust_nodes = true;
         Trial {
             system: Arc::new(system),
             workload,
@@ -66,7 +69,8 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
             seeds,
             has_simulator: true,
             repeated_seeds,
-            shrink_s,
+            shrink_limit,
+            pinned,
             results,
             mutants,
         }

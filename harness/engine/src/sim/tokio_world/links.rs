@@ -12,6 +12,7 @@ use squall_workloads::Decide;
 
 use crate::facts::{Content, TRACE_EVENTS_MAX, TraceEvent, TraceStep, traceable};
 use crate::nemesis::{Endpoint, FaultId};
+use crate::sim::held_links::HeldLink;
 use crate::sim::message_counts::MessageCounter;
 use crate::sim::network::Network;
 
@@ -31,6 +32,8 @@ pub(super) struct SimulatedLinks {
     pub(super) trace: Option<Vec<TraceEvent>>,
     /// The number of messages that each fault has affected.
     pub(super) effects: VecMap<FaultId, u64>,
+    /// The links on which messages wait, by sending and receiving host.
+    held: VecMap<(usize, usize), HeldLink>,
 }
 
 impl SimulatedLinks {
@@ -51,6 +54,7 @@ impl SimulatedLinks {
             digest: SipHasher13::new_with_keys(decide.key, 2),
             trace: trace.then(Vec::new),
             effects: VecMap::new(),
+            held: VecMap::new(),
         }
     }
 
@@ -72,12 +76,17 @@ impl SimulatedLinks {
         });
     }
 
-    fn endpoints(&self, message: Message<'_>) -> (Endpoint, Endpoint) {
+    fn endpoints(&self, from: usize, to: usize) -> (Endpoint, Endpoint) {
         let endpoint = |host: usize| match host.checked_sub(self.servers) {
             Some(client) => Endpoint::Client(client),
             None => Endpoint::Server(host),
         };
-        (endpoint(message.from), endpoint(message.to))
+        (endpoint(from), endpoint(to))
+    }
+
+    fn held_by(&mut self, from: usize, to: usize) -> Option<FaultId> {
+        let (from, to) = self.endpoints(from, to);
+        self.network.held_by(from, to)
     }
 
     fn add_to_digest(&mut self, message: Message<'_>) {
@@ -129,7 +138,13 @@ impl Links for SharedLinks {
         }
         let kind = links.messages.kind(message.kind);
         let now_ms = links.now.0 / 1_000;
-        let delivery = links.network.decide(&links.decide, links.endpoints(message), kind, now_ms, true);
+        let delivery = links.network.decide(
+            &links.decide,
+            links.endpoints(message.from, message.to),
+            kind,
+            now_ms,
+            true,
+        );
         let is_datagram = message.kind == "udp";
         let arrivals: Vec<Arrival> = delivery
             .arrivals()
@@ -158,7 +173,7 @@ impl Links for SharedLinks {
 
     fn arrive(&mut self, message: Message<'_>) -> bool {
         let links = &mut *self.0.borrow_mut();
-        let (from, to) = links.endpoints(message);
+        let (from, to) = links.endpoints(message.from, message.to);
         let cut = if from == to { None } else { links.network.cut_by(from, to) };
         if let Some(fault) = cut {
             *links.effects.entry(fault).or_default() += 1;
@@ -171,5 +186,24 @@ impl Links for SharedLinks {
             ..entry
         });
         cut.is_none()
+    }
+
+    fn hold(&mut self, from: usize, to: usize) -> bool {
+        let links = &mut *self.0.borrow_mut();
+        let Some(fault) = links.held_by(from, to) else { return false };
+        *links.effects.entry(fault).or_default() += 1;
+        links.held.entry((from, to)).or_insert(HeldLink { fault, since: links.now });
+        true
+    }
+
+    fn release(&mut self, from: usize, to: usize) -> bool {
+        let links = &mut *self.0.borrow_mut();
+        if links.held_by(from, to).is_some() {
+            return false;
+        }
+        if let (Some(held), Some(trace)) = (links.held.remove(&(from, to)), &mut links.trace) {
+            held.trace_release(trace, (&links.names[from], &links.names[to]), links.now);
+        }
+        true
     }
 }

@@ -124,6 +124,10 @@ impl Surface for TokioWorld {
         self.links.borrow_mut().network.cut(fault, from, to);
     }
 
+    fn hold(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
+        self.links.borrow_mut().network.hold(fault, from, to);
+    }
+
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
         self.links.borrow_mut().network.degrade(fault, from, to, effect);
     }

@@ -1,7 +1,8 @@
 //! Injects faults into a user's system using turmoil's partitions, delays, crashes and restarts.
 //!
 //! Turmoil keeps one state per link direction. This module tracks each active fault's effect on a link and applies
-//! their combined effect. All clients share one host, which faults never affect.
+//! their combined effect. All clients share one host, which only a scenario's faults affect. They address
+//! it as the server after the last one.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,12 +12,13 @@ use tokio::sync::Notify;
 
 use crate::nemesis::{DiskLoss, Endpoint, Fault, FaultId, LinkEffect, Surface};
 
-use crate::sim::simulation::Simulation;
+use crate::sim::simulation::{CLIENTS, Simulation};
 
 /// The effects of active faults, which are kept from step to step.
 #[derive(Debug, Default)]
 pub(crate) struct TurmoilFaults {
     cuts: VecMap<(usize, usize), VecSet<FaultId>>,
+    holds: Vec<(FaultId, usize, usize)>,
     delays: VecMap<(usize, usize), VecMap<FaultId, u64>>,
     down: VecSet<usize>,
     /// The number of links, servers and clients that each fault has changed.
@@ -36,7 +38,33 @@ pub(crate) struct TurmoilSurface<'a> {
     pub(crate) latency_max_ms: u64,
 }
 
-impl TurmoilSurface<'_> {
+impl<'a> TurmoilSurface<'a> {
+    fn host(&self, index: usize) -> &'a str {
+        self.names.get(index).map_or(CLIENTS, String::as_str)
+    }
+
+    /// Applies all holds and partitions again, because turmoil has one state for both. A partition overrides a hold.
+    fn restore_links(&mut self) {
+        for (_, from, to) in &self.faults.holds {
+            let (from, to) = (self.host(*from), self.host(*to));
+            self.simulation.turmoil_mut().hold(from, to);
+        }
+        for ((from, to), _) in self.faults.cuts.iter().filter(|(_, cuts)| !cuts.is_empty()) {
+            let (from, to) = (self.host(*from), self.host(*to));
+            self.simulation.turmoil_mut().partition_oneway(from, to);
+        }
+    }
+
+    /// Ends the holds of a fault.
+    fn release(&mut self, fault: FaultId) {
+        let ended: Vec<_> = self.faults.holds.extract_if(.., |(by, ..)| *by == fault).collect();
+        for (_, from, to) in ended {
+            let (from, to) = (self.host(from), self.host(to));
+            self.simulation.turmoil_mut().release(from, to);
+        }
+        self.restore_links();
+    }
+
     fn set_delay(&mut self, from: usize, to: usize) {
         let extra: u64 = self.faults.delays.get(&(from, to)).map_or(0, |delays| delays.values().sum());
         let latency = Duration::from_millis(self.latency_max_ms + extra);
@@ -77,11 +105,17 @@ impl Surface for TurmoilSurface<'_> {
         let (Endpoint::Server(from), Endpoint::Server(to)) = (from, to) else { return };
         let cuts = self.faults.cuts.entry((from, to)).or_default();
         if cuts.insert(fault) && cuts.len() == 1 {
-            self.simulation
-                .turmoil_mut()
-                .partition_oneway(self.names[from].as_str(), self.names[to].as_str());
+            let (from, to) = (self.host(from), self.host(to));
+            self.simulation.turmoil_mut().partition_oneway(from, to);
             self.count(fault);
         }
+    }
+
+    fn hold(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
+        let (Endpoint::Server(from), Endpoint::Server(to)) = (from, to) else { return };
+        self.faults.holds.push((fault, from, to));
+        self.restore_links();
+        self.count(fault);
     }
 
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
@@ -117,7 +151,11 @@ impl Surface for TurmoilSurface<'_> {
             }
         }
         for (from, to) in repaired {
-            self.simulation.turmoil_mut().repair_oneway(self.names[from].as_str(), self.names[to].as_str());
+            let (from, to) = (self.host(from), self.host(to));
+            self.simulation.turmoil_mut().repair_oneway(from, to);
+        }
+        if !self.faults.holds.is_empty() {
+            self.release(fault);
         }
         let links = self.faults.delays.iter_mut();
         let relieved: Vec<_> = links.filter_map(|(link, by)| by.remove(&fault).map(|_| *link)).collect();

@@ -9,9 +9,21 @@ use super::schedule::WorldAction;
 use super::server::{Payload, Server};
 use crate::facts::{TraceEvent, TraceStep};
 use crate::nemesis::Endpoint;
+use crate::sim::held_links::HeldLink;
 
 use super::recording::DigestEvent;
 use super::{World, step_context};
+
+/// The maximum number of messages that wait on held links. Further messages are dropped.
+const HELD_MAX: usize = 100_000;
+
+/// A message that waits on a held link.
+pub(super) struct HeldFrame<M> {
+    frame: Frame<M>,
+    checksum: u32,
+    ends: (Endpoint, Endpoint),
+    link: HeldLink,
+}
 
 /// Builds the trace entry for a sent or received message. `peer` is the node at the other end.
 fn describe<M: Payload>(peer: NodeId, message: &M) -> TraceEvent {
@@ -35,9 +47,17 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Delivers a message to its receiver, unless a partition blocks the link.
+    /// Delivers a message to its receiver, unless its link is held or blocked.
     fn receive_frame(&mut self, frame: Frame<N::Message>, checksum: u32) {
         let (Some(from), Some(to)) = (self.endpoint(frame.from), self.endpoint(frame.to)) else { return };
+        if let Some(fault) = self.network.held_by(from, to) {
+            self.fault_effects.push(fault);
+            if self.held.len() == HELD_MAX {
+                return self.count_dropped(&frame.message);
+            }
+            let link = HeldLink { fault, since: self.now };
+            return self.held.push(HeldFrame { frame, checksum, ends: (from, to), link });
+        }
         self.add_to_digest(DigestEvent::Datagram, u64::from(frame.to.0) << 32 | u64::from(checksum));
         let cut = if self.is_protected(from, to) { None } else { self.network.cut_by(from, to) };
         if let Some(cut) = cut {
@@ -69,6 +89,27 @@ impl<N: Server> World<N> {
                 let outputs = self.clients[index].handle(input, &mut step_context!(self));
                 self.handle_client_outputs(index, outputs);
             }
+        }
+    }
+
+    /// Delivers the messages whose links are no longer held.
+    pub(super) fn release_held(&mut self) {
+        let mut released = Vec::new();
+        for held in std::mem::take(&mut self.held) {
+            if self.network.held_by(held.ends.0, held.ends.1).is_some() {
+                self.held.push(held);
+                continue;
+            }
+            let HeldFrame { frame, checksum, ends, link } = held;
+            if !released.contains(&ends) {
+                released.push(ends);
+                link.trace_release(
+                    &mut self.trace,
+                    (&frame.from.to_string(), &frame.to.to_string()),
+                    self.now,
+                );
+            }
+            self.receive_frame(frame, checksum);
         }
     }
 

@@ -105,6 +105,8 @@ pub(crate) struct World<N: Server> {
     /// The datagrams in flight under turmoil, keyed by the ids that its sockets carry in their place.
     carried: BTreeMap<u64, Datagram<N::Message>>,
     last_carried: u64,
+    /// The messages that wait on held links, in the order of their arrival.
+    held: Vec<messages::HeldFrame<N::Message>>,
     /// The faults that took effect in this step, with one entry per effect.
     fault_effects: Vec<FaultId>,
     /// The number of effects that each fault had in earlier steps.
@@ -188,6 +190,7 @@ impl<N: Server> World<N> {
             last_sent: None,
             carried: BTreeMap::new(),
             last_carried: 0,
+            held: Vec::new(),
             fault_effects: Vec::new(),
             effect_counts: VecMap::new(),
             sheltered: Vec::new(),

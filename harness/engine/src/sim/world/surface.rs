@@ -96,6 +96,10 @@ impl<N: Server> Surface for World<N> {
         self.network.cut(fault, from, to);
     }
 
+    fn hold(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
+        self.network.hold(fault, from, to);
+    }
+
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
         self.network.degrade(fault, from, to, effect);
     }
@@ -219,6 +223,7 @@ impl<N: Server> Surface for World<N> {
                 }
             }
         }
+        self.release_held();
     }
 
     fn effective(&self, fault: FaultId) -> u64 {

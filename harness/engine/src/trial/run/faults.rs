@@ -40,7 +40,7 @@ impl Run {
     }
 
     /// Calls `act` on the nemesis and records its actions. Fails if a server panics while being restarted.
-    fn inject(
+    pub(super) fn inject(
         &mut self,
         act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> Vec<FaultChange>,
     ) -> Result<(), Vec<Finding>> {

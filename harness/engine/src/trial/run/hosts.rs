@@ -72,10 +72,10 @@ pub(super) fn start_hosts(
 }
 
 /// Puts each client on its own host, numbered after the servers, so that faults can affect its connections.
-pub(super) fn on_own_hosts(clients: Vec<ClientFuture>, servers: usize) -> Vec<ClientFuture> {
-    (servers..)
-        .zip(clients)
-        .map(|(host, client)| -> ClientFuture { Box::pin(OnHost::new(host, client)) })
+pub(super) fn on_own_hosts(clients: Vec<(usize, ClientFuture)>, servers: usize) -> Vec<ClientFuture> {
+    clients
+        .into_iter()
+        .map(|(client, task)| -> ClientFuture { Box::pin(OnHost::new(servers + client, task)) })
         .collect()
 }
 

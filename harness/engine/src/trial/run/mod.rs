@@ -4,16 +4,17 @@
 //! other runs.
 
 mod branches;
+mod clients;
 mod faults;
 mod hosts;
 mod inconclusive;
 mod names;
+mod scenario;
 
 use std::cell::RefCell;
 use std::hash::Hasher;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 use squall_checker::{CheckKind, Violation, ViolationKind};
@@ -21,15 +22,12 @@ use squall_model::encoding::encode_onto;
 use squall_model::node::Micros;
 use squall_workloads::workload::RunRules;
 use squall_workloads::{Client, Workload};
-use tokio::sync::Notify;
 
 use crate::facts::{Finding, Findings};
 use crate::nemesis::{Endpoint, Interpreter};
 use crate::sim::{Panic, PanicRecorder, RecordedWorld, Simulation, TurmoilFaults};
 
-use super::client_executor::{ClientExecutor, ClientFuture, StepWaker};
-use super::client_task::{ClientTask, SharedState};
-use super::config::limits;
+use super::client_executor::{ClientExecutor, StepWaker};
 use super::connector::{Connector, erased};
 use super::context::RunContext;
 use super::hosted_system::{ConnectClient, HostedSystem};
@@ -40,14 +38,13 @@ use super::plan::Minima;
 use super::result::{FaultEpisode, RunResult};
 use super::rules::TrialRules;
 use super::spec::RunSpec;
+use clients::RunClients;
+use scenario::{ScriptedRun, missing_scenario};
 
 /// How long to wait for startup if the workload has no operation for testing readiness.
 const START_WITHOUT_PING: Micros = Micros::from_millis(200);
 /// The extra recovery time allowed for each operation that a client must issue, in milliseconds.
 const RECOVERY_PER_OPERATION_MS: u64 = 50;
-/// The grace period before a client cancels a timed-out operation. It lets a connection that has its own timeout report
-/// the result first.
-const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
 
 /// The note added to a run whose nodes all share one thread.
 pub const ONE_THREAD: &str = "nodes and checks may share a thread-local variable, so they run on one thread. Only the files and sockets \
@@ -76,65 +73,8 @@ fn run_any(
     plan: RunSpec<()>,
     context: &RunContext,
 ) -> RunResult {
-    let (shared, count) = (SharedState::default(), operations.borrow().clients());
-    let crash_signals: Vec<Rc<Notify>> = (0..count).map(|_| Rc::default()).collect();
-    let (mut nodes, rules, service) = (system.nodes(), operations.borrow().run_rules(), connector.service());
-    if let Some(mask) = rules.server_mask {
-        let chosen = (0..u64::BITS).zip(nodes).filter(|(index, _)| mask & (1 << index) != 0);
-        nodes = chosen.map(|(_, node)| node).collect();
-    } else if let Some(servers) = service.servers.filter(|_| !rules.spares_last_server) {
-        nodes.truncate(servers as usize);
-    }
-    let start_ms = service.start_max.map_or(plan.config.rules.start_ms(), |time| time.as_secs() * 1_000);
-    // An explicit schedule controls client timeouts itself.
-    let [timeout_ms, script_timeout_ms] = match plan.schedule {
-        Some(_) => [limits::DURATION_MS_MAX; 2],
-        None => [plan.config.timeout_ms, plan.config.script_timeout_ms()],
-    };
-    let clients = (0..count).map(|client| -> ClientFuture {
-        let task = ClientTask {
-            connector: Rc::clone(connector),
-            operations: Rc::clone(&operations),
-            rules,
-            shared: shared.clone(),
-            crash: Rc::clone(&crash_signals[client]),
-            client,
-            clients: count as u64,
-            home: if rules.spares_last_server { nodes.len() - 1 } else { client % nodes.len() },
-            warms_up: plan.config.rules.boot_key().is_some() && !rules.has_no_ping && client < nodes.len(),
-            servers: nodes.clone(),
-            timeout: Duration::from_millis(timeout_ms) + TIMEOUT_MARGIN,
-            script_timeout: Duration::from_millis(script_timeout_ms) + TIMEOUT_MARGIN,
-            is_sticky: plan.config.rules.sticky_clients.is_some_and(|count| client < count.get() as usize),
-            boot_timeout: Duration::from_millis(timeout_ms.max(plan.config.boot_timeout_ms()))
-                + TIMEOUT_MARGIN,
-            recovery: Duration::from_millis(plan.config.recovery_ms),
-            scheduled_ms: plan.scheduled_ms(),
-        };
-        Box::pin(task.run())
-    });
-    let futures = clients.filter(|_| !rules.has_no_clients).collect();
-    let (servers, start_max) = (nodes.len(), Micros::from_millis(start_ms));
-    let spared = service.spared.max(rules.spares_last_server.into()) as usize;
-    let clients =
-        RunClients { futures, operations, shared, crash_signals, rules, servers, start_max, spared };
+    let clients = RunClients::new(&system, connector, operations, &plan, &context.rules);
     Run::new(system, clients, plan, context.options, context.rules.clone()).finish()
-}
-
-/// The clients of a run, independent of the system and the workload.
-struct RunClients {
-    futures: Vec<ClientFuture>,
-    operations: Rc<RefCell<dyn Operations>>,
-    shared: SharedState,
-    /// One signal per client. Notifying it crashes the client.
-    crash_signals: Vec<Rc<Notify>>,
-    rules: RunRules,
-    /// The number of nodes that serve clients.
-    servers: usize,
-    /// The time limit for the system's first response.
-    start_max: Micros,
-    /// The number of nodes at the end of the node list that are exempt from faults.
-    spared: usize,
 }
 
 /// A run in progress.
@@ -185,10 +125,11 @@ impl Run {
             let system = Rc::clone(&system);
             Box::new(move || system.before_clients())
         };
-        let mut futures = std::mem::take(&mut clients.futures);
-        if options.simulator == Simulator::Tokio {
-            futures = hosts::on_own_hosts(futures, system.nodes().len());
-        }
+        let futures = std::mem::take(&mut clients.futures);
+        let futures = match options.simulator {
+            Simulator::Tokio => hosts::on_own_hosts(futures, system.nodes().len()),
+            _ => futures.into_iter().map(|(_, future)| future).collect(),
+        };
         let executor = ClientExecutor::new(futures, before_round, Arc::clone(&step_waker));
         let (simulation, world) = match options.simulator {
             Simulator::Tokio => {
@@ -264,13 +205,44 @@ impl Run {
     }
 
     fn run_phases(&mut self) -> Result<(), Vec<Finding>> {
+        if self.plan.config.rules.scripted && self.clients.scenario.is_none() {
+            return Err(vec![missing_scenario()]);
+        }
+        self.run_start()?;
+        self.enter(RunPhase::Chaos);
+        let settle_max = match self.clients.scenario.clone() {
+            // Recovery operations could overwrite or repeat the values that a scenario has written.
+            Some(state) => {
+                ScriptedRun::new(self, state).finish()?;
+                self.recovery_bound()
+            }
+            None => {
+                self.run_chaos()?;
+                self.run_recovery()?
+            }
+        };
+        self.run_final_reads()?;
+        self.settle(settle_max)?;
+        self.enter(RunPhase::Done);
+        Ok(())
+    }
+
+    /// Steps until the system is set up and responds.
+    fn run_start(&mut self) -> Result<(), Vec<Finding>> {
+        while self.clients.shared.setup.is_pending() {
+            if self.now() > self.clients.start_max {
+                return Err(vec![self.clients.shared.setup.timed_out(self.clients.start_max.0 / 1_000)]);
+            }
+            self.step()?;
+        }
         let RunRules { start_extra_ms, has_no_ping, .. } = self.clients.rules;
         self.step_until(
             Micros(self.clients.start_max.0 + Micros::from_millis(start_extra_ms).0),
             |run| {
-                run.clients.shared.progress.borrow().has_answered
+                let has_started = run.clients.shared.progress.borrow().has_answered
                     || run.plan.config.rules.from_boot
-                    || has_no_ping && run.now() >= START_WITHOUT_PING
+                    || has_no_ping && run.now() >= START_WITHOUT_PING;
+                has_started && run.trial.external_setup.as_ref().is_none_or(|setup| !setup.is_pending())
             },
             CheckKind::Start,
             "the system did not respond",
@@ -280,8 +252,11 @@ impl Run {
             // Start an explicit schedule from converged replicas, so that it has the same effect in every run.
             self.settle(Micros::from_millis(self.plan.config.rules.start_ms()))?;
         }
-        self.enter(RunPhase::Chaos);
-        self.run_chaos()?;
+        Ok(())
+    }
+
+    /// Ends all faults, and steps until an operation on every key has succeeded. Returns the time limit for that.
+    fn run_recovery(&mut self) -> Result<Micros, Vec<Finding>> {
         self.end_all_faults()?;
         self.chaos_operations = self.clients.operations.borrow().issued();
         let healed = self.now();
@@ -290,7 +265,7 @@ impl Run {
         self.clients.operations.borrow_mut().require_recovery(elapsed_ms);
         self.enter(RunPhase::Liveness);
         let bound = self.recovery_bound();
-        let when = if self.faults.is_empty() { "without any fault" } else { "after all faults had ended" };
+        let when = self.after_faults();
         self.step_until(
             bound,
             |run| {
@@ -303,6 +278,16 @@ impl Run {
         )?;
         let first = self.clients.shared.progress.borrow().first_recovery.unwrap_or(healed);
         self.recovery_us = Some((first.0 - healed.0, self.now().0 - healed.0));
+        Ok(bound)
+    }
+
+    /// Returns the words with which a liveness violation describes the time after the chaos phase.
+    fn after_faults(&self) -> &'static str {
+        if self.faults.is_empty() { "without any fault" } else { "after all faults had ended" }
+    }
+
+    fn run_final_reads(&mut self) -> Result<(), Vec<Finding>> {
+        let when = self.after_faults();
         let convergence = Micros::from_millis(self.clients.operations.borrow().convergence_ms());
         let began = self.now();
         while self.now().0 - began.0 < convergence.0 {
@@ -318,10 +303,7 @@ impl Run {
             },
             CheckKind::Recovery,
             &format!("{when}, the final reads did not complete"),
-        )?;
-        self.settle(bound)?;
-        self.enter(RunPhase::Done);
-        Ok(())
+        )
     }
 
     fn run_chaos(&mut self) -> Result<(), Vec<Finding>> {
@@ -535,6 +517,10 @@ impl Run {
         // A run that failed during its chaos phase has no count for the end of that phase.
         let under_faults = self.warm_up_operations.min(self.chaos_operations)..self.chaos_operations;
         operations.borrow_mut().judge(minima, under_faults, &self.trial, &mut outcome);
+        if self.plan.config.rules.scripted {
+            // A scenario has its own assertions, so a short history does not make it vacuous.
+            outcome.findings.0.retain(|finding| !matches!(finding, Finding::TooLittle { .. }));
+        }
 
         let mut digest = SipHasher13::new_with_keys(self.plan.key, 1);
         let mut bytes = Vec::new();

@@ -4,6 +4,8 @@
 //! A client has at most one operation in flight. After an indeterminate operation, it continues as a new process on a
 //! new connection. Clients of a user's system also switch to another server, unless they are sticky.
 
+mod scripted;
+
 use std::cell::RefCell;
 use std::ops::Range;
 
@@ -19,10 +21,11 @@ use tokio::sync::Notify;
 use crate::system::NodeName;
 
 use super::client_clock::ClientClock;
-use super::connector::{AnyOp, AnyRet, Connection, Connector};
+use super::connector::{AnyOp, AnyRet, Connection, Connector, Reply};
 use super::operations::{OperationEnd, Operations};
 use super::phase::{PhaseSignal, RunPhase};
 use super::recorder::EventOrigin;
+use super::setup::SetupProgress;
 
 /// The delay before retrying a failed connection attempt or operation.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -57,6 +60,7 @@ pub(crate) struct SharedState {
     pub(crate) progress: Rc<RefCell<ClientProgress>>,
     pub(crate) phase: Rc<PhaseSignal>,
     pub(crate) clock: Rc<ClientClock>,
+    pub(crate) setup: Rc<SetupProgress>,
 }
 
 /// The task for one client, with its connector, its operations and the state that it shares with the run.
@@ -112,6 +116,7 @@ enum Attempt {
 impl ClientTask {
     /// Drives the client through all phases of the run.
     pub(crate) async fn run(self) {
+        self.shared.setup.completed().await;
         let mut session = self.connect(ProcessId(self.client as u64), self.home).await;
         if self.client == 0 && !self.rules.has_no_ping {
             self.ping(&mut session).await;
@@ -135,14 +140,23 @@ impl ClientTask {
     /// Connects to a server, retrying until it succeeds. Each attempt uses a new process id, starting with `process`.
     async fn connect(&self, mut process: ProcessId, mut server: usize) -> Session {
         loop {
-            let attempt = self.connector.connect(self.servers[server].clone(), process);
-            if let Some(Ok(connection)) = self.shared.clock.timeout(self.timeout, attempt).await {
-                return Session { process, server, connection };
+            if let Ok(session) = self.connect_once(process, server).await {
+                return session;
             }
             process = self.next_process(process);
             server = self.server_after(server);
             self.shared.clock.sleep(RETRY_PAUSE).await;
         }
+    }
+
+    async fn connect_once(&self, process: ProcessId, server: usize) -> Result<Session, OpError> {
+        let attempt = self.connector.connect(self.servers[server].clone(), process);
+        let connection = self.shared.clock.timeout(self.timeout, attempt).await;
+        Ok(Session {
+            process,
+            server,
+            connection: connection.ok_or_else(|| OpError::definite("timed out"))??,
+        })
     }
 
     async fn reconnect(&self, session: &mut Session, server: usize) {
@@ -332,8 +346,29 @@ impl ClientTask {
         }
     }
 
-    /// Issues an operation and records its invocation and completion. Reconnects after an error if necessary.
+    /// Performs an operation, and reconnects after an error if necessary.
     async fn issue(&self, op: &AnyOp, session: &mut Session, step: Option<usize>) -> Attempt {
+        let Some(error) = self.perform(op, session, step, Box::new(|_| {})).await else {
+            return Attempt::Answered;
+        };
+        if let Some(server) = self.next_server(&error, session.server) {
+            self.reconnect(session, server).await;
+        }
+        match error {
+            OpError::Refused(_) => Attempt::Answered,
+            OpError::Definite(_) | OpError::NotLeader(_) => Attempt::Failed,
+            OpError::Indeterminate(_) => Attempt::Indeterminate,
+        }
+    }
+
+    /// Sends an operation, records its invocation and completion, and passes its result to `reply`. Returns its error.
+    async fn perform(
+        &self,
+        op: &AnyOp,
+        session: &mut Session,
+        step: Option<usize>,
+        reply: Reply,
+    ) -> Option<OpError> {
         let process = session.process;
         let node = self.servers[session.server].as_str();
         let origin = |time| EventOrigin { time, process, node };
@@ -350,22 +385,19 @@ impl ClientTask {
             () = self.crash.notified() => Err(OpError::Indeterminate("client crashed".into())),
             result = self.invoke(op, session) => result,
         };
-        let next = result.as_ref().err().and_then(|error| self.next_server(error, session.server));
-        let (completion, error, attempt) = match result {
-            Ok(ret) => (Completion::Ok(ret), None, Attempt::Answered),
-            Err(OpError::Definite(why)) => (Completion::Fail, Some(why), Attempt::Failed),
-            Err(error @ OpError::NotLeader(_)) => {
-                (Completion::Fail, Some(error.message().into()), Attempt::Failed)
-            }
-            Err(OpError::Refused(why)) => (Completion::Fail, Some(why), Attempt::Answered),
-            Err(OpError::Indeterminate(why)) => (Completion::Info, Some(why), Attempt::Indeterminate),
+        reply(&result);
+        let (completion, failure) = match result {
+            Ok(ret) => (Completion::Ok(ret), None),
+            Err(error @ OpError::Indeterminate(_)) => (Completion::Info, Some(error)),
+            Err(error) => (Completion::Fail, Some(error)),
         };
+        let error = failure.as_ref().map(|error| error.message().to_owned());
 
         let ended = {
             let mut progress = self.shared.progress.borrow_mut();
             progress.in_flight -= 1;
             progress.sticky_in_flight -= sticky;
-            if attempt == Attempt::Answered {
+            if matches!(failure, None | Some(OpError::Refused(_))) {
                 progress.last_success = progress.now;
             }
             progress.now
@@ -373,9 +405,6 @@ impl ClientTask {
         let is_final = self.shared.phase.current() == RunPhase::Quiet;
         let end = OperationEnd { client: self.client, completion, error, step, is_final };
         self.operations.borrow_mut().record_completion(origin(ended), op, end);
-        if let Some(server) = next {
-            self.reconnect(session, server).await;
-        }
-        attempt
+        failure
     }
 }
