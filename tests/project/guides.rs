@@ -87,10 +87,11 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
         guide_for_rust().replace(BY_PATH, &format!("--path {}/squall{version}", crates.path().display()));
     // Skip the guide's last step. It builds the binaries, which the `packages` step has already built from these
     // archives.
-    follow(guide.split_once("## 6.").expect("a sixth step").0, home.path());
+    follow(guide.split_once("## 7.").expect("a seventh step").0, home.path());
 }
 
-/// Follows the Rust guide in an empty directory. Each documented output line must match a whole line of actual output.
+/// Follows the Rust guide in an empty directory. Each documented output line must match a whole line of actual output,
+/// in which `…` stands for any text.
 fn follow(guide: &str, home: &Path) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let (mut directory, mut output, mut missing) = (home.to_owned(), String::new(), Vec::new());
@@ -108,7 +109,10 @@ fn follow(guide: &str, home: &Path) {
         };
         match language {
             "rust" => fs::write(file, block).expect("a file"),
-            "diff" => fs::write(file, old.replace(&side('+'), &side('-'))).expect("a file"),
+            "diff" => {
+                assert_eq!(old.matches(&side('+')).count(), 1, "{block}");
+                fs::write(file, old.replace(&side('+'), &side('-'))).expect("a file");
+            }
             "toml" => {
                 fs::write(file, old + block).expect("a file");
                 assert!(in_shell(&directory, "cargo tree --depth 0").contains("lists v"));
@@ -125,7 +129,7 @@ fn follow(guide: &str, home: &Path) {
                     } else if let Some(command) = line.strip_prefix("$ ") {
                         output = in_shell(&directory, command);
                         println!("{line}\n{output}");
-                    } else if !output.lines().any(|shown| shown == line) {
+                    } else if !output.lines().any(|shown| matches_line(line, shown)) {
                         missing.push(line);
                     }
                 }
@@ -133,6 +137,8 @@ fn follow(guide: &str, home: &Path) {
         }
     }
     assert!(missing.is_empty(), "the output lacks {missing:#?}");
+    let untracked = in_shell(&directory, "git status --porcelain");
+    assert!(!untracked.contains("results"), "{untracked}");
 }
 
 /// Runs a command from the guide and returns all of its output.
@@ -148,4 +154,11 @@ fn in_shell(directory: &Path, command: &str) -> String {
     shell.env("PATH", format!("{}:{}", command.display(), std::env::var("PATH").expect("a path")));
     let output = shell.output().expect("it runs");
     String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output)
+}
+
+fn matches_line(pattern: &str, line: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('…') else { return pattern == line };
+    line.strip_prefix(start).is_some_and(|line| {
+        (0..=line.len()).any(|at| line.get(at..).is_some_and(|end| matches_line(rest, end)))
+    })
 }
