@@ -73,6 +73,12 @@ pub struct Stall {
     /// Set if the run stopped because software on the simulation thread called `exit` or `abort`.
     #[doc(hidden)]
     pub termination: Option<Termination>,
+    /// True if the stalled thread belongs to a node that had already stopped.
+    #[doc(hidden)]
+    pub is_stopping: bool,
+    /// The real resource from which the thread was reading, such as `a pipe`.
+    #[doc(hidden)]
+    pub awaited: Option<&'static str>,
 }
 
 /// A function call that terminates the process.

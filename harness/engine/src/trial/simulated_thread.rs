@@ -6,7 +6,7 @@ use std::thread;
 
 use cpu_time::ThreadTime;
 
-use squall_libc_shim::{Confinement, Stall};
+use squall_libc_shim::{Confinement, OWN_PROCESSES, Stall};
 
 use crate::facts::{Finding, Findings, GapCause};
 use crate::sim::{NodeLog, PanicRecorder, in_place, open_static_descriptors};
@@ -83,10 +83,11 @@ fn inherit() -> Box<dyn FnOnce()> {
 
 /// Returns the result of a run that was abandoned because it stopped making progress.
 fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> RunResult {
-    let node = stall.node.and_then(|node| nodes.get(node)).map_or(
-        if stall.termination.is_some() { "the software" } else { "a client or a check" },
-        String::as_str,
-    );
+    let node = match stall.node {
+        Some(host) => nodes.get(host).map_or("a client", String::as_str),
+        None if stall.termination.is_some() => "the software",
+        None => "a client or a check",
+    };
     let place = in_place(&stall.place);
     let note = match stall.termination {
         Some(call) => format!(
@@ -94,15 +95,33 @@ fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> RunResult {
              an error instead"
         ),
         None => format!(
-            "{node} has blocked simulated time for {} s of wall time{place}. Make loops await or sleep, \
-             and in `probe` avoid locks that a waiting thread may hold. If the work is just slow, raise \
-             .stall_s(…)",
+            "{node} has blocked simulated time for {} s of wall time{place}. {}",
             rules.stall_max.as_secs(),
+            stall_advice(stall),
         ),
     };
     RunResult {
         findings: Findings(vec![Finding::Gap { cause: GapCause::Stall, words: note }]),
         is_repeatable: false,
         ..RunResult::empty(nodes)
+    }
+}
+
+/// Returns the likely cause of a stall, and its remedy.
+fn stall_advice(stall: &Stall) -> String {
+    match stall.awaited {
+        Some(resource) => format!(
+            "It waits for {resource} outside the simulation, which also blocks all other threads. Use only \
+             what `serve` opens, without .allow_escape(\"process\"), or {OWN_PROCESSES}"
+        ),
+        None if stall.is_stopping => format!(
+            "It had already stopped, but one of its threads keeps running. Make loops exit when their \
+             channels close, or {OWN_PROCESSES}"
+        ),
+        None => {
+            "Make loops await or sleep, and in `probe` avoid locks that a waiting thread may hold. If the \
+                 work is just slow, raise .stall_s(…)"
+                .into()
+        }
     }
 }

@@ -120,6 +120,10 @@ unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     if let Some(clock) = simulated_clock(clock) {
+        #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
+        if clock == Clock::Monotonic {
+            confined::before_clock_read();
+        }
         // SAFETY: the caller of `clock_gettime` passes a writable `timespec`.
         unsafe { time.write(to_timespec(simulated::read(clock))) };
         return 0;

@@ -4,11 +4,17 @@
 //! memory is valid, and converts the argument to a slice or a [`Pointer`]. Only that conversion is unsafe, and its
 //! result cannot outlive the argument.
 
+use std::cell::Cell;
 use std::ffi::{CStr, c_int, c_long};
 use std::io::{self, ErrorKind};
 use std::marker::PhantomData;
 
 use super::super::system_call::raw;
+
+thread_local! {
+    /// The real descriptor from which the current thread is reading.
+    pub(super) static REAL_READ: Cell<Option<c_int>> = const { Cell::new(None) };
+}
 
 /// An errno value, such as `libc::ENOENT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +64,7 @@ macro_rules! plain {
 
 plain!(i16, i32, u32, u64, [i32; 2]);
 plain!(libc::stat, libc::statx, libc::statfs, libc::timespec, libc::pollfd, libc::epoll_event);
-plain!(libc::iovec, libc::msghdr, libc::addrinfo, libc::sigaction, libc::sigset_t);
+plain!(libc::iovec, libc::msghdr, libc::addrinfo, libc::sigaction, libc::sigevent, libc::sigset_t);
 
 /// A raw system call argument: an integer or an address.
 #[derive(Clone, Copy, Debug)]
@@ -205,8 +211,12 @@ impl Syscall {
 
     /// Passes the system call through to the real kernel.
     pub(super) fn pass(&self) -> SyscallResult {
+        let reads = [libc::SYS_read, libc::SYS_readv, libc::SYS_recvfrom, libc::SYS_recvmsg];
+        REAL_READ.set(reads.contains(&self.number).then(|| self.arguments[0].int()));
         // SAFETY: the arguments are valid for the call.
-        match unsafe { raw(self.number, self.arguments.map(Argument::long)) } {
+        let result = unsafe { raw(self.number, self.arguments.map(Argument::long)) };
+        REAL_READ.set(None);
+        match result {
             error @ -4_095..0 => Err(Errno(-error as c_int)),
             result => Ok(result),
         }

@@ -16,7 +16,7 @@ use super::polling::{self, Counter, Poller};
 use super::sockets::Socket;
 use super::threads::{NS_PER_MS, Node};
 use super::world::{World, inside, is_inside, with_world};
-use super::{descriptor_calls, exits, futex, mappings, paths, preemption};
+use super::{descriptor_calls, exits, futex, mappings, paths, preemption, stopping};
 
 /// The work units charged for `sched_yield`, so that a spinning thread advances simulated time.
 const YIELD_WORK: u64 = 20;
@@ -141,9 +141,11 @@ fn answer_in(world: &World, call: &Syscall) -> Option<SyscallResult> {
         let answer = is_watched.then(|| paths::answer(world, node, call)).flatten();
         let answer = answer.or_else(|| with_descriptor(world, call));
         let answer = answer.or_else(|| is_watched.then(|| without_descriptor(world, node, call)).flatten());
-        if let Some(thread) = thread.filter(|_| answer.is_some() && !was_inside) {
+        if let Some((thread, result)) = thread.zip(answer).filter(|_| !was_inside) {
             thread.spend(1);
-            if world.rules.preempts {
+            if thread.is_dying() {
+                stopping::after_call(thread, call, result);
+            } else if world.rules.preempts {
                 preemption::after_call(thread, call.number());
             }
         }

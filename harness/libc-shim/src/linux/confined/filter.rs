@@ -80,6 +80,11 @@ pub(super) fn base() -> usize {
     layout().base.unwrap_or(0)
 }
 
+/// Returns true if an instruction belongs to the executable rather than to a shared library.
+pub(super) fn is_own_code(address: usize) -> bool {
+    layout().code[0].contains(&address)
+}
+
 /// Returns true if an address lies within a static variable.
 pub(super) fn is_static(address: usize) -> bool {
     layout().variables.iter().any(|range| range.contains(&address))
@@ -175,7 +180,7 @@ unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: 
     // SAFETY: the kernel passes valid signal information and context, and libc returns a valid `errno` pointer.
     let (signal, context, errno) = unsafe { (&*signal, &mut *context, *libc::__errno_location()) };
     let (address, number, arguments, result) = registers(&mut context.uc_mcontext);
-    let is_of_library = !layout().code[0].contains(&address);
+    let is_of_library = !is_own_code(address);
     if signal.si_code != SYS_SECCOMP {
         return freeze(is_of_library);
     }

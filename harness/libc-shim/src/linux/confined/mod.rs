@@ -25,9 +25,9 @@ mod paths;
 mod place;
 mod polling;
 mod preemption;
-
 mod sockets;
 mod statics;
+mod stopping;
 mod supervision;
 mod thread_locals;
 mod threads;
@@ -50,6 +50,7 @@ pub use allocations::interrupt_allocations;
 pub use futex::{has_met_static_thread, lock_waits};
 pub use hidden_entries::{can_write_working_directory, hide_entries};
 pub use statics::StaticVariables;
+pub(super) use stopping::before_clock_read;
 pub use supervision::confine;
 pub use thread_locals::notice_thread_locals;
 pub use threads::Process;

@@ -6,6 +6,7 @@
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
+use std::ffi::c_int;
 use std::os::unix::thread::JoinHandleExt;
 use std::panic::resume_unwind;
 use std::sync::Mutex;
@@ -16,9 +17,11 @@ use std::time::Duration;
 
 use crate::confinement::{Confinement, Stall, Termination};
 
+use super::call::REAL_READ;
 use super::context::{Registers, ThreadContext};
 use super::exits::claim_process;
 use super::filter;
+use super::paths::real_name;
 use super::place::CallSite;
 use super::world::{World, is_inside, slot_of, take_slot, with_world};
 
@@ -96,7 +99,14 @@ pub fn confine<T: Send>(
         // from now on.
         if let Some(frozen) = unsafe { slot.frozen.swap(std::ptr::null_mut(), Acquire).as_ref() } {
             let place = CallSite::from(frozen.backtrace()).to_string();
-            return Err(Stall { node: frozen.node, place, termination: frozen.termination });
+            let Frozen { node, termination, is_stopping, real_read, .. } = *frozen;
+            return Err(Stall {
+                node,
+                place,
+                termination,
+                is_stopping,
+                awaited: real_read.and_then(describe),
+            });
         }
         let now = slot.heartbeats.load(Relaxed);
         (checks, attempts) =
@@ -113,11 +123,24 @@ pub fn confine<T: Send>(
     Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
 }
 
+/// Describes a real descriptor on which a read can block.
+fn describe(descriptor: c_int) -> Option<&'static str> {
+    match real_name(descriptor).split_once(':') {
+        _ if descriptor == libc::STDIN_FILENO => Some("standard input"),
+        Some(("pipe", _)) => Some("a pipe"),
+        Some(("socket", _)) => Some("a socket"),
+        Some(("anon_inode", _)) => Some("an event descriptor"),
+        _ => None,
+    }
+}
+
 /// A thread that is permanently stopped in its signal handler.
 #[derive(Debug)]
 pub(super) struct Frozen {
     node: Option<usize>,
     termination: Option<Termination>,
+    is_stopping: bool,
+    real_read: Option<c_int>,
     thread_context: ThreadContext,
     /// The supervising thread's saved context while it runs on the frozen thread's stack.
     supervisor: Registers,
@@ -162,8 +185,11 @@ pub(super) fn give_up(world: &World, termination: Option<Termination>) -> ! {
     IS_FROZEN.set(true);
     // Other runs need not wait for this time slice to end.
     world.slot().switches.store(0, Relaxed);
+    let thread = world.current_thread();
     let frozen = Frozen {
-        node: (world.rules.node)(),
+        node: thread.map(|thread| thread.node.host).or_else(world.rules.node),
+        is_stopping: thread.is_some_and(|thread| thread.is_dying()),
+        real_read: REAL_READ.get(),
         termination,
         thread_context: ThreadContext::new(),
         supervisor: Registers::default(),

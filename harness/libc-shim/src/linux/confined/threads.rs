@@ -23,6 +23,7 @@ use super::context::ThreadContext;
 use super::futex::{self, FutexWait};
 use super::mappings::Mappings;
 use super::place::CallSite;
+use super::stopping::{Repetitions, Sampler};
 use super::world::{World, inside, with_world};
 
 pub(super) const NS_PER_MS: u64 = 1_000_000;
@@ -88,6 +89,7 @@ pub(super) struct Thread {
     pub(super) cause: RefCell<Option<Rc<CallSite>>>,
     /// When and where the thread began an untimed futex wait, if the run records locations.
     pub(super) blocked: RefCell<Option<(Duration, CallSite)>>,
+    pub(super) repetitions: Repetitions,
 }
 
 /// The startup data passed to a new thread.
@@ -152,9 +154,14 @@ impl Thread {
             self.node.exit.set(Some(describe()));
             self.node.has_exited.set(true);
         }
+        self.suspend_forever()
+    }
+
+    /// Suspends the current thread, which never runs again.
+    pub(super) fn suspend_forever(&self) -> ! {
         self.not_before_ns.set(u64::MAX);
         self.wait(u64::MAX);
-        unreachable!("a thread that has exited is never scheduled")
+        unreachable!("the thread is never scheduled")
     }
 
     /// Suspends the current thread for `length_ns` of simulated time.
@@ -255,6 +262,7 @@ pub(super) unsafe fn create(
         joiner: Cell::new(None),
         cause: RefCell::new(None),
         blocked: RefCell::new(None),
+        repetitions: Repetitions::default(),
     });
     let (clocks, kernel, others) = (simulated::share(), kernel::share(), (world.rules.inherit)());
     let inherit = Box::new(move || {
@@ -297,6 +305,7 @@ unsafe extern "C-unwind" fn begin(thread_start: *mut c_void) -> *mut c_void {
     CURRENT.set(thread);
     // SAFETY: a thread runs only when its world schedules it. The key exists, and `start` receives its own argument.
     unsafe {
+        (*thread).repetitions.stack_top.set(&raw const argument as usize);
         World::set_current(world);
         inherit();
         libc::pthread_setspecific(end_key(), std::ptr::without_provenance(1));
@@ -455,6 +464,8 @@ impl Process {
     /// Runs the threads to completion, and abandons any that do not finish.
     fn end(&mut self, world: &World) {
         self.0.is_dying.set(true);
+        super::heartbeat();
+        let _sampler = Sampler::start();
         self.0.threads.borrow().iter().for_each(|thread| thread.waker.wake_by_ref());
         let mut now_ns = Some(0);
         for _ in 0..=LAST_TIMERS_MAX {
