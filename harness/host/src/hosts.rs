@@ -106,6 +106,11 @@ impl Hosts {
         Self { hosts: Vec::new(), key, starts: 0, launch: launch.unwrap_or(launch_here) }
     }
 
+    /// Selects the behavior that older plans expect; see [`kernel::Kernel::has_legacy_semantics`].
+    pub fn set_legacy_semantics(&mut self, is_legacy: bool) {
+        in_kernel(|kernel| kernel.has_legacy_semantics = is_legacy);
+    }
+
     /// Installs and starts the software for the next host. `start` is called again on every restart.
     pub fn add(&mut self, name: &str, start: Box<dyn FnMut() -> Software>) {
         let start = RefCell::new(start);

@@ -62,6 +62,28 @@ pub struct Escape {
     pub is_of_thread_local: bool,
 }
 
+/// Behavior of the simulated Linux that is worth reporting only if the run fails.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Caveat {
+    /// The index of the affected host.
+    pub host: usize,
+    /// What the software did, as a verb phrase.
+    pub act: String,
+    /// The call site in the user's code. It displays as an empty string if unknown.
+    pub place: Rc<dyn Display>,
+    /// Advice on how to fix the problem, without a trailing period.
+    pub remedy: String,
+    /// True if the simulation has deviated from Linux in a way that makes a failure inconclusive.
+    pub is_gap: bool,
+}
+
+impl fmt::Debug for Caveat {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Caveat").field("act", &self.act).finish_non_exhaustive()
+    }
+}
+
 /// Describes where a run stopped making progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -89,15 +89,16 @@ mod unconfined;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-pub use confinement::{Confinement, Escape, Stall};
 #[doc(hidden)]
-pub use confinement::{LockWait, NodeExit, OWN_PROCESSES, Termination};
+pub use confinement::{Caveat, LockWait, NodeExit, OWN_PROCESSES, Termination};
+pub use confinement::{Confinement, Escape, Stall};
 pub use not_simulated::NotSimulated;
 pub use platform::COVERAGE;
 #[doc(hidden)]
 pub use platform::confined::{
-    Process, StaticVariables, can_write_working_directory, confine, escape, has_met_static_thread, heartbeat,
-    hide_entries, interrupt_allocations, is_confined, lock_waits, notice_thread_locals, place, watch,
+    Process, StaticVariables, can_write_working_directory, caveats, confine, escape, has_met_static_thread,
+    heartbeat, hide_entries, interrupt_allocations, is_confined, lock_waits, notice_thread_locals, place,
+    watch,
 };
 pub use simulated::EPOCH_S;
 

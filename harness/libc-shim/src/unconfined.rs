@@ -5,7 +5,7 @@ use std::panic::resume_unwind;
 use std::rc::Rc;
 use std::thread;
 
-use crate::confinement::{Confinement, Escape, LockWait, NodeExit, Stall};
+use crate::confinement::{Caveat, Confinement, Escape, LockWait, NodeExit, Stall};
 
 /// Calls `act` on a new thread with a stack of `stack_bytes` bytes.
 ///
@@ -43,6 +43,11 @@ pub fn notice_thread_locals(_: [&str; 2]) {}
 /// Always returns `None`, because this platform does not detect escapes.
 pub fn escape() -> Option<Escape> {
     None
+}
+
+/// Always returns an empty list, because this platform does not simulate system calls.
+pub fn caveats() -> Vec<Caveat> {
+    Vec::new()
 }
 
 /// Always returns false, because this platform does not track threads.

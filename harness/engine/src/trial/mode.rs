@@ -122,6 +122,7 @@ impl SystemMode {
             Self::Hosted => ModeTraits {
                 starts_itself: true,
                 has_simulated_descriptors: true,
+                has_schema_3: true,
                 may_survive_corruption: true,
                 ..of_test
             },

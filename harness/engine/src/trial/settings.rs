@@ -146,8 +146,8 @@ pub struct SystemRules {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_messages_max: Option<u64>,
     /// True if a plan for a user's nodes predates schema 3. Clocks then start up to 10 s apart, clients start once a
-    /// read succeeds, disk faults have only their original form, and threads run until they block. In a plan file, this
-    /// is implied by the schema version.
+    /// read succeeds, disk faults have only their original form, and simulated hosts use fixed orders and no spurious
+    /// wakeups. In a plan file, this is implied by the schema version.
     #[serde(skip)]
     pub has_legacy_semantics: bool,
 }

@@ -6,7 +6,8 @@ use std::thread;
 
 use cpu_time::ThreadTime;
 
-use squall_libc_shim::{Confinement, OWN_PROCESSES, Stall};
+use squall_checker::Verdict;
+use squall_libc_shim::{Caveat, Confinement, OWN_PROCESSES, Stall};
 
 use crate::facts::{Finding, Findings, GapCause};
 use crate::sim::{NodeLog, PanicRecorder, in_place, open_static_descriptors};
@@ -43,6 +44,7 @@ impl SimulatedThread<'_> {
             let mut outcome = run();
             let note = log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events);
             outcome.findings.add_notes(note);
+            add_caveats(&mut outcome);
             outcome
         };
         let run_here = || {
@@ -63,7 +65,7 @@ impl SimulatedThread<'_> {
         let mut confinement = Confinement::default();
         confinement.allowed.clone_from(&rules.allowed_escapes);
         (confinement.stall_max, confinement.records_places) = (rules.stall_max, options.trace);
-        confinement.preempts = !config.rules.has_legacy_semantics;
+        confinement.preempts = true;
         (confinement.node, confinement.inherit) = (NodeLog::selected, inherit);
         squall_libc_shim::confine(confinement, STACK_BYTES, run_here)
             .unwrap_or_else(|stall| stalled(&stall, nodes(), rules))
@@ -79,6 +81,24 @@ fn inherit() -> Box<dyn FnOnce()> {
         panics();
         bugs();
     })
+}
+
+/// Adds the behavior of the simulated Linux that may explain a failure. Runs that pass are unaffected.
+fn add_caveats(outcome: &mut RunResult) {
+    if outcome.findings.verdict() != Verdict::Invalid && !outcome.findings.has_gap_of(GapCause::Setup) {
+        return;
+    }
+    for Caveat { host, act, place, remedy, is_gap, .. } in squall_libc_shim::caveats() {
+        let node = outcome.nodes.get(host).map_or("a client", String::as_str);
+        let words = format!("{node} {act}{}. {remedy}", in_place(&place.to_string()));
+        if is_gap {
+            outcome
+                .findings
+                .add_gaps(GapCause::Escape, [format!("the run failed, but possibly only because {words}")]);
+        } else {
+            outcome.findings.add_notes([words]);
+        }
+    }
 }
 
 /// Returns the result of a run that was abandoned because it stopped making progress.

@@ -1,9 +1,11 @@
-//! Directory listings, which are always sorted by name.
+//! Directory listings, whose order depends on the seed.
 
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::task::{Context, Poll};
+
+use crate::kernel;
 
 use super::{FileType, Metadata, on_disk, text};
 
@@ -18,7 +20,7 @@ pub struct DirEntry {
     metadata: Metadata,
 }
 
-/// Lists a directory. The order is the same in every run.
+/// Lists a directory. The order is unspecified, and depends on the seed and the host.
 ///
 /// # Errors
 ///
@@ -26,7 +28,9 @@ pub struct DirEntry {
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref();
     let name = text(path)?;
-    let entries = on_disk(|disk| disk.find(name).and_then(|directory| disk.list(directory)))?.into_iter();
+    let directory = on_disk(|disk| disk.find(name))?;
+    let entries =
+        kernel::with(|kernel| kernel.list_directory(kernel.current_host(), directory, false))??.into_iter();
     let entry =
         |(name, _, metadata)| DirEntry { path: path.join::<String>(name), metadata: Metadata(metadata) };
     Ok(ReadDir(entries.map(entry).collect::<Vec<_>>().into_iter()))

@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::task::Waker;
 
-use crate::disk::{Disk, DiskConfig, Inode, Loss, SyncTicket};
+use crate::disk::{Disk, DiskConfig, Inode, Loss, Metadata, SyncTicket};
 use crate::links::{Links, Message};
 
 mod datagrams;
@@ -94,6 +94,9 @@ pub struct Kernel {
     decisions: u64,
     /// The host and port of a loopback-bound socket that another host tried to reach.
     pub(crate) unreachable_port: Option<(usize, u16)>,
+    /// True for older plans, whose runs must not change. Unspecified orders are then fixed, wakeups are never spurious,
+    /// TCP errors repeat forever, and closed UDP ports do not answer.
+    pub has_legacy_semantics: bool,
 }
 
 impl std::fmt::Debug for Kernel {
@@ -164,6 +167,7 @@ pub(crate) fn start(
         woken: Vec::new(),
         decisions: 0,
         unreachable_port: None,
+        has_legacy_semantics: false,
     };
     let before = KERNEL.replace(Some(Rc::new(kernel.into())));
     assert!(before.is_none(), "a thread has one simulation at a time");
@@ -261,6 +265,34 @@ impl Kernel {
     pub fn decide(&mut self, site: &'static str) -> u64 {
         self.decisions += 1;
         (self.draw)(site, [self.current as u64, self.now_ms, self.decisions])
+    }
+
+    /// Returns a random number for a choice that Linux leaves unspecified, or `None` for older plans. The number depends
+    /// only on the arguments, and does not affect other decisions.
+    pub fn vary(&self, site: &'static str, key: [u64; 3]) -> Option<u64> {
+        (!self.has_legacy_semantics).then(|| (self.draw)(site, key))
+    }
+
+    /// Returns a directory's entries. As on ext4, they are ordered by a hash of their names that differs between disks.
+    pub fn list_directory(
+        &mut self,
+        host: usize,
+        directory: Inode,
+        sees_real_files: bool,
+    ) -> io::Result<Vec<(String, Inode, Metadata)>> {
+        let disk = self.disk_of(host);
+        let entries = if sees_real_files {
+            disk.over_real_files(|disk| disk.list(directory))
+        } else {
+            disk.list(directory)
+        }?;
+        let mut ordered = BTreeMap::new();
+        for (index, entry) in entries.into_iter().enumerate() {
+            let hash =
+                entry.0.bytes().fold(0, |hash: u64, byte| hash.wrapping_mul(257).wrapping_add(byte.into()));
+            ordered.insert((self.vary("host.listing", [host as u64, hash, 0]), index), entry);
+        }
+        Ok(ordered.into_values().collect())
     }
 
     /// Emulates tokio's background file writes: the write is applied either immediately or in the next millisecond.

@@ -53,6 +53,8 @@ pub(crate) struct TokioWorldConfig {
     pub(crate) trace: bool,
     /// True if disks provide only the durability that POSIX guarantees.
     pub(crate) has_strict_disks: bool,
+    /// True if the plan predates schema 3.
+    pub(crate) has_legacy_semantics: bool,
     /// True if all hosts execute on the run's own thread.
     pub(crate) has_one_thread: bool,
     pub(crate) role: RoleOfServer,
@@ -106,6 +108,7 @@ impl TokioWorld {
             decide,
             trace,
             has_strict_disks,
+            has_legacy_semantics,
             has_one_thread,
             role,
             crash_signals,
@@ -127,6 +130,7 @@ impl TokioWorld {
             sync_ms,
         };
         let mut hosts = Hosts::with(hosts, &disks, is_confined.then_some(process::launch as _));
+        hosts.set_legacy_semantics(has_legacy_semantics);
         for (index, name) in servers.iter().enumerate() {
             hosts.add(name, start(index));
         }

@@ -62,6 +62,7 @@ pub(super) fn start_hosts(
         decide: Decide::new(plan.key),
         trace,
         has_strict_disks: plan.config.rules.strict_disks,
+        has_legacy_semantics: plan.config.rules.has_legacy_semantics,
         has_one_thread,
         role,
         crash_signals: crash_signals.to_vec(),

@@ -167,7 +167,7 @@ impl OpenFile {
     pub(super) fn read_entries(&self, node: &Node, buffer: &mut [u8]) -> SyscallResult {
         let mut entries = self.entries.borrow_mut();
         if entries.is_none() {
-            let listed = on_disk(node, |disk| disk.list(self.inode))?;
+            let listed = kernel::with(|kernel| kernel.list_directory(node.host, self.inode, true))??;
             let record = |(name, inode, metadata): (String, Inode, squall_host::disk::Metadata)| {
                 let length = (20 + name.len()).next_multiple_of(8);
                 let kind = if metadata.is_directory { libc::DT_DIR } else { libc::DT_REG };

@@ -125,13 +125,25 @@ pub(super) fn answer(world: &World, call: &Syscall) -> Option<SyscallResult> {
     }
 }
 
+/// Returns the index of the one waiter to wake, or `None` for the oldest thread.
+///
+/// Idle pool threads wait with a timeout. Preferring the oldest of them lets the others expire.
+fn choose_waiter<'a>(world: &World, mut waiters: impl Iterator<Item = &'a Rc<Thread>>) -> Option<usize> {
+    let oldest = waiters.next().filter(|oldest| !oldest.has_deadline() && !is_inside())?;
+    let count = Some(1 + waiters.count()).filter(|count| *count > 1)?;
+    Some(inside(|| world.wakeups.choose(oldest))? as usize % count)
+}
+
 fn wake(world: &World, call: &Syscall) -> Option<c_long> {
     let [word, _, most, ..] = call.arguments();
     let mut woken = 0;
-    for thread in world.threads.try_borrow().ok()?.iter() {
-        if thread.futex.get().is_none_or(|wait| wait.word.size() != word.size()) {
-            continue;
-        } else if woken < most.int() {
+    let threads = world.threads.try_borrow().ok()?;
+    let waiters = threads
+        .iter()
+        .filter(|thread| thread.futex.get().is_some_and(|wait| wait.word.size() == word.size()));
+    let skipped = if most.int() == 1 { choose_waiter(world, waiters.clone()).unwrap_or(0) } else { 0 };
+    for (index, thread) in waiters.enumerate() {
+        if index >= skipped && woken < most.int() {
             thread.futex.set(None);
             inside(|| thread.hand_over(world));
             woken += 1;
@@ -185,6 +197,14 @@ fn wait(world: &World, thread: &Thread, call: &Syscall) -> Option<SyscallResult>
         && !world.own_futexes.borrow().contains(&word.size())
         && inside(|| is_released_from_outside(world, call, value))
     {
+        return Some(Ok(0));
+    }
+    // The C library hides spurious wakeups from its callers.
+    if !call.is_of_library && inside(|| world.wakeups.is_spurious(thread, word.size())) {
+        if value == PARKED {
+            // `park` waits again unless it finds a token. Any code that has the thread's handle may leave one.
+            inside(|| std::thread::current().unpark());
+        }
         return Some(Ok(0));
     }
     let clock = if operation.has(libc::FUTEX_CLOCK_REALTIME) { Clock::Wall } else { Clock::Monotonic };

@@ -31,6 +31,7 @@ mod stopping;
 mod supervision;
 mod thread_locals;
 mod threads;
+mod wakeups;
 mod world;
 
 use std::ffi::c_long;
@@ -38,7 +39,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::confinement::Escape;
+use crate::confinement::{Caveat, Escape};
 
 use super::system_call::fail;
 
@@ -85,6 +86,16 @@ pub fn escape() -> Option<Escape> {
             world.note_fault();
         }
         world.escape.borrow().clone()
+    })
+}
+
+/// Returns the caveats that may explain a failure of the current run.
+pub fn caveats() -> Vec<Caveat> {
+    with_world(|world| {
+        let Some(world) = world else { return Vec::new() };
+        let mut caveats = world.caveats.borrow().clone();
+        caveats.extend(world.wakeups.caveat());
+        caveats
     })
 }
 

@@ -57,6 +57,8 @@ fn run_confined<T>(run: u64, rules: Confinement, act: impl FnOnce() -> T) -> T {
         own_futexes: Default::default(),
         is_watching: false.into(),
         escape: None.into(),
+        caveats: Default::default(),
+        wakeups: Default::default(),
     };
     world.driver.claim();
     if !has_filter && !world.allows("system-calls") {

@@ -131,6 +131,11 @@ impl Thread {
         self.node.is_dying.get()
     }
 
+    /// Returns true if the thread's current wait has a timeout.
+    pub(super) fn has_deadline(&self) -> bool {
+        self.until_ns.get() != u64::MAX
+    }
+
     /// Returns true if the node has not crashed and has other threads.
     pub(super) fn has_other_threads(&self) -> bool {
         !self.is_dying() && self.node.threads.borrow().len() > 1
@@ -427,6 +432,7 @@ impl Process {
             // SAFETY: this is the simulation thread, and the other thread has saved its registers.
             unsafe { world.driver.switch_to(&thread.thread_context.registers) };
             world.slot().count_switch();
+            world.wakeups.note_progress(&thread);
             node.now_ns.set(simulated::node_ns());
             clock_reads = simulated::leave_node();
             if thread.has_ended.get() {

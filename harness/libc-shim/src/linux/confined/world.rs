@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU64, Ordering::Relaxed};
 
-use crate::confinement::{Confinement, Escape, OWN_PROCESSES};
+use crate::confinement::{Caveat, Confinement, Escape, OWN_PROCESSES};
 
 use super::call::Errno;
 use super::context::Registers;
@@ -14,6 +14,7 @@ use super::futex::note_static_thread;
 use super::place::CallSite;
 use super::supervision::Frozen;
 use super::threads::Thread;
+use super::wakeups::Wakeups;
 
 /// The maximum number of concurrent runs in one process.
 pub(super) const SLOTS_MAX: usize = 1 << 10;
@@ -90,6 +91,9 @@ pub(super) struct World {
     /// True while the simulation thread is running node code directly.
     pub(super) is_watching: Cell<bool>,
     pub(super) escape: RefCell<Option<Escape>>,
+    /// At most two caveats: the first that makes a failure inconclusive, and the first that does not.
+    pub(super) caveats: RefCell<Vec<Caveat>>,
+    pub(super) wakeups: Wakeups,
 }
 
 thread_local! {
