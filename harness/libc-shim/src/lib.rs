@@ -163,3 +163,16 @@ pub fn set_time(elapsed: Duration, wall_offset_us: i64) {
 pub fn elapsed() -> Duration {
     Duration::from_nanos(simulated::elapsed_ns())
 }
+
+/// Returns the clock for the times of simulated files, which agrees with `SystemTime::now`.
+#[doc(hidden)]
+pub fn file_clock() -> squall_host::disk::FileClock {
+    let now_ns = || {
+        if cfg!(target_os = "linux") {
+            // An ordinary read would advance the simulated clock.
+            return simulated::peek(simulated::Clock::Wall);
+        }
+        i64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos()).unwrap_or(i64::MAX)
+    };
+    squall_host::disk::FileClock { start_ns: EPOCH_S.cast_signed() * 1_000_000_000, now_ns }
+}

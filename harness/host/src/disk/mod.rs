@@ -10,11 +10,13 @@ use std::path::Path;
 
 use squall_durability::{Journal, PAGE_BYTES, Rules, Tearing, WHOLE};
 
+mod attributes;
 mod content;
 mod log;
 mod names;
 mod tree;
 
+pub use attributes::{Attributes, FileClock};
 use log::ChangeLog;
 pub use log::Locate;
 use tree::{File, Tree};
@@ -57,9 +59,11 @@ pub struct DiskConfig {
     pub working_directory: String,
     /// Captures the source location of each change. If set, a power loss reports the changes that it discards.
     pub locate: Option<Locate>,
+    /// The source of file times.
+    pub clock: FileClock,
 }
 
-/// The size and type of a file or directory.
+/// The size, type and attributes of a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Metadata {
@@ -67,6 +71,8 @@ pub struct Metadata {
     pub length: u64,
     /// True for a directory.
     pub is_directory: bool,
+    /// The times, permissions and owner.
+    pub attributes: Attributes,
 }
 
 /// A host's simulated disk.
@@ -75,6 +81,8 @@ pub struct Disk {
     tree: Tree,
     journal: Journal<Tree>,
     log: ChangeLog,
+    attributes: BTreeMap<Inode, Attributes>,
+    clock: FileClock,
     /// The number of open handles to each file.
     open: BTreeMap<Inode, usize>,
     /// Pending background writes, as the inode, the offset (`None` to append) and the data.
@@ -108,6 +116,7 @@ impl Disk {
         let rules = if config.is_strict { Rules::Strict } else { Rules::Ext4 };
         let mut disk = Self::with_tree(Tree::new(&config.working_directory), rules);
         disk.log.locate = config.locate;
+        disk.clock = config.clock;
         disk
     }
 
@@ -116,6 +125,8 @@ impl Disk {
             tree,
             journal: Journal::new(rules),
             log: ChangeLog::default(),
+            attributes: BTreeMap::new(),
+            clock: FileClock::default(),
             open: BTreeMap::new(),
             deferred: Vec::new(),
             has_garbage: false,
@@ -131,7 +142,13 @@ impl Disk {
     /// acknowledged.
     pub(crate) fn scratch(&self) -> Self {
         let faults = DiskFaults { syncs_fail: true, ..DiskFaults::default() };
-        Self { faults, log: self.log.scratch(), ..Self::with_tree(self.tree.clone(), self.journal.rules()) }
+        Self {
+            faults,
+            log: self.log.scratch(),
+            attributes: self.attributes.clone(),
+            clock: self.clock,
+            ..Self::with_tree(self.tree.clone(), self.journal.rules())
+        }
     }
 
     /// Reports the writes to a scratch disk as buffered data lost in the crash, unless this disk has already lost a
@@ -197,7 +214,11 @@ impl Disk {
     /// Returns the size and file type of an inode.
     pub fn metadata(&self, inode: Inode) -> Metadata {
         let file = self.tree.files.get(&inode);
-        Metadata { length: file.map_or(0, |file| file.current.length), is_directory: file.is_none() }
+        Metadata {
+            length: file.map_or(0, |file| file.current.length),
+            is_directory: file.is_none(),
+            attributes: self.attributes(inode),
+        }
     }
 
     /// Returns the byte offsets of a file's allocated pages, skipping holes.
@@ -218,6 +239,11 @@ impl Disk {
 
     /// Like [`write`](Self::write), but succeeds on a full disk because the space is already reserved.
     pub fn store(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<u64> {
+        self.note_modification(inode);
+        self.apply_write(inode, at, bytes)
+    }
+
+    fn apply_write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<u64> {
         let content = &mut self.file(inode)?.current;
         let at = at.unwrap_or(content.length);
         let written = at..at + bytes.len() as u64;
@@ -230,6 +256,7 @@ impl Disk {
     /// Queues a write, which [`apply_deferred_writes`](Self::apply_deferred_writes) later applies to the file.
     pub(crate) fn defer_write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<()> {
         self.check_free_space(bytes.len() as u64)?;
+        self.note_modification(inode);
         self.deferred.push((inode, at, bytes.into()));
         self.log.note_write(inode, {
             let at = at.unwrap_or(self.metadata(inode).length);
@@ -244,7 +271,7 @@ impl Disk {
         let locate = self.log.locate.take();
         for (inode, at, bytes) in std::mem::take(&mut self.deferred) {
             if only.is_none_or(|only| only == inode) {
-                let _ = self.store(inode, at, &bytes);
+                let _ = self.apply_write(inode, at, &bytes);
             } else {
                 self.deferred.push((inode, at, bytes));
             }
@@ -258,6 +285,7 @@ impl Disk {
         if length > before {
             self.check_free_space(0)?;
         }
+        self.note_modification(inode);
         if length != before {
             self.file(inode)?.current.set_len(length);
             self.journal.note_length(&mut self.tree, inode, length);
@@ -337,12 +365,13 @@ impl Disk {
     }
 
     fn remove_unreachable(&mut self) {
-        let Self { tree, journal, open, .. } = self;
+        let Self { tree, journal, open, attributes, .. } = self;
         let named = tree.named();
         tree.files.retain(|inode, _| {
             let is_kept = named.contains(inode) || open.contains_key(inode) || journal.has_change_of(*inode);
             if !is_kept {
                 journal.forget(*inode);
+                attributes.remove(inode);
             }
             is_kept
         });
@@ -369,6 +398,7 @@ impl Disk {
     pub(crate) fn wipe(&mut self) -> bool {
         let mut empty = Self::with_tree(Tree::new(&self.tree.working_directory), self.journal.rules());
         (empty.faults, empty.fault_hits, empty.log.locate) = (self.faults, self.fault_hits, self.log.locate);
+        empty.clock = self.clock;
         std::mem::replace(self, empty).log.last > 0
     }
 

@@ -34,6 +34,12 @@ impl Disk {
         let named = change.added.as_ref().map(|(_, inode)| *inode);
         self.journal.note_names(&mut self.tree, change, &directories, named.as_slice());
         self.log.note_names(act, path, named);
+        for directory in directories {
+            self.note_modification(directory);
+        }
+        if let Some(inode) = named {
+            self.change_attributes(inode);
+        }
     }
 
     /// Adds a directory entry at `path` for the inode that `create` returns.
@@ -50,12 +56,12 @@ impl Disk {
 
     /// Creates an empty file.
     pub fn create_file(&mut self, path: &str) -> io::Result<Inode> {
-        self.add_name(path, |disk| disk.tree.add_file(File::default()))
+        self.add_name(path, |disk| disk.tree.add_file(File::default())).map(|inode| self.note_creation(inode))
     }
 
     /// Creates a directory.
-    pub fn make_directory(&mut self, path: &str) -> io::Result<()> {
-        self.add_name(path, |disk| disk.tree.add_directory()).map(drop)
+    pub fn make_directory(&mut self, path: &str) -> io::Result<Inode> {
+        self.add_name(path, |disk| disk.tree.add_directory()).map(|inode| self.note_creation(inode))
     }
 
     /// Creates a hard link to a file.

@@ -13,6 +13,8 @@ use super::Inode;
 use super::content::{Content, Page};
 
 const ROOT: Inode = 1;
+/// The maximum length of a file name, in bytes.
+const NAME_BYTES_MAX: usize = 255;
 
 /// The directories that exist on a new disk. They initially appear empty.
 const FIRST_DIRECTORIES: [&str; 5] = ["/", "/tmp", "/var/lib", "/var/log", "/data"];
@@ -167,6 +169,9 @@ impl Tree {
             inodes.push(child.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, missing()))?);
             names.push(name.to_owned());
         }
+        if path.ends_with('/') && self.files.contains_key(&inodes[names.len()]) {
+            return Err(io::ErrorKind::NotADirectory.into());
+        }
         Ok((inodes, names))
     }
 
@@ -179,6 +184,9 @@ impl Tree {
     pub(super) fn place(&mut self, path: &str) -> io::Result<EntryKey> {
         let name = Path::new(path).file_name().and_then(|name| name.to_str());
         let name = name.ok_or(io::ErrorKind::InvalidInput)?;
+        if name.len() > NAME_BYTES_MAX {
+            return Err(io::ErrorKind::InvalidFilename.into());
+        }
         let directory = self.find(Path::new(path).parent().and_then(Path::to_str).unwrap_or("/"))?;
         if self.files.contains_key(&directory) {
             return Err(io::ErrorKind::NotADirectory.into());

@@ -37,6 +37,7 @@ pub struct OpenOptions {
     truncate: bool,
     create: bool,
     create_new: bool,
+    mode: Option<u32>,
 }
 
 macro_rules! options {
@@ -70,8 +71,9 @@ impl OpenOptions {
         create_new
     }
 
-    /// Ignores the mode for a new file, because permissions are not simulated.
-    pub fn mode(&mut self, _: u32) -> &mut Self {
+    /// Sets the permissions of a new file, subject to a umask of `0o022`. They are stored, but not enforced.
+    pub fn mode(&mut self, mode: u32) -> &mut Self {
+        self.mode = Some(mode);
         self
     }
 
@@ -100,7 +102,11 @@ impl OpenOptions {
                 }
                 Ok(inode) if !self.create_new => inode,
                 Err(error) if !self.create && !self.create_new => return Err(error),
-                _ => disk.create_file(path)?,
+                _ => {
+                    let inode = disk.create_file(path)?;
+                    disk.change_attributes(inode).mode = self.mode.unwrap_or(0o666) & 0o7755;
+                    inode
+                }
             };
             disk.open(inode);
             Ok((host, inode))

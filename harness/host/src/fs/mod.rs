@@ -9,6 +9,7 @@ mod file;
 
 use std::io;
 use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::disk::{self, Disk};
 use crate::kernel;
@@ -16,33 +17,54 @@ use crate::kernel;
 pub use directory::{DirEntry, ReadDir, read_dir};
 pub use file::{File, OpenOptions};
 
-/// The size and type of a file or directory.
+/// The size, type and times of a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Metadata(disk::Metadata);
 
 /// A file type: regular file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FileType(disk::Metadata);
-
-macro_rules! kinds {
-    ($($type:ty),*) => {
-        $(impl $type {
-            /// Returns true for a directory.
-            pub fn is_dir(&self) -> bool {
-                self.0.is_directory
-            }
-
-            /// Returns true for a file.
-            pub fn is_file(&self) -> bool {
-                !self.0.is_directory
-            }
-        })*
-    };
+pub struct FileType {
+    is_directory: bool,
 }
 
-kinds!(Metadata, FileType);
+impl FileType {
+    /// Returns true for a directory.
+    pub fn is_dir(&self) -> bool {
+        self.is_directory
+    }
+
+    /// Returns true for a file.
+    pub fn is_file(&self) -> bool {
+        !self.is_directory
+    }
+}
+
+fn system_time(time_ns: i64) -> SystemTime {
+    let distance = Duration::from_nanos(time_ns.unsigned_abs());
+    if time_ns < 0 { UNIX_EPOCH - distance } else { UNIX_EPOCH + distance }
+}
 
 impl Metadata {
+    /// Returns true for a directory.
+    pub fn is_dir(&self) -> bool {
+        self.0.is_directory
+    }
+
+    /// Returns true for a file.
+    pub fn is_file(&self) -> bool {
+        !self.0.is_directory
+    }
+
+    /// Returns the time of the last modification, on the host's clock. This never fails.
+    pub fn modified(&self) -> io::Result<SystemTime> {
+        Ok(system_time(self.0.attributes.modified_ns))
+    }
+
+    /// Returns the creation time, on the host's clock. This never fails.
+    pub fn created(&self) -> io::Result<SystemTime> {
+        Ok(system_time(self.0.attributes.created_ns))
+    }
+
     /// Returns the number of bytes in the file.
     #[expect(clippy::len_without_is_empty, reason = "mirrors the API of std::fs::Metadata")]
     pub fn len(&self) -> u64 {
@@ -51,7 +73,7 @@ impl Metadata {
 
     /// Returns the file type.
     pub fn file_type(&self) -> FileType {
-        FileType(self.0)
+        FileType { is_directory: self.0.is_directory }
     }
 }
 
@@ -112,7 +134,7 @@ pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u6
 ///
 /// If `path` already exists, or its parent directory does not.
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    on_disk(|disk| disk.make_directory(text(path.as_ref())?))
+    on_disk(|disk| disk.make_directory(text(path.as_ref())?)).map(drop)
 }
 
 /// Creates a directory and any missing parents.

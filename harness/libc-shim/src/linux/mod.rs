@@ -28,7 +28,7 @@ pub const COVERAGE: &str = "\
 Simulated on a run's thread: system randomness (HashMap order, rand, getrandom, \
 uuid) and the clocks (Instant, SystemTime, sleep). With glibc, also the files, sockets and threads of nodes on Squall's hosts.
 Not simulated: clocks and random numbers that bypass libc (rustix, Go, assembly); \
-the CPU timestamp counter (rdtsc); addresses used as keys or for ordering; process IDs and file timestamps; \
+the CPU timestamp counter (rdtsc); addresses used as keys or for ordering; process IDs; \
 an allocator that reads the clock and so advances it, such as mimalloc (Instant then differs by less than a microsecond); \
 kernel timeouts (a tokio runtime on a run's thread needs a paused clock).";
 

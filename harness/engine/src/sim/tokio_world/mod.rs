@@ -120,6 +120,7 @@ impl TokioWorld {
         let (mut disks, is_confined) =
             (DiskConfig::default(), squall_libc_shim::is_confined() && !has_one_thread);
         (disks.is_strict, disks.locate) = (has_strict_disks, trace.then_some(squall_libc_shim::place as _));
+        disks.clock = squall_libc_shim::file_clock();
         let working_directory = std::env::current_dir().ok().filter(|_| is_confined);
         disks.working_directory = working_directory.unwrap_or_default().to_string_lossy().into();
         let hosts = HostsConfig {

@@ -34,6 +34,7 @@ impl From<io::Error> for Errno {
             ErrorKind::ConnectionReset => libc::ECONNRESET,
             ErrorKind::DirectoryNotEmpty => libc::ENOTEMPTY,
             ErrorKind::HostUnreachable => libc::EHOSTUNREACH,
+            ErrorKind::InvalidFilename => libc::ENAMETOOLONG,
             ErrorKind::InvalidInput => libc::EINVAL,
             ErrorKind::IsADirectory => libc::EISDIR,
             ErrorKind::NetworkDown => libc::ENETDOWN,
@@ -62,7 +63,7 @@ macro_rules! plain {
     };
 }
 
-plain!(i16, i32, u32, u64, [i32; 2]);
+plain!(i32, u32, u64, [i32; 2], [libc::timespec; 2], libc::flock);
 plain!(libc::stat, libc::statx, libc::statfs, libc::timespec, libc::pollfd, libc::epoll_event);
 plain!(libc::iovec, libc::msghdr, libc::addrinfo, libc::sigaction, libc::sigevent, libc::sigset_t);
 

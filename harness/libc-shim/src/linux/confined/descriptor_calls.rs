@@ -6,10 +6,11 @@ use std::rc::Rc;
 use crate::simulated;
 
 use super::addresses::{Address, write_sized, write_within};
+use super::attributes;
 use super::call::{Argument, Errno, Pointer, Syscall, SyscallResult, zeroed};
 use super::descriptors::{Description, Kind};
 use super::dispatch::limit_ns;
-use super::files::{self, OpenFile};
+use super::files::{self, OpenFile, Status};
 use super::sockets::Socket;
 use super::world::World;
 
@@ -50,9 +51,9 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Syscall
             _ => return Err(Errno(libc::ENOTTY)),
         },
         // SAFETY: the second argument of this call is a `stat`.
-        (libc::SYS_fstat, _) => unsafe { b.pointer() }.write(status(&description)?),
+        (libc::SYS_fstat, _) => unsafe { b.pointer() }.write(status(&description)?.basic),
         // SAFETY: the third argument of this call is a `stat`.
-        (libc::SYS_newfstatat, _) => unsafe { c.pointer() }.write(status(&description)?),
+        (libc::SYS_newfstatat, _) => unsafe { c.pointer() }.write(status(&description)?.basic),
         // SAFETY: the fifth argument of this call is a `statx`.
         (libc::SYS_statx, _) => unsafe { e.pointer() }.write(files::extended(status(&description)?)),
         // Callers fall back to `read` and `write` on these errors.
@@ -80,7 +81,18 @@ const SYS_SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
 const SYS_FADVISE: c_long = if cfg!(target_arch = "x86_64") { 221 } else { 223 };
 
 fn unsupported(world: &World, call: &Syscall) -> Errno {
-    world.unsupported(&format!("makes the system call {} with a file or socket", call.number()))
+    let name = match call.number() {
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_dup2 => "dup2",
+        libc::SYS_dup3 => "dup3",
+        libc::SYS_epoll_pwait2 => "epoll_pwait2",
+        libc::SYS_fchdir => "fchdir",
+        libc::SYS_syncfs => "syncfs",
+        libc::SYS_tee => "tee",
+        libc::SYS_vmsplice => "vmsplice",
+        number => return world.unsupported(&format!("makes the system call {number} with a file or socket")),
+    };
+    world.unsupported(&format!("calls {name}"))
 }
 
 /// Returns the explicit offset of a positional read or write, or `None` if the call uses the current file offset.
@@ -93,14 +105,14 @@ fn offset_of(call: &Syscall) -> Result<Option<u64>, Errno> {
     }
 }
 
-fn status(description: &Description) -> Result<libc::stat, Errno> {
+fn status(description: &Description) -> Result<Status, Errno> {
     let mut status: libc::stat = zeroed();
     status.st_mode = match &description.kind {
         Kind::File(file) => return files::status(&description.node, file.inode),
         Kind::Socket(_) => libc::S_IFSOCK | 0o777,
         _ => libc::S_IFCHR | 0o666,
     };
-    Ok(status)
+    Ok(Status { basic: status, created_ns: 0 })
 }
 
 /// Returns the address and length of each buffer in an `iovec` array.
@@ -203,15 +215,25 @@ fn of_file(world: &World, description: &Description, file: &OpenFile, call: &Sys
         libc::SYS_fallocate => match b.int() {
             0 => files::set_len(node, file.inode, file.length(node)?.max(c.offset()? + d.offset()?)),
             libc::FALLOC_FL_KEEP_SIZE => Ok(0),
-            _ => Err(Errno(libc::EOPNOTSUPP)),
+            _ => {
+                world.optional("calls fallocate to remove or zero a range");
+                Err(Errno(libc::EOPNOTSUPP))
+            }
         },
         libc::SYS_fstatfs => {
             // SAFETY: the second argument of this call is a `statfs`.
             unsafe { b.pointer() }.write(files::file_system());
             Ok(0)
         }
-        // Locks, ownership, timestamps and hints are no-ops, and `sync_file_range` does not guarantee durability.
-        libc::SYS_flock | libc::SYS_fchmod | libc::SYS_fchown | libc::SYS_utimensat => Ok(0),
+        libc::SYS_flock => node.locks.flock(file, b),
+        libc::SYS_fchmod => attributes::set_mode(node, file.inode, b),
+        libc::SYS_fchown => attributes::set_owner(node, file.inode, b, c),
+        // SAFETY: the third argument of this call is null or an array of two times.
+        libc::SYS_utimensat => attributes::set_times(node, file.inode, unsafe { c.pointer() }.read()),
+        libc::SYS_fgetxattr | libc::SYS_fsetxattr | libc::SYS_flistxattr | libc::SYS_fremovexattr => {
+            attributes::refuse_extended(world)
+        }
+        // Hints are no-ops, and `sync_file_range` does not guarantee durability.
         SYS_FADVISE | libc::SYS_readahead | libc::SYS_sync_file_range => Ok(0),
         _ => Err(unsupported(world, call)),
     }

@@ -10,6 +10,7 @@ use std::task::Waker;
 
 use super::call::{Errno, Syscall, SyscallResult};
 use super::files::OpenFile;
+use super::locks;
 use super::polling::{Counter, Poller};
 use super::sockets::Socket;
 use super::threads::Node;
@@ -53,6 +54,9 @@ impl Description {
 
 impl Drop for Description {
     fn drop(&mut self) {
+        if let Kind::File(file) = &self.kind {
+            self.node.locks.release(file);
+        }
         // The crash already closed everything, and the restarted node may reuse the same ports.
         match &self.kind {
             _ if self.node.is_dying.get() => {}
@@ -111,7 +115,7 @@ impl World {
         table.unused.push(index);
     }
 
-    /// Simulates `fcntl`. A node is a single process, so lock requests always succeed.
+    /// Simulates `fcntl`.
     pub(super) fn control(&self, description: Rc<Description>, call: &Syscall) -> SyscallResult {
         const CHANGEABLE: c_int = libc::O_APPEND | libc::O_NONBLOCK | libc::O_DIRECT;
         assert_eq!(call.number(), libc::SYS_fcntl);
@@ -123,9 +127,21 @@ impl World {
             libc::F_SETFL => {
                 description.flags.set(description.flags.get() & !CHANGEABLE | value.int() & CHANGEABLE)
             }
-            // SAFETY: these commands take a `flock`, whose first field is the lock type.
-            libc::F_GETLK | libc::F_OFD_GETLK => unsafe { value.pointer() }.write(libc::F_UNLCK as i16),
-            libc::F_SETFD | libc::F_SETLK | libc::F_SETLKW | libc::F_OFD_SETLK | libc::F_OFD_SETLKW => {}
+            libc::F_GETLK
+            | libc::F_SETLK
+            | libc::F_SETLKW
+            | libc::F_OFD_GETLK
+            | libc::F_OFD_SETLK
+            | libc::F_OFD_SETLKW => {
+                let Kind::File(file) = &description.kind else { return Err(Errno(libc::EBADF)) };
+                // SAFETY: these commands take a `flock`.
+                return locks::control(&description.node, file, command.int(), unsafe { value.pointer() });
+            }
+            libc::F_SETFD => {}
+            libc::F_SETLEASE | libc::F_NOTIFY | libc::F_SETOWN => {
+                self.ignored("requests signals with fcntl");
+                return Err(Errno(libc::EINVAL));
+            }
             _ => return Err(Errno(libc::EINVAL)),
         }
         Ok(0)

@@ -32,6 +32,13 @@ pub(super) const PATH_CALLS: [c_long; 15] = [
     libc::SYS_fchownat, libc::SYS_utimensat, libc::SYS_mknodat,
 ];
 
+/// System calls for the extended attributes of a path.
+#[rustfmt::skip]
+pub(super) const XATTR_CALLS: [c_long; 8] = [
+    libc::SYS_getxattr, libc::SYS_lgetxattr, libc::SYS_setxattr, libc::SYS_lsetxattr, libc::SYS_listxattr, libc::SYS_llistxattr,
+    libc::SYS_removexattr, libc::SYS_lremovexattr,
+];
+
 /// System calls that have external side effects when used on a real file descriptor.
 #[rustfmt::skip]
 pub(super) const WRITING_CALLS: [c_long; 11] = [
@@ -41,20 +48,21 @@ pub(super) const WRITING_CALLS: [c_long; 11] = [
 
 /// System calls that the seccomp filter traps regardless of their arguments.
 #[rustfmt::skip]
-pub(super) const TRAPPED_CALLS: [&[c_long]; 4] = [
+pub(super) const TRAPPED_CALLS: [&[c_long]; 5] = [
     &PATH_CALLS,
+    &XATTR_CALLS,
     &WRITING_CALLS,
     &[
         SYS_RENAMEAT, libc::SYS_symlinkat, libc::SYS_truncate, libc::SYS_statfs, libc::SYS_sync, libc::SYS_msync, libc::SYS_socket,
         libc::SYS_socketpair, libc::SYS_epoll_create1, libc::SYS_eventfd2, libc::SYS_ppoll, libc::SYS_futex, libc::SYS_sched_yield,
         libc::SYS_nanosleep, libc::SYS_clock_nanosleep, libc::SYS_io_uring_setup, libc::SYS_io_setup, libc::SYS_timerfd_create,
-        libc::SYS_inotify_init1, libc::SYS_setitimer, libc::SYS_timer_create,
+        libc::SYS_inotify_init1, libc::SYS_setitimer, libc::SYS_timer_create, libc::SYS_umask,
     ],
     #[cfg(target_arch = "x86_64")]
     &[
         libc::SYS_open, libc::SYS_creat, libc::SYS_stat, libc::SYS_lstat, libc::SYS_mkdir, libc::SYS_rmdir, libc::SYS_unlink,
         libc::SYS_rename, libc::SYS_link, libc::SYS_symlink, libc::SYS_readlink, libc::SYS_access, libc::SYS_chmod, libc::SYS_chown,
-        libc::SYS_poll, libc::SYS_epoll_create, libc::SYS_alarm,
+        libc::SYS_poll, libc::SYS_epoll_create, libc::SYS_alarm, libc::SYS_lchown,
     ],
     #[cfg(not(target_arch = "x86_64"))]
     &[],
@@ -99,7 +107,9 @@ unsafe fn modern_equivalent(call: &Syscall) -> Option<Syscall> {
             libc::SYS_link => (libc::SYS_linkat, &[here, a, here, b]),
             libc::SYS_symlink => (libc::SYS_symlinkat, &[a, here, b]),
             libc::SYS_readlink => (libc::SYS_readlinkat, &[here, a, b, c]),
-            libc::SYS_access | libc::SYS_chmod | libc::SYS_chown => (libc::SYS_faccessat, &[here, a]),
+            libc::SYS_access => (libc::SYS_faccessat, &[here, a, b]),
+            libc::SYS_chmod => (libc::SYS_fchmodat, &[here, a, b]),
+            libc::SYS_chown | libc::SYS_lchown => (libc::SYS_fchownat, &[here, a, b, c]),
             libc::SYS_epoll_create => (libc::SYS_epoll_create1, &[]),
             libc::SYS_epoll_wait => (libc::SYS_epoll_pwait, &[a, b, c, d]),
             _ => return None,
@@ -243,6 +253,7 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Syscall) ->
             let (entries, time) = unsafe { (a.array(b.size()), c.pointer().read()) };
             poll(world, entries, time.map_or(u64::MAX, |time| to_ns(time).cast_unsigned()))
         }
+        (libc::SYS_umask, Some(node)) => Some(Ok(node.umask.replace(a.int() & 0o777).into())),
         (libc::SYS_msync, Some(node)) if c.has(libc::MS_SYNC) => Some(mappings::sync(node, call)),
         (libc::SYS_sched_yield, Some(_)) => world.current_thread().map(|thread| thread.spend(YIELD_WORK)).map(|()| Ok(0)),
         // SAFETY: the first argument of this call points to a `timespec`.

@@ -7,10 +7,10 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use squall_host::disk::{Disk, Inode};
+use squall_host::disk::{Disk, Inode, Metadata};
 use squall_host::kernel;
 
-use crate::simulated::EPOCH_S;
+use super::super::to_timespec;
 
 use super::call::{Errno, SyscallResult, zeroed};
 use super::descriptors::Description;
@@ -54,30 +54,62 @@ pub(super) fn set_len(node: &Node, inode: Inode, length: u64) -> SyscallResult {
     Ok(0)
 }
 
-/// Builds the `stat` result for an inode. All timestamps are the run's start time.
-pub(super) fn status(node: &Node, inode: Inode) -> Result<libc::stat, Errno> {
-    let (metadata, links) = on_disk(node, |disk| Ok((disk.metadata(inode), disk.links(inode))))?;
-    let mut status: libc::stat = zeroed();
-    (status.st_dev, status.st_ino, status.st_nlink) = (node.device, inode, links as _);
-    status.st_mode = if metadata.is_directory { libc::S_IFDIR | 0o755 } else { libc::S_IFREG | 0o644 };
-    (status.st_size, status.st_blksize) = (metadata.length.cast_signed(), BLOCK_BYTES as _);
-    status.st_blocks = metadata.length.div_ceil(512).cast_signed();
-    [status.st_atime, status.st_mtime, status.st_ctime] = [EPOCH_S.cast_signed(); 3];
-    Ok(status)
+/// The result of `stat`, and the creation time that only `statx` reports.
+pub(super) struct Status {
+    pub(super) basic: libc::stat,
+    pub(super) created_ns: i64,
 }
 
-/// Converts a `stat` structure to a `statx` structure.
-pub(super) fn extended(status: libc::stat) -> libc::statx {
+/// Splits a time into seconds and nanoseconds.
+fn split(time_ns: i64) -> (i64, i64) {
+    let time = to_timespec(time_ns);
+    (time.tv_sec, time.tv_nsec)
+}
+
+fn file_type(metadata: &Metadata) -> libc::mode_t {
+    match (metadata.is_directory, metadata.attributes.is_socket) {
+        (true, _) => libc::S_IFDIR,
+        (false, true) => libc::S_IFSOCK,
+        (false, false) => libc::S_IFREG,
+    }
+}
+
+/// Returns the status of an inode.
+pub(super) fn status(node: &Node, inode: Inode) -> Result<Status, Errno> {
+    let (metadata, links) = on_disk(node, |disk| Ok((disk.metadata(inode), disk.links(inode))))?;
+    let (mut status, attributes): (libc::stat, _) = (zeroed(), metadata.attributes);
+    (status.st_dev, status.st_ino, status.st_nlink) = (node.device, inode, links as _);
+    status.st_mode = file_type(&metadata) | attributes.mode;
+    // SAFETY: these calls have no arguments.
+    let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
+    (status.st_uid, status.st_gid) = (attributes.user.unwrap_or(user), attributes.group.unwrap_or(group));
+    (status.st_size, status.st_blksize) = (metadata.length.cast_signed(), BLOCK_BYTES as _);
+    status.st_blocks = metadata.length.div_ceil(512).cast_signed();
+    (status.st_atime, status.st_atime_nsec) = split(attributes.accessed_ns);
+    (status.st_mtime, status.st_mtime_nsec) = split(attributes.modified_ns);
+    (status.st_ctime, status.st_ctime_nsec) = split(attributes.changed_ns);
+    Ok(Status { basic: status, created_ns: attributes.created_ns })
+}
+
+/// Converts a status to a `statx` structure.
+pub(super) fn extended(Status { basic: status, created_ns }: Status) -> libc::statx {
     let mut extended: libc::statx = zeroed();
     extended.stx_mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME;
     (extended.stx_dev_major, extended.stx_dev_minor) =
         (libc::major(status.st_dev), libc::minor(status.st_dev));
     (extended.stx_ino, extended.stx_nlink) = (status.st_ino, status.st_nlink as _);
     (extended.stx_mode, extended.stx_blksize) = (status.st_mode as u16, BLOCK_BYTES);
+    (extended.stx_uid, extended.stx_gid) = (status.st_uid, status.st_gid);
     (extended.stx_size, extended.stx_blocks) =
         (status.st_size.cast_unsigned(), status.st_blocks.cast_unsigned());
-    extended.stx_mtime.tv_sec = status.st_mtime;
-    [extended.stx_atime, extended.stx_btime, extended.stx_ctime] = [extended.stx_mtime; 3];
+    for (field, (seconds, nanoseconds)) in [
+        (&mut extended.stx_atime, (status.st_atime, status.st_atime_nsec)),
+        (&mut extended.stx_mtime, (status.st_mtime, status.st_mtime_nsec)),
+        (&mut extended.stx_ctime, (status.st_ctime, status.st_ctime_nsec)),
+        (&mut extended.stx_btime, split(created_ns)),
+    ] {
+        (field.tv_sec, field.tv_nsec) = (seconds, nanoseconds as u32);
+    }
     extended
 }
 
@@ -150,15 +182,26 @@ impl OpenFile {
         on_disk(node, |disk| Ok(disk.metadata(self.inode).length))
     }
 
-    pub(super) fn seek(&self, node: &Node, offset: i64, whence: c_int) -> SyscallResult {
+    /// Resolves an offset that is relative to `whence`.
+    pub(super) fn offset(&self, node: &Node, offset: i64, whence: c_int) -> SyscallResult {
         let base = match whence {
             libc::SEEK_SET => 0,
             libc::SEEK_CUR => self.position.get(),
             libc::SEEK_END => self.length(node)?,
+            // A file system may report holes as data.
+            libc::SEEK_DATA | libc::SEEK_HOLE if offset.cast_unsigned() >= self.length(node)? => {
+                return Err(Errno(libc::ENXIO));
+            }
+            libc::SEEK_DATA => 0,
+            libc::SEEK_HOLE => return Ok(self.length(node)?.cast_signed()),
             _ => return Err(Errno(libc::EINVAL)),
         };
         let position = base.cast_signed().checked_add(offset).filter(|position| *position >= 0);
-        self.position.set(position.ok_or(Errno(libc::EINVAL))?.cast_unsigned());
+        position.ok_or(Errno(libc::EINVAL))
+    }
+
+    pub(super) fn seek(&self, node: &Node, offset: i64, whence: c_int) -> SyscallResult {
+        self.position.set(self.offset(node, offset, whence)?.cast_unsigned());
         self.entries.take();
         Ok(self.position.get().cast_signed())
     }
@@ -168,14 +211,20 @@ impl OpenFile {
         let mut entries = self.entries.borrow_mut();
         if entries.is_none() {
             let listed = kernel::with(|kernel| kernel.list_directory(node.host, self.inode, true))??;
-            let record = |(name, inode, metadata): (String, Inode, squall_host::disk::Metadata)| {
+            let record = |(name, inode, metadata): (String, Inode, Metadata)| {
                 let length = (20 + name.len()).next_multiple_of(8);
-                let kind = if metadata.is_directory { libc::DT_DIR } else { libc::DT_REG };
+                // The `DT_*` constants are the high bits of the `S_IF*` constants.
+                let kind = (file_type(&metadata) >> 12) as u8;
                 let start =
                     [&inode.to_ne_bytes()[..], &[0; 8], &(length as u16).to_ne_bytes(), &[kind]].concat();
                 start.into_iter().chain(name.bytes()).chain(std::iter::repeat(0)).take(length).collect()
             };
-            *entries = Some(listed.into_iter().map(record).collect());
+            let dots = on_disk(node, |disk| {
+                let parent = disk.find(&format!("{}/..", self.path)).unwrap_or(self.inode);
+                Ok([(".", self.inode), ("..", parent)]
+                    .map(|(name, inode)| (name.into(), inode, disk.metadata(inode))))
+            })?;
+            *entries = Some(dots.into_iter().chain(listed).map(record).collect());
         }
         let (entries, mut filled) = (entries.get_or_insert_default(), 0);
         while let Some(record) = entries.front().filter(|record| filled + record.len() <= buffer.len()) {

@@ -9,6 +9,7 @@
 
 mod addresses;
 mod allocations;
+mod attributes;
 mod call;
 mod context;
 mod descriptor_calls;
@@ -20,6 +21,7 @@ mod filter;
 mod functions;
 mod futex;
 mod hidden_entries;
+mod locks;
 mod mappings;
 mod paths;
 mod place;

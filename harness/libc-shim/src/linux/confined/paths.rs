@@ -10,8 +10,10 @@ use std::rc::Rc;
 
 use squall_host::disk::Inode;
 
+use super::attributes;
 use super::call::{Argument, Errno, Syscall, SyscallResult};
 use super::descriptors::Kind;
+use super::dispatch::{PATH_CALLS, XATTR_CALLS};
 use super::files::{self, OpenFile, on_disk};
 use super::threads::Node;
 use super::world::World;
@@ -36,7 +38,8 @@ fn named(call: &Syscall) -> Option<(Argument, Argument)> {
     match call.number() {
         libc::SYS_truncate | libc::SYS_statfs => Some((Argument::WORKING_DIRECTORY, a)),
         libc::SYS_symlinkat => Some((b, c)),
-        number => super::dispatch::PATH_CALLS.contains(&number).then_some((a, b)),
+        number if XATTR_CALLS.contains(&number) => Some((Argument::WORKING_DIRECTORY, a)),
+        number => PATH_CALLS.contains(&number).then_some((a, b)),
     }
 }
 
@@ -86,6 +89,7 @@ fn changes_files(call: &Syscall) -> bool {
         libc::SYS_openat => call.arguments()[2].has(CHANGING_FLAGS | libc::O_CREAT),
         libc::SYS_newfstatat | libc::SYS_statx | libc::SYS_statfs | libc::SYS_readlinkat => false,
         libc::SYS_faccessat | libc::SYS_faccessat2 | libc::SYS_openat2 => false,
+        libc::SYS_getxattr | libc::SYS_lgetxattr | libc::SYS_listxattr | libc::SYS_llistxattr => false,
         _ => true,
     }
 }
@@ -96,13 +100,15 @@ fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Syscall) -> Sy
     match call.number() {
         libc::SYS_openat => return open(world, node, path, call),
         // SAFETY: the third argument of this call is a `stat`.
-        libc::SYS_newfstatat => unsafe { c.pointer() }.write(files::status(node, find()?)?),
+        libc::SYS_newfstatat => unsafe { c.pointer() }.write(files::status(node, find()?)?.basic),
         // SAFETY: the fifth argument of this call is a `statx`.
         libc::SYS_statx => unsafe { e.pointer() }.write(files::extended(files::status(node, find()?)?)),
         // SAFETY: the second argument of this call is a `statfs`.
         libc::SYS_statfs => unsafe { b.pointer() }.write(find().map(|_| files::file_system())?),
         libc::SYS_truncate => return files::set_len(node, copy_up(world, node, path)?, b.offset()?),
-        libc::SYS_mkdirat => on_disk(node, |disk| disk.make_directory(path))?,
+        libc::SYS_mkdirat => {
+            _ = attributes::set_initial_mode(node, on_disk(node, |disk| disk.make_directory(path))?, c)?
+        }
         libc::SYS_unlinkat => on_disk(node, |disk| disk.remove(path, c.has(libc::AT_REMOVEDIR)))?,
         libc::SYS_linkat => {
             // SAFETY: the fourth argument of this call is a path.
@@ -116,7 +122,10 @@ fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Syscall) -> Sy
             match e.int().cast_unsigned() {
                 libc::RENAME_NOREPLACE if is_taken() => return Err(Errno(libc::EEXIST)),
                 0 | libc::RENAME_NOREPLACE => {}
-                _ => return Err(Errno(libc::EINVAL)),
+                _ => {
+                    world.ignored("calls renameat2 with RENAME_EXCHANGE or RENAME_WHITEOUT");
+                    return Err(Errno(libc::EINVAL));
+                }
             }
             if is_taken() {
                 copy_up(world, node, &to)?;
@@ -129,10 +138,27 @@ fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Syscall) -> Sy
             return Err(world.unsupported("creates a symbolic link or a device"));
         }
         libc::SYS_openat2 => return Err(Errno(libc::ENOSYS)),
-        // Permissions, ownership and timestamps are not simulated, so only check that the file exists.
-        _ => _ = find()?,
+        libc::SYS_fchmodat => return attributes::set_mode(node, find()?, c),
+        libc::SYS_fchownat => return attributes::set_owner(node, find()?, c, d),
+        // SAFETY: the third argument of this call is null or an array of two times.
+        libc::SYS_utimensat => return attributes::set_times(node, find()?, unsafe { c.pointer() }.read()),
+        libc::SYS_faccessat | libc::SYS_faccessat2 => {
+            let needed = (c.int() & (libc::R_OK | libc::W_OK)).cast_unsigned() << 6;
+            attributes::check_access(world, node, find()?, needed)?;
+        }
+        _ => return find().and_then(|_| attributes::refuse_extended(world)),
+    }
+    if [libc::SYS_mkdirat, libc::SYS_unlinkat, libc::SYS_renameat2].contains(&call.number()) {
+        check_parent(world, node, path)?;
     }
     Ok(0)
+}
+
+/// Records a caveat if the directory that contains `path` is read-only.
+fn check_parent(world: &World, node: &Node, path: &str) -> Result<(), Errno> {
+    let parent = std::path::Path::new(path).parent().and_then(|parent| parent.to_str()).unwrap_or("/");
+    let Ok(directory) = on_disk(node, |disk| disk.find(parent)) else { return Ok(()) };
+    attributes::check_access(world, node, directory, libc::S_IWUSR)
 }
 
 /// Returns the inode of a file that the node is about to modify. A real file in a temporary directory is a test
@@ -157,15 +183,24 @@ fn copy_up(world: &World, node: &Node, path: &str) -> Result<Inode, Errno> {
 }
 
 fn open(world: &World, node: &Rc<Node>, path: &str, call: &Syscall) -> Result<c_long, Errno> {
-    let flags = call.arguments()[2];
+    let [_, _, flags, mode, ..] = call.arguments();
     if flags.int() & libc::O_TMPFILE == libc::O_TMPFILE {
         return Err(Errno(libc::EOPNOTSUPP));
     }
-    let inode = on_disk(node, |disk| match disk.find(path) {
-        Ok(inode) if !(flags.has(libc::O_CREAT) && flags.has(libc::O_EXCL)) => Ok(inode),
-        Err(error) if !flags.has(libc::O_CREAT) => Err(error),
-        _ => disk.create_file(path),
-    })?;
+    let inode = match on_disk(node, |disk| disk.find(path)) {
+        Ok(inode) if !(flags.has(libc::O_CREAT) && flags.has(libc::O_EXCL)) => {
+            let needed = if flags.has(CHANGING_FLAGS) { libc::S_IWUSR } else { libc::S_IRUSR };
+            attributes::check_access(world, node, inode, needed)?;
+            inode
+        }
+        Err(errno) if !flags.has(libc::O_CREAT) => return Err(errno),
+        _ => {
+            let inode = on_disk(node, |disk| disk.create_file(path))?;
+            attributes::set_initial_mode(node, inode, mode)?;
+            check_parent(world, node, path)?;
+            inode
+        }
+    };
     let (is_directory, real) = on_disk(node, |disk| {
         let real = disk.real_path(inode).and_then(|real| CString::new(real.as_os_str().as_bytes()).ok());
         Ok((disk.metadata(inode).is_directory, real))

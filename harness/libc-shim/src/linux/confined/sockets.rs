@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker, ready};
 use squall_host::kernel::{self, ConnectionId, Side};
 
 use super::addresses::Address;
+use super::attributes;
 use super::call::{Argument, Errno, SyscallResult};
 use super::descriptors::{Description, Kind};
 use super::files::on_disk;
@@ -116,7 +117,8 @@ impl Socket {
                 if !name.starts_with('\0') {
                     let in_use =
                         |errno| if errno == Errno(libc::EEXIST) { Errno(libc::EADDRINUSE) } else { errno };
-                    on_disk(node, |disk| disk.create_file(&name)).map_err(in_use)?;
+                    let inode = on_disk(node, |disk| disk.create_file(&name)).map_err(in_use)?;
+                    attributes::change(node, inode, |attributes| attributes.is_socket = true)?;
                 }
                 node.unix_ports.borrow_mut().insert(name, self.take_port()?.1);
             }

@@ -21,6 +21,7 @@ use crate::simulated;
 use super::call::Errno;
 use super::context::ThreadContext;
 use super::futex::{self, FutexWait};
+use super::locks::Locks;
 use super::mappings::Mappings;
 use super::place::CallSite;
 use super::stopping::{Repetitions, Sampler};
@@ -50,6 +51,8 @@ pub(super) struct Node {
     pub(super) is_dying: Cell<bool>,
     pub(super) is_dead: Cell<bool>,
     pub(super) mappings: Mappings,
+    pub(super) locks: Locks,
+    pub(super) umask: Cell<c_int>,
     /// Maps Unix socket names to loopback ports.
     pub(super) unix_ports: RefCell<BTreeMap<String, u16>>,
     threads: RefCell<Vec<Rc<Thread>>>,
@@ -213,6 +216,23 @@ impl Thread {
             && (self.flag.0.load(Relaxed)
                 || self.until_ns.get() <= now_ns
                 || self.futex.get().is_some_and(|wait| wait.has_changed(world)))
+    }
+}
+
+/// The threads and epoll instances that wait for an object to change.
+#[derive(Default)]
+pub(super) struct Waiters(RefCell<Vec<Waker>>);
+
+impl Waiters {
+    pub(super) fn add(&self, context: &Context<'_>) {
+        let mut wakers = self.0.borrow_mut();
+        if !wakers.iter().any(|waker| waker.data() == context.waker().data()) {
+            wakers.push(context.waker().clone());
+        }
+    }
+
+    pub(super) fn wake(&self) {
+        self.0.borrow_mut().drain(..).for_each(Waker::wake);
     }
 }
 
@@ -401,6 +421,8 @@ impl Process {
             is_dying: Cell::new(false),
             is_dead: Cell::new(false),
             mappings: Mappings::default(),
+            locks: Locks::default(),
+            umask: Cell::new(0o022),
             unix_ports: RefCell::default(),
             threads: RefCell::default(),
             has_exited: Cell::new(false),

@@ -169,6 +169,33 @@ impl World {
         Errno(libc::ENOSYS)
     }
 
+    /// Records a feature that the software may not depend on. If the run fails, its verdict becomes unknown.
+    pub(super) fn ignored(&self, act: &str) {
+        let remedy = format!("Disable that feature in tests, or {OWN_PROCESSES}");
+        self.add_caveat(format!("{act}, which is not simulated"), remedy, true);
+    }
+
+    /// Records a missing feature that libraries routinely request and can do without. If the run fails, it gets a note.
+    pub(super) fn optional(&self, act: &str) {
+        let remedy = format!("If the failure depends on that, {OWN_PROCESSES}");
+        self.add_caveat(format!("{act}, which is not simulated"), remedy, false);
+    }
+
+    /// Records a caveat about the current node, unless one of the same severity is already recorded.
+    pub(super) fn add_caveat(&self, act: String, remedy: String, is_gap: bool) {
+        let Some(thread) = self.current_thread().filter(|thread| !thread.is_dying()) else { return };
+        let mut caveats = self.caveats.borrow_mut();
+        if caveats.iter().all(|caveat| caveat.is_gap != is_gap) {
+            caveats.push(Caveat {
+                host: thread.node.host,
+                act,
+                place: Rc::new(CallSite::here()),
+                remedy,
+                is_gap,
+            });
+        }
+    }
+
     /// Records that a thread outside the run has woken the running node.
     pub(super) fn note_fault(&self) {
         if self.escape.borrow().is_none() {
