@@ -47,6 +47,8 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Syscall
                     if unsafe { c.pointer::<c_int>() }.read() == Some(0) { 0 } else { libc::O_NONBLOCK };
                 description.flags.set(description.flags.get() & !libc::O_NONBLOCK | flag);
             }
+            // SAFETY: this request takes a pointer to an `int`.
+            libc::FIONREAD => unsafe { c.pointer() }.write(unread_bytes(&description)? as c_int),
             libc::FIOCLEX | libc::FIONCLEX => {}
             _ => return Err(Errno(libc::ENOTTY)),
         },
@@ -63,11 +65,15 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Syscall
         (libc::SYS_epoll_ctl, Kind::Poller(poller)) => {
             // SAFETY: the other operations take an `epoll_event`.
             let event = if b.int() == libc::EPOLL_CTL_DEL { None } else { unsafe { d.pointer() }.read() };
-            poller.control(world, c.int(), event);
+            poller.control(world, b.int(), c.int(), event)?;
         }
         (libc::SYS_epoll_pwait, Kind::Poller(poller)) => {
             // SAFETY: this call takes an `epoll_event` array and its length.
             return poller.wait(unsafe { b.array(c.int() as usize) }, limit_ns(d));
+        }
+        (libc::SYS_lseek, Kind::Pipe(_) | Kind::Socket(_)) => return Err(Errno(libc::ESPIPE)),
+        (libc::SYS_fsync | libc::SYS_fdatasync, Kind::Pipe(_) | Kind::Socket(_)) => {
+            return Err(Errno(libc::EINVAL));
         }
         (_, Kind::File(file)) => return of_file(world, &description, file, call),
         (_, Kind::Socket(socket)) => return of_socket(world, &description, socket, call),
@@ -105,11 +111,19 @@ fn offset_of(call: &Syscall) -> Result<Option<u64>, Errno> {
     }
 }
 
+fn unread_bytes(description: &Description) -> Result<usize, Errno> {
+    match &description.kind {
+        Kind::Pipe(pipe) => Ok(pipe.unread_bytes()),
+        _ => Err(Errno(libc::ENOTTY)),
+    }
+}
+
 fn status(description: &Description) -> Result<Status, Errno> {
     let mut status: libc::stat = zeroed();
     status.st_mode = match &description.kind {
         Kind::File(file) => return files::status(&description.node, file.inode),
         Kind::Socket(_) => libc::S_IFSOCK | 0o777,
+        Kind::Pipe(_) => libc::S_IFIFO | 0o600,
         _ => libc::S_IFCHR | 0o666,
     };
     Ok(Status { basic: status, created_ns: 0 })
@@ -173,10 +187,10 @@ fn read(description: &Description, at: Option<u64>, buffer: &mut [u8]) -> Result
         Kind::File(file) => file.read(description, at, buffer),
         Kind::Socket(socket) if at.is_none() => Ok(socket.receive(description, buffer, 0)?.count),
         Kind::Counter(counter) if buffer.len() >= 8 => {
-            let limit_ns = if description.has(libc::O_NONBLOCK) { 0 } else { u64::MAX };
-            buffer[..8].copy_from_slice(&counter.take(limit_ns)?.to_ne_bytes());
+            buffer[..8].copy_from_slice(&counter.take(description.limit_ns())?.to_ne_bytes());
             Ok(8)
         }
+        Kind::Pipe(pipe) if at.is_none() => pipe.read(buffer, description.limit_ns()),
         Kind::Random => {
             buffer.chunks_mut(8).for_each(|chunk| {
                 chunk.copy_from_slice(&simulated::next_word().to_le_bytes()[..chunk.len()])
@@ -191,6 +205,7 @@ fn write(description: &Description, at: Option<u64>, bytes: &[u8]) -> SyscallRes
     match (&description.kind, bytes.first_chunk()) {
         (Kind::File(file), _) => file.write(description, at, bytes),
         (Kind::Socket(socket), _) if at.is_none() => socket.send(description, bytes, 0, None),
+        (Kind::Pipe(pipe), _) if at.is_none() => pipe.write(bytes, description.limit_ns()),
         (Kind::Counter(counter), Some(more)) => {
             counter.add(u64::from_ne_bytes(*more));
             Ok(8)
@@ -255,7 +270,6 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &S
             // SAFETY: this call takes a `sockaddr` and its length.
             return socket.connect(description, Address::parse(unsafe { b.bytes(c.int() as usize) })?);
         }
-        libc::SYS_fsync | libc::SYS_fdatasync => return Err(Errno(libc::EINVAL)),
         libc::SYS_shutdown => return socket.shut_down(b.int()),
         libc::SYS_getsockname | libc::SYS_getpeername => {
             let name = socket.name(node, call.number() == libc::SYS_getpeername)?;

@@ -11,6 +11,7 @@ use std::task::Waker;
 use super::call::{Errno, Syscall, SyscallResult};
 use super::files::OpenFile;
 use super::locks;
+use super::pipes::PipeEnd;
 use super::polling::{Counter, Poller};
 use super::sockets::Socket;
 use super::threads::Node;
@@ -27,6 +28,7 @@ pub(super) enum Kind {
     Socket(Socket),
     Poller(Poller),
     Counter(Counter),
+    Pipe(PipeEnd),
     /// The `/dev/urandom` device.
     Random,
 }
@@ -47,6 +49,11 @@ impl Description {
         self.watchers.borrow().iter().for_each(Waker::wake_by_ref);
     }
 
+    /// Returns how long a read or write may block.
+    pub(super) fn limit_ns(&self) -> u64 {
+        if self.has(libc::O_NONBLOCK) { 0 } else { u64::MAX }
+    }
+
     pub(super) fn has(&self, flags: c_int) -> bool {
         self.flags.get() & flags != 0
     }
@@ -62,7 +69,7 @@ impl Drop for Description {
             _ if self.node.is_dying.get() => {}
             Kind::File(file) => file.close(&self.node),
             Kind::Socket(socket) => socket.close(),
-            Kind::Poller(_) | Kind::Counter(_) | Kind::Random => {}
+            Kind::Poller(_) | Kind::Counter(_) | Kind::Pipe(_) | Kind::Random => {}
         }
     }
 }
@@ -136,6 +143,10 @@ impl World {
                 let Kind::File(file) = &description.kind else { return Err(Errno(libc::EBADF)) };
                 // SAFETY: these commands take a `flock`.
                 return locks::control(&description.node, file, command.int(), unsafe { value.pointer() });
+            }
+            libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ => {
+                let Kind::Pipe(pipe) = &description.kind else { return Err(Errno(libc::EBADF)) };
+                return pipe.resize((command.int() == libc::F_SETPIPE_SZ).then(|| value.int() as usize));
             }
             libc::F_SETFD => {}
             libc::F_SETLEASE | libc::F_NOTIFY | libc::F_SETOWN => {

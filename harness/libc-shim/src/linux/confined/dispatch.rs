@@ -12,6 +12,7 @@ use super::super::to_ns;
 
 use super::call::{Argument, Errno, Pointer, Syscall, SyscallResult};
 use super::descriptors::{Kind, owner};
+use super::pipes::PipeEnd;
 use super::polling::{self, Counter, Poller};
 use super::sockets::Socket;
 use super::threads::{NS_PER_MS, Node};
@@ -20,6 +21,7 @@ use super::{descriptor_calls, exits, futex, mappings, paths, preemption, stoppin
 
 /// The work units charged for `sched_yield`, so that a spinning thread advances simulated time.
 const YIELD_WORK: u64 = 20;
+pub(super) const OWN_SIGNAL: &str = "sends a signal to its own process";
 const SIGNAL_TIMER: &str = "sets a timer that sends a signal";
 /// The syscall number of `renameat`, which the `libc` crate does not define on every architecture.
 const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
@@ -56,13 +58,14 @@ pub(super) const TRAPPED_CALLS: [&[c_long]; 5] = [
         SYS_RENAMEAT, libc::SYS_symlinkat, libc::SYS_truncate, libc::SYS_statfs, libc::SYS_sync, libc::SYS_msync, libc::SYS_socket,
         libc::SYS_socketpair, libc::SYS_epoll_create1, libc::SYS_eventfd2, libc::SYS_ppoll, libc::SYS_futex, libc::SYS_sched_yield,
         libc::SYS_nanosleep, libc::SYS_clock_nanosleep, libc::SYS_io_uring_setup, libc::SYS_io_setup, libc::SYS_timerfd_create,
-        libc::SYS_inotify_init1, libc::SYS_setitimer, libc::SYS_timer_create, libc::SYS_umask,
+        libc::SYS_inotify_init1, libc::SYS_setitimer, libc::SYS_timer_create, libc::SYS_umask, libc::SYS_pipe2, libc::SYS_kill,
+        libc::SYS_pselect6,
     ],
     #[cfg(target_arch = "x86_64")]
     &[
         libc::SYS_open, libc::SYS_creat, libc::SYS_stat, libc::SYS_lstat, libc::SYS_mkdir, libc::SYS_rmdir, libc::SYS_unlink,
         libc::SYS_rename, libc::SYS_link, libc::SYS_symlink, libc::SYS_readlink, libc::SYS_access, libc::SYS_chmod, libc::SYS_chown,
-        libc::SYS_poll, libc::SYS_epoll_create, libc::SYS_alarm, libc::SYS_lchown,
+        libc::SYS_poll, libc::SYS_epoll_create, libc::SYS_alarm, libc::SYS_lchown, libc::SYS_pipe,
     ],
     #[cfg(not(target_arch = "x86_64"))]
     &[],
@@ -110,6 +113,7 @@ unsafe fn modern_equivalent(call: &Syscall) -> Option<Syscall> {
             libc::SYS_access => (libc::SYS_faccessat, &[here, a, b]),
             libc::SYS_chmod => (libc::SYS_fchmodat, &[here, a, b]),
             libc::SYS_chown | libc::SYS_lchown => (libc::SYS_fchownat, &[here, a, b, c]),
+            libc::SYS_pipe => (libc::SYS_pipe2, &[a]),
             libc::SYS_epoll_create => (libc::SYS_epoll_create1, &[]),
             libc::SYS_epoll_wait => (libc::SYS_epoll_pwait, &[a, b, c, d]),
             _ => return None,
@@ -221,7 +225,7 @@ fn with_descriptor(world: &World, call: &Syscall) -> Option<SyscallResult> {
 }
 
 fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Syscall) -> Option<SyscallResult> {
-    let [a, b, c, d, ..] = call.arguments();
+    let [a, b, c, d, e, _] = call.arguments();
     let unsupported = |act| (!world.allows("system-calls")).then(|| Err(world.unsupported(act)));
     match (call.number(), node) {
         (number, _) if WRITING_CALLS.contains(&number) && a.int() > libc::STDERR_FILENO => real_write(world, a),
@@ -239,10 +243,12 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Syscall) ->
             unsafe { d.pointer() }.write([socket.open(world, node, b)? as i32, other.open(world, node, b)? as i32]);
             Ok(0)
         }),
+        // A child process can inherit only real pipes.
+        // SAFETY: the first argument of this call points to an array of two descriptors.
+        (libc::SYS_pipe2, Some(node)) if !world.allows("process") => Some(pipe(world, node, unsafe { a.pointer() }, b)),
         (libc::SYS_epoll_create1, Some(node)) => Some(world.open(node, Kind::Poller(Poller::default()), 0)),
         (libc::SYS_eventfd2, Some(node)) => {
-            let counter = Counter::default();
-            counter.add(a.int().cast_unsigned().into());
+            let counter = Counter::new(a.int().cast_unsigned().into(), b.has(libc::EFD_SEMAPHORE));
             Some(world.open(node, Kind::Counter(counter), b.int() & libc::O_NONBLOCK))
         }
         #[cfg(target_arch = "x86_64")]
@@ -260,6 +266,9 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Syscall) ->
         (libc::SYS_nanosleep, Some(_)) => sleep(world, unsafe { a.pointer() }.read()?),
         // SAFETY: the third argument of this call points to a `timespec`.
         (libc::SYS_clock_nanosleep, Some(_)) if b.int() == 0 => sleep(world, unsafe { c.pointer() }.read()?),
+        // SAFETY: the fifth argument of this call is a `timespec` or null.
+        (libc::SYS_pselect6, Some(_)) if a.int() == 0 => sleep(world, unsafe { e.pointer() }.read()?),
+        (libc::SYS_kill, Some(_)) if b.int() != 0 && a.int().cast_unsigned() == std::process::id() => unsupported(OWN_SIGNAL),
         (libc::SYS_sync, Some(_)) => unsupported("syncs all files"),
         (libc::SYS_io_uring_setup | libc::SYS_io_setup, _) => unsupported("uses io_uring or kernel AIO"),
         (libc::SYS_timerfd_create, _) => unsupported("creates a timerfd"),
@@ -269,6 +278,21 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Syscall) ->
         (libc::SYS_inotify_init1, _) => unsupported("watches files with inotify"),
         _ => None,
     }
+}
+
+fn pipe(
+    world: &World,
+    node: &Rc<Node>,
+    descriptors: Pointer<'_, [i32; 2]>,
+    flags: Argument,
+) -> SyscallResult {
+    if flags.has(libc::O_DIRECT) {
+        world.ignored("creates a pipe in packet mode");
+    }
+    let open = |end, access| world.open(node, Kind::Pipe(end), access | flags.int() & libc::O_NONBLOCK);
+    let [reader, writer] = PipeEnd::pair();
+    descriptors.write([open(reader, libc::O_RDONLY)? as i32, open(writer, libc::O_WRONLY)? as i32]);
+    Ok(0)
 }
 
 fn sleep(world: &World, time: libc::timespec) -> Option<SyscallResult> {

@@ -165,10 +165,12 @@ replace! {
     pthread_sigmask | sigprocmask => ignore_signals::<libc::sigset_t>,
     fork | system | execv | execve | execvp => start_program_or_fail,
     posix_spawn | posix_spawnp => start_program_or_return::<{ libc::EPERM }>,
+    posix_spawn_file_actions_adddup2 => start_program_or_return::<{ libc::EPERM }>,
     popen => start_program_or_return::<0>,
     chdir => change_directory,
     exit | _exit | quick_exit => exit_with_status,
     abort | __assert_fail => abort_process,
+    raise => raise_signal,
     pause => pause_thread,
 }
 
@@ -321,6 +323,15 @@ unsafe fn pause_thread(original: &Original, arguments: Arguments) -> c_long {
     notice_pause();
     // SAFETY: the function has no arguments.
     unsafe { original.call(arguments) }
+}
+
+/// Handles `raise`. A node's signal handlers are never installed, so the signal would kill the test process.
+unsafe fn raise_signal(original: &Original, arguments: Arguments) -> c_long {
+    with_world(|world| match world.filter(|world| is_in_node() && !world.allows("system-calls")) {
+        Some(world) => fail(inside(|| world.unsupported(dispatch::OWN_SIGNAL)).0).into(),
+        // SAFETY: the only argument of the function is a number.
+        None => unsafe { original.call(arguments) },
+    })
 }
 
 /// Handles `chdir`.

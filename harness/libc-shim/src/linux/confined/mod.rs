@@ -24,6 +24,7 @@ mod hidden_entries;
 mod locks;
 mod mappings;
 mod paths;
+mod pipes;
 mod place;
 mod polling;
 mod preemption;
