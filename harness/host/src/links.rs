@@ -7,7 +7,8 @@ pub struct Message<'a> {
     pub from: usize,
     /// The index of the host that receives the message.
     pub to: usize,
-    /// The kind of the message: `tcp-connect`, `tcp-accept`, `tcp-data`, `tcp-end`, `tcp-reset` or `udp`.
+    /// The kind of the message: `tcp-connect`, `tcp-accept`, `tcp-data`, `tcp-end`, `tcp-reset`,
+    /// `tcp-keepalive`, `udp` or `icmp-unreachable`.
     pub kind: &'static str,
     /// The payload, which is empty for control messages.
     pub bytes: &'a [u8],

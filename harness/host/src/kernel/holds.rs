@@ -12,7 +12,7 @@ impl Kernel {
             return Some(event);
         };
         let held = self.held.entry(link).or_default();
-        if held.len() < HELD_MAX || !matches!(event, Event::Datagram { .. }) {
+        if held.len() < HELD_MAX || !matches!(event, Event::Datagram(_)) {
             held.push(event);
         }
         None
@@ -33,9 +33,12 @@ impl Kernel {
     fn link_of(&mut self, event: &Event) -> Option<(usize, usize)> {
         match event {
             Event::Head { connection, side } => self.hosts_of(*connection, *side),
-            Event::Reset { connection, side, .. } => self.hosts_of(*connection, 1 - *side),
-            Event::Datagram { from, to, .. } => Some((from.0, to.0)),
-            Event::Writes { .. } => None,
+            Event::Reset { connection, side, .. } | Event::Probe { connection, side, .. } => {
+                self.hosts_of(*connection, 1 - *side)
+            }
+            Event::Datagram(datagram) => Some((datagram.sender.host, datagram.host)),
+            Event::PortUnreachable { from, socket } => Some((*from, socket.host)),
+            Event::Writes { .. } | Event::Timer { .. } => None,
         }
     }
 }

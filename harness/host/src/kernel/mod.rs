@@ -6,21 +6,28 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 use std::task::Waker;
 
 use crate::disk::{Disk, DiskConfig, Inode, Loss, Metadata, SyncTicket};
 use crate::links::{Links, Message};
 
+mod connection;
 mod datagrams;
 mod holds;
+mod keepalive;
+mod options;
+mod ports;
 mod readiness;
 mod streams;
 
-pub(crate) use datagrams::DatagramSocket;
+use connection::Connection;
+use datagrams::Datagram;
+pub use options::{Handle, SocketOptions};
+use ports::BoundSocket;
+pub use ports::{Protocol, SocketId};
 pub use readiness::Readiness;
-use streams::{Connection, Listener};
 pub use streams::{ConnectionId, Side};
 
 /// The first port in the ephemeral range.
@@ -65,7 +72,13 @@ enum Event {
     /// A host's deferred writes are applied to their files.
     Writes { host: usize },
     /// A datagram arrives.
-    Datagram { from: (usize, SocketAddr), to: (usize, u16), bytes: Vec<u8> },
+    Datagram(Datagram),
+    /// A connected UDP socket learns that its peer's port is closed.
+    PortUnreachable { from: usize, socket: SocketId },
+    /// The keepalive timer or the user timeout of `side` may have expired.
+    Timer { connection: ConnectionId, side: Side, due_ms: u64 },
+    /// A keepalive probe, or the answer to one, reaches `side`.
+    Probe { connection: ConnectionId, side: Side, is_answer: bool },
 }
 
 /// The simulated kernel, shared by all hosts in a run.
@@ -86,8 +99,10 @@ pub struct Kernel {
     connections: Vec<Option<Connection>>,
     unused: Vec<usize>,
     last_generation: u64,
-    listeners: BTreeMap<(usize, u16), Listener>,
-    datagram_sockets: BTreeMap<(usize, u16), DatagramSocket>,
+    sockets: BTreeMap<SocketId, BoundSocket>,
+    /// The socket of the `net` module whose descriptor was requested last. They all share one placeholder descriptor, so
+    /// an option that is set on the placeholder is meant for this socket.
+    pub placeholder_owner: Option<Handle>,
     /// Tasks to wake once the borrow of the kernel is released.
     woken: Vec<Waker>,
     /// The number of random decisions made in the current millisecond.
@@ -162,8 +177,8 @@ pub(crate) fn start(
         connections: Vec::new(),
         unused: Vec::new(),
         last_generation: 0,
-        listeners: BTreeMap::new(),
-        datagram_sockets: BTreeMap::new(),
+        sockets: BTreeMap::new(),
+        placeholder_owner: None,
         woken: Vec::new(),
         decisions: 0,
         unreachable_port: None,
@@ -205,7 +220,12 @@ impl Kernel {
                 Event::Head { connection, side } => self.advance_send_queue(connection, side),
                 Event::Reset { connection, side, error } => self.receive_reset(connection, side, error),
                 Event::Writes { host } => self.disk_of(host).apply_deferred_writes(None),
-                Event::Datagram { from, to, bytes } => self.receive_datagram(from, to, bytes),
+                Event::Datagram(datagram) => self.receive_datagram(datagram),
+                Event::PortUnreachable { from, socket } => self.receive_port_unreachable(from, socket),
+                Event::Timer { connection, side, due_ms } => self.fire_timer(connection, side, due_ms),
+                Event::Probe { connection, side, is_answer } => {
+                    self.receive_probe(connection, side, is_answer)
+                }
             }
         }
     }
@@ -224,6 +244,11 @@ impl Kernel {
     /// Returns the index of the currently running host.
     pub fn current_host(&self) -> usize {
         self.current
+    }
+
+    /// Returns the name of the currently running host.
+    pub fn host_name(&self) -> &str {
+        &self.machines[self.current].name
     }
 
     /// Returns the disk of the current host.
@@ -337,8 +362,7 @@ impl Kernel {
                 (self.draw)("host.power", [host as u64, nth, place]) % choices
             })
         });
-        self.listeners.retain(|(owner, _), _| *owner != host);
-        self.datagram_sockets.retain(|(owner, _), _| *owner != host);
+        self.sockets.retain(|id, _| id.host != host);
         self.close_streams(host, power);
         has_hit_data
     }

@@ -12,9 +12,11 @@ pub struct Readiness {
     pub has_ended: bool,
     /// True if the connection has failed.
     pub is_closed: bool,
+    /// True if an error is pending.
+    pub has_error: bool,
 }
 
 impl Readiness {
     pub(super) const CLOSED: Self =
-        Self { can_read: true, can_write: true, has_ended: true, is_closed: true };
+        Self { can_read: true, can_write: true, has_ended: true, is_closed: true, has_error: true };
 }

@@ -6,17 +6,16 @@
 //! deliberately short, so that connections recover within the run's deadline after the last fault. As TCP guarantees,
 //! data is never reordered, duplicated or corrupted. A read may return several writes or part of one.
 
-use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll, Waker};
 
 use crate::links::Message;
 
-use super::{Event, Kernel, Power, Readiness, address};
+use super::connection::{Connection, End, Segment, SentSegment, WINDOW_BYTES};
+use super::ports::{destination, source_ip};
+use super::{Event, Kernel, Power, Protocol, Readiness, SocketId, SocketOptions};
 
-/// The flow-control window: the maximum number of bytes written but not yet read by the peer.
-const WINDOW_BYTES: usize = 256 << 10;
 /// One in this many reads is a short read, which returns only part of the available data.
 const SPLIT_ONE_IN: u64 = 16;
 /// The maximum number of retransmissions before a connection times out.
@@ -34,103 +33,6 @@ pub struct ConnectionId {
     generation: u64,
 }
 
-/// A listening TCP port.
-#[derive(Debug, Default)]
-pub(super) struct Listener {
-    waiting: VecDeque<ConnectionId>,
-    acceptors: Vec<Waker>,
-    /// True if the listener is bound to a loopback address, which other hosts cannot reach.
-    is_local: bool,
-}
-
-/// A TCP segment, carrying either data or a control message.
-#[derive(Debug)]
-enum Segment {
-    Connect,
-    Accept,
-    Data(Vec<u8>),
-    End,
-}
-
-impl Segment {
-    fn kind(&self) -> &'static str {
-        match self {
-            Self::Connect => "tcp-connect",
-            Self::Accept => "tcp-accept",
-            Self::Data(_) => "tcp-data",
-            Self::End => "tcp-end",
-        }
-    }
-
-    fn bytes(&self) -> &[u8] {
-        if let Self::Data(bytes) = self { bytes } else { &[] }
-    }
-}
-
-/// A segment in flight.
-#[derive(Debug)]
-struct SentSegment {
-    segment: Segment,
-    /// The time at which the segment arrives or, if it is lost, is retransmitted.
-    due_ms: u64,
-    is_lost: bool,
-}
-
-/// One side of a connection.
-#[derive(Debug)]
-struct End {
-    host: usize,
-    address: SocketAddr,
-    /// True while the host's software holds this endpoint open.
-    is_open: bool,
-    error: Option<io::ErrorKind>,
-    /// Received data that has not been read yet.
-    inbox: VecDeque<Vec<u8>>,
-    /// The number of bytes already read from the first received chunk.
-    read: usize,
-    /// True if the peer has shut down its write half.
-    has_ended: bool,
-    /// True if this endpoint has shut down its write half.
-    is_shut_down: bool,
-    /// The number of bytes that this side has written and the other has not read.
-    unread: usize,
-    /// The send queue: segments that have not reached the peer yet.
-    send_queue: VecDeque<SentSegment>,
-    /// The number of times that the first segment in the send queue has been lost.
-    losses: u32,
-    readers: Vec<Waker>,
-    writers: Vec<Waker>,
-}
-
-impl End {
-    fn new(host: usize, address: SocketAddr, is_open: bool) -> Self {
-        Self {
-            host,
-            address,
-            is_open,
-            error: None,
-            inbox: VecDeque::new(),
-            read: 0,
-            has_ended: false,
-            is_shut_down: false,
-            unread: 0,
-            send_queue: VecDeque::new(),
-            losses: 0,
-            readers: Vec::new(),
-            writers: Vec::new(),
-        }
-    }
-}
-
-/// A TCP connection.
-#[derive(Debug)]
-pub(super) struct Connection {
-    generation: u64,
-    /// True once the connecting side has learned that the connection was accepted.
-    is_established: bool,
-    ends: [End; 2],
-}
-
 /// Returns the retransmission timeout after `losses` losses, in milliseconds.
 fn retry_ms(losses: u32) -> u64 {
     200 << losses.min(2)
@@ -143,33 +45,8 @@ pub(super) fn wait(waiting: &mut Vec<Waker>, context: &Context<'_>) {
 }
 
 impl Kernel {
-    fn connection(&mut self, id: ConnectionId) -> Option<&mut Connection> {
+    pub(super) fn connection(&mut self, id: ConnectionId) -> Option<&mut Connection> {
         self.connections[id.index].as_mut().filter(|connection| connection.generation == id.generation)
-    }
-
-    /// Opens a TCP listener on the current host. Returns the host index and port.
-    pub fn listen(&mut self, wanted: SocketAddr) -> io::Result<(usize, u16)> {
-        let host = self.current;
-        let port =
-            self.choose_port(wanted.port(), |kernel, port| kernel.listeners.contains_key(&(host, port)))?;
-        self.listeners
-            .insert((host, port), Listener { is_local: wanted.ip().is_loopback(), ..Listener::default() });
-        Ok((host, port))
-    }
-
-    /// Closes a listener and the connections still in its accept queue.
-    pub fn close_listener(&mut self, socket: (usize, u16)) {
-        let waiting = self.listeners.remove(&socket).map(|listener| listener.waiting).unwrap_or_default();
-        for id in waiting {
-            self.close_stream(id, 1);
-        }
-    }
-
-    /// Returns a listener's readiness, and registers the task to be woken by the next connection.
-    pub fn watch_listener(&mut self, socket: (usize, u16), context: &Context<'_>) -> Readiness {
-        let Some(listener) = self.listeners.get_mut(&socket) else { return Readiness::CLOSED };
-        wait(&mut listener.acceptors, context);
-        Readiness { can_read: !listener.waiting.is_empty(), ..Readiness::default() }
     }
 
     /// Returns an endpoint's readiness, and registers the task to be woken when it changes.
@@ -179,39 +56,59 @@ impl Kernel {
         if end.error.is_some() {
             return Readiness::CLOSED;
         }
-        let can_write = (side == 1 || connection.is_established) && end.unread < WINDOW_BYTES;
+        let can_write =
+            (side == 1 || connection.is_established) && (!end.is_window_full() || end.is_shut_down);
         wait(&mut end.readers, context);
         if !can_write {
             wait(&mut end.writers, context);
         }
         let can_read = end.has_ended || !end.inbox.is_empty();
-        Readiness { can_read, can_write, has_ended: end.has_ended, is_closed: false }
+        Readiness { can_read, can_write, has_ended: end.has_ended, ..Readiness::default() }
     }
 
     /// Polls a listener for its next connection and the peer's address.
     pub fn poll_accept(
         &mut self,
-        socket: (usize, u16),
+        socket: SocketId,
         context: &Context<'_>,
     ) -> Poll<io::Result<(ConnectionId, SocketAddr)>> {
-        let Some(listener) = self.listeners.get_mut(&socket) else {
+        let Some(listener) = self.sockets.get_mut(&socket) else {
             return Poll::Ready(Err(io::ErrorKind::NotConnected.into()));
         };
-        let Some(id) = listener.waiting.pop_front() else {
-            wait(&mut listener.acceptors, context);
+        if !listener.is_listening {
+            return Poll::Ready(Err(io::ErrorKind::InvalidInput.into()));
+        }
+        let Some(id) = listener.connections.pop_front() else {
+            wait(&mut listener.readers, context);
             return Poll::Pending;
         };
         let connection = self.connection(id).expect("connections that wait are open");
         Poll::Ready(Ok((id, connection.ends[0].address)))
     }
 
-    /// Starts connecting from `port` on the current host, or from an ephemeral port if it is 0.
-    pub fn connect(&mut self, port: u16, to: SocketAddr) -> io::Result<ConnectionId> {
-        let (from, target) = (self.current, self.host_at(to.ip())?);
-        // Two connections may share a local port if their destinations differ.
-        let port = self.choose_port(port, |_, _| false)?;
-        let own = SocketAddr::new(if to.ip().is_loopback() { to.ip() } else { address(from) }, port);
-        let ends = [End::new(from, own, true), End::new(target, to, false)];
+    /// Starts connecting from the current host. If `bound` is set, the connection replaces that socket and takes its
+    /// address.
+    pub fn connect(
+        &mut self,
+        bound: Option<SocketId>,
+        to: SocketAddr,
+        options: SocketOptions,
+    ) -> io::Result<ConnectionId> {
+        let (from, target, to) = (self.current, self.host_at(to.ip())?, destination(to));
+        let local = match bound {
+            Some(bound) => self.socket_addresses(bound)?.0,
+            // Two connections may share a local port if their destinations differ.
+            None => (std::net::Ipv4Addr::UNSPECIFIED, self.choose_port(0, |_, _| false)?).into(),
+        };
+        if local.ip().is_loopback() && target != from {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        if let Some(bound) = bound {
+            self.unbind(bound);
+        }
+        let own = SocketAddr::new(source_ip(from, local.ip(), to.ip()), local.port());
+        let mut ends = [End::new(from, own, true), End::new(target, to, false)];
+        ends[0].options = options;
         let id = self.add_connection(ends, false);
         self.push(id, 0, Segment::Connect);
         Ok(id)
@@ -258,16 +155,46 @@ impl Kernel {
         Ok((connection.ends[side].address, connection.ends[1 - side].address))
     }
 
+    /// Returns true if the handshake of a connection has completed.
+    pub fn is_established(&mut self, id: ConnectionId) -> bool {
+        self.connection(id).is_some_and(|connection| connection.is_established)
+    }
+
+    /// Clears an endpoint's pending error, and fails with it.
+    pub fn take_stream_error(&mut self, id: ConnectionId, side: Side) -> io::Result<()> {
+        let repeats = self.has_legacy_semantics;
+        let connection = self.connection(id).ok_or(io::ErrorKind::ConnectionReset)?;
+        connection.ends[side].take_error(repeats).map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// Returns the number of bytes that an endpoint can read without blocking.
+    pub fn arrived_bytes(&mut self, id: ConnectionId, side: Side) -> usize {
+        self.connection(id).map_or(0, |connection| connection.ends[side].arrived_bytes())
+    }
+
+    /// Delivers the segments that a peer on the same host has sent to `side`, without waiting for the next millisecond.
+    pub fn deliver_local_segments(&mut self, id: ConnectionId, side: Side) {
+        let Some(Connection { ends, .. }) = self.connection(id) else { return };
+        if ends[0].host == ends[1].host {
+            for _ in 0..ends[1 - side].send_queue.len() {
+                self.advance_send_queue(id, 1 - side);
+            }
+        }
+    }
+
     /// Appends a segment to an endpoint's send queue.
     fn push(&mut self, id: ConnectionId, side: Side, segment: Segment) {
         let connection = self.connection(id).expect("only open connections send");
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let arrival = self.transmit(Message { from, to, kind: segment.kind(), bytes: segment.bytes() });
         let due_ms = arrival.unwrap_or(self.now_ms + retry_ms(0));
-        let send_queue = &mut self.connection(id).expect("it is open").ends[side].send_queue;
-        send_queue.push_back(SentSegment { segment, due_ms, is_lost: arrival.is_none() });
-        if send_queue.len() == 1 {
+        let sent_ms = self.now_ms;
+        let end = &mut self.connection(id).expect("it is open").ends[side];
+        end.timers.written_ms = sent_ms;
+        end.send_queue.push_back(SentSegment { segment, due_ms, is_lost: arrival.is_none(), sent_ms });
+        if end.send_queue.len() == 1 {
             self.schedule(due_ms, Event::Head { connection: id, side });
+            self.arm_timer(id, side);
         }
     }
 
@@ -280,7 +207,8 @@ impl Kernel {
         // The send queue is cleared when the connection fails.
         let Some(mut head) = end.send_queue.pop_front() else { return };
         let losses = end.losses;
-        if losses > RETRIES_MAX {
+        let has_own_timeout = end.is_open && end.options.user_timeout_ms.is_some();
+        if losses > RETRIES_MAX && !has_own_timeout {
             return self.abort_connection(id, side, io::ErrorKind::TimedOut);
         }
         let message = Message { from, to, kind: head.segment.kind(), bytes: head.segment.bytes() };
@@ -295,6 +223,8 @@ impl Kernel {
             if let Some(due_ms) = next_ms {
                 self.schedule(due_ms, Event::Head { connection: id, side });
             }
+            self.note_heard(id, side);
+            self.note_heard(id, 1 - side);
             return self.receive(id, 1 - side, head.segment);
         } else {
             head.is_lost = true;
@@ -314,12 +244,15 @@ impl Kernel {
 
     /// Processes a segment that has arrived at an endpoint.
     fn receive(&mut self, id: ConnectionId, side: Side, segment: Segment) {
+        let is_legacy = self.has_legacy_semantics;
         let connection = self.connection(id).expect("it is open");
         let end = &mut connection.ends[side];
+        let is_gone = !end.is_open || end.error.is_some() && !is_legacy;
         match segment {
             Segment::Connect => return self.receive_connect(id),
+            Segment::Reset => return self.abort_connection(id, side, io::ErrorKind::ConnectionReset),
             Segment::End if !end.is_open => return self.forget_if_closed(id),
-            _ if !end.is_open => return self.refuse(id, side, io::ErrorKind::ConnectionReset),
+            _ if is_gone => return self.refuse(id, side, io::ErrorKind::ConnectionReset),
             Segment::Accept => connection.is_established = true,
             Segment::Data(bytes) => end.inbox.push_back(bytes),
             Segment::End => end.has_ended = true,
@@ -335,26 +268,22 @@ impl Kernel {
 
     fn receive_connect(&mut self, id: ConnectionId) {
         let [client, end] = &self.connection(id).expect("it is open").ends;
-        let (socket, is_local) = ((end.host, end.address.port()), client.host == end.host);
-        let Some(listener) = self.listeners.get_mut(&socket) else {
+        let (host, from, to) = (end.host, client.address, end.address);
+        let listener =
+            self.receiver(host, Protocol::Tcp, from, to).and_then(|socket| self.sockets.get_mut(&socket));
+        let Some(listener) = listener.filter(|listener| listener.connections.len() < BACKLOG_MAX) else {
             return self.refuse(id, 1, io::ErrorKind::ConnectionRefused);
         };
-        if listener.is_local && !is_local {
-            self.unreachable_port = Some(socket);
-            return self.refuse(id, 1, io::ErrorKind::ConnectionRefused);
-        }
-        if listener.waiting.len() >= BACKLOG_MAX {
-            return self.refuse(id, 1, io::ErrorKind::ConnectionRefused);
-        }
-        listener.waiting.push_back(id);
-        let mut acceptors = std::mem::take(&mut listener.acceptors);
-        self.woken.append(&mut acceptors);
-        self.connection(id).expect("it is open").ends[1].is_open = true;
+        listener.connections.push_back(id);
+        self.woken.append(&mut listener.readers);
+        let options = listener.options.clone();
+        let end = &mut self.connection(id).expect("it is open").ends[1];
+        (end.is_open, end.options) = (true, options);
         self.push(id, 1, Segment::Accept);
     }
 
     /// Sends a reset to the peer, because `side` has no socket for the connection.
-    fn refuse(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
+    pub(super) fn refuse(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
         let reset = self.reset_message(id, side);
         // A lost reset is only delayed, because the peer's retransmission triggers another.
         let due_ms = self.transmit(reset).unwrap_or(self.now_ms + retry_ms(0));
@@ -382,9 +311,12 @@ impl Kernel {
 
     /// Aborts one side of a connection with an error.
     pub(super) fn abort_connection(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
+        let is_legacy = self.has_legacy_semantics;
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
-        end.error.get_or_insert(error);
+        // A reset after the peer's orderly close affects only writes.
+        let is_after_close = end.has_ended && error == io::ErrorKind::ConnectionReset && !is_legacy;
+        end.error.get_or_insert(if is_after_close { io::ErrorKind::BrokenPipe } else { error });
         end.send_queue.clear();
         let mut woken = std::mem::take(&mut end.readers);
         woken.append(&mut end.writers);
@@ -400,9 +332,9 @@ impl Kernel {
         peeks: bool,
         context: Option<&Context<'_>>,
     ) -> Poll<io::Result<usize>> {
+        let is_legacy = self.has_legacy_semantics;
         let Some(connection) = self.connection(id) else { return Poll::Ready(Ok(0)) };
-        let end = &connection.ends[side];
-        let arrived = end.inbox.iter().map(Vec::len).sum::<usize>() - end.read;
+        let arrived = connection.ends[side].arrived_bytes();
         let mut count = arrived.min(buffer.len());
         if count > 1 && !peeks {
             let drawn = self.decide("host.read");
@@ -433,12 +365,16 @@ impl Kernel {
                 writers.append(&mut end.readers);
             }
             self.woken.append(&mut writers);
+            self.arm_timer(id, 1 - side);
             return Poll::Ready(Ok(count));
         }
-        if let Some(error) = end.error {
-            return Poll::Ready(Err(error.into()));
+        if end.error != Some(io::ErrorKind::BrokenPipe) {
+            // Readiness checks peek, and must leave the error for the next read.
+            if let Some(error) = if peeks { end.error } else { end.take_error(is_legacy) } {
+                return Poll::Ready(Err(error.into()));
+            }
         }
-        if end.has_ended {
+        if end.has_ended || end.error.is_some() {
             return Poll::Ready(Ok(0));
         }
         if let Some(context) = context {
@@ -454,14 +390,15 @@ impl Kernel {
         buffers: &[io::IoSlice<'_>],
         context: Option<&Context<'_>>,
     ) -> Poll<io::Result<usize>> {
+        let is_legacy = self.has_legacy_semantics;
         let Some(connection) = self.connection(id) else {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         };
         let end = &mut connection.ends[side];
-        if let Some(error) = end.error {
+        if let Some(error) = end.take_error(is_legacy) {
             return Poll::Ready(Err(error.into()));
         }
-        if end.is_shut_down || !end.is_open {
+        if end.error.is_some() || end.is_shut_down || !end.is_open {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
         let length: usize = buffers.iter().map(|buffer| buffer.len()).sum();
@@ -487,7 +424,7 @@ impl Kernel {
     pub fn poll_writable(&mut self, (id, side): (ConnectionId, Side), context: &Context<'_>) -> Poll<()> {
         let Some(connection) = self.connection(id) else { return Poll::Ready(()) };
         let end = &mut connection.ends[side];
-        if end.error.is_some() || end.is_shut_down || end.unread < WINDOW_BYTES {
+        if end.error.is_some() || end.is_shut_down || !end.is_window_full() {
             return Poll::Ready(());
         }
         wait(&mut end.writers, context);
@@ -501,6 +438,10 @@ impl Kernel {
         // The sockets of a crashed host are closed before they are dropped.
         if end.is_open && !end.is_shut_down && end.error.is_none() {
             end.is_shut_down = true;
+            if end.is_window_full() {
+                let mut writers = std::mem::take(&mut end.writers);
+                self.woken.append(&mut writers);
+            }
             self.push(id, side, Segment::End);
         }
     }
@@ -513,16 +454,23 @@ impl Kernel {
         self.woken.append(&mut readers);
     }
 
-    /// Closes an endpoint. If unread data remains, the peer gets an error.
+    /// Closes an endpoint. If unread data remains or the linger time is zero, the peer gets an error.
     pub fn close_stream(&mut self, id: ConnectionId, side: Side) {
-        if self.connection(id).is_some_and(|connection| connection.ends[side].inbox.is_empty()) {
+        let is_legacy = self.has_legacy_semantics;
+        let is_orderly = |end: &End| end.inbox.is_empty() && !end.options.resets_on_close;
+        if self.connection(id).is_some_and(|connection| is_orderly(&connection.ends[side])) {
             self.shut_down(id, side);
         }
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
-        if std::mem::replace(&mut end.is_open, false) && !end.inbox.is_empty() {
-            end.send_queue.clear();
-            self.refuse(id, side, io::ErrorKind::ConnectionReset);
+        if std::mem::replace(&mut end.is_open, false) && !is_orderly(end) {
+            if is_legacy || end.send_queue.is_empty() || end.send_queue.iter().any(|sent| sent.is_lost) {
+                end.send_queue.clear();
+                self.refuse(id, side, io::ErrorKind::ConnectionReset);
+            } else {
+                // The data that is already in flight arrives before the reset.
+                self.push(id, side, Segment::Reset);
+            }
         }
         self.forget_if_closed(id);
     }
@@ -538,10 +486,18 @@ impl Kernel {
                 if end.host != host || !end.is_open {
                     continue;
                 }
-                end.is_open = false;
+                (end.is_open, end.is_shut_down) = (false, false);
                 end.send_queue.clear();
+                let peer = &connection.ends[1 - side];
+                let is_waiting = peer.is_open
+                    && peer.error.is_none()
+                    && peer.is_window_full()
+                    && peer.send_queue.is_empty();
                 if power == Power::On {
                     self.refuse(id, side, io::ErrorKind::ConnectionReset);
+                } else if is_waiting && peer.host != host {
+                    // A sender probes a full window, and so notices that the connection is gone.
+                    self.push(id, 1 - side, Segment::Data(Vec::new()));
                 }
                 self.forget_if_closed(id);
             }

@@ -2,10 +2,10 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::task::{Context, Poll};
 
-use crate::kernel;
+use crate::kernel::{self, Protocol, SocketId, SocketOptions};
 
 use super::address::{ToSocketAddrs, first_that_works};
 use super::tcp_stream::TcpStream;
@@ -13,7 +13,7 @@ use super::tcp_stream::TcpStream;
 /// A TCP listener, like `tokio::net::TcpListener`.
 #[derive(Debug)]
 pub struct TcpListener {
-    socket: (usize, u16),
+    socket: SocketId,
     ip: IpAddr,
 }
 
@@ -24,7 +24,9 @@ impl TcpListener {
     ///
     /// Fails if the port is in use, or if called outside a simulation.
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Self> {
-        first_that_works(&address, Self::listen)
+        first_that_works(&address, |address| {
+            Self::open(address, SocketOptions { reuses_address: true, ..SocketOptions::default() })
+        })
     }
 
     /// Closes a real listener and binds a simulated one to the same port on the current host.
@@ -34,14 +36,25 @@ impl TcpListener {
     /// See [`bind`](Self::bind).
     pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
         let address = listener.local_addr()?;
+        let options = kernel::with(|kernel| kernel.options_at(Protocol::Tcp, address))?;
         drop(listener);
-        Self::listen(address)
+        Self::open(address, options)
     }
 
-    pub(super) fn listen(address: SocketAddr) -> io::Result<Self> {
-        let socket = kernel::with(|kernel| kernel.listen(address))??;
-        let ip = if address.ip().is_unspecified() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { address.ip() };
-        Ok(Self { socket, ip })
+    fn open(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
+        Self::listen(kernel::with(|kernel| kernel.bind(Protocol::Tcp, address, options))??, address.ip())
+    }
+
+    /// Takes ownership of a bound socket, and listens on it.
+    pub(super) fn listen(socket: SocketId, ip: IpAddr) -> io::Result<Self> {
+        let listener = Self { socket, ip };
+        kernel::with(|kernel| kernel.listen(socket))??;
+        Ok(listener)
+    }
+
+    #[cfg(unix)]
+    pub(super) fn handle(&self) -> kernel::Handle {
+        kernel::Handle::Bound(self.socket)
     }
 
     /// Waits for the next connection.
@@ -70,13 +83,13 @@ impl TcpListener {
     ///
     /// Never fails. The return type matches tokio's.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(SocketAddr::new(self.ip, self.socket.1))
+        Ok(SocketAddr::new(self.ip, self.socket.port))
     }
 }
 
 impl Drop for TcpListener {
     fn drop(&mut self) {
         // If the simulation has ended, the socket is already gone.
-        let _ = kernel::with(|kernel| kernel.close_listener(self.socket));
+        let _ = kernel::with(|kernel| kernel.unbind(self.socket));
     }
 }

@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::kernel::{self, ConnectionId, Side};
+use crate::kernel::{self, ConnectionId, Handle, Side, SocketId, SocketOptions};
 
 use super::address::ToSocketAddrs;
 use super::tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
@@ -39,7 +39,7 @@ impl TcpStream {
     pub async fn connect(address: impl ToSocketAddrs) -> io::Result<Self> {
         let mut last = io::Error::new(io::ErrorKind::InvalidInput, "no address to use");
         for address in address.resolve()? {
-            match Self::connect_from(0, address).await {
+            match Self::connect_from(None, address, SocketOptions::default()).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => last = error,
             }
@@ -47,9 +47,13 @@ impl TcpStream {
         Err(last)
     }
 
-    /// Connects from local port `port`, or from an ephemeral port if it is 0.
-    pub(super) async fn connect_from(port: u16, address: SocketAddr) -> io::Result<Self> {
-        let connection = kernel::with(|kernel| kernel.connect(port, address))??;
+    /// Connects from the address of `bound`, or from an ephemeral port.
+    pub(super) async fn connect_from(
+        bound: Option<SocketId>,
+        address: SocketAddr,
+        options: SocketOptions,
+    ) -> io::Result<Self> {
+        let connection = kernel::with(|kernel| kernel.connect(bound, address, options))??;
         // Dropping this closes the connection if the future is cancelled.
         let stream = Self { connection, side: 0 };
         poll_fn(|context| match kernel::with(|kernel| kernel.poll_connect(connection, context)) {
@@ -182,6 +186,10 @@ impl TcpStream {
             return Err(io::Error::new(io::ErrorKind::Unsupported, message));
         };
         Ok(Self { connection, side })
+    }
+
+    pub(super) fn handle(&self) -> Handle {
+        Handle::Stream(self.connection, self.side)
     }
 
     fn place(&self) -> (ConnectionId, Side) {

@@ -2,13 +2,12 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::OnceLock;
+use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use tokio::io::ReadBuf;
 
-use crate::kernel;
+use crate::kernel::{self, Handle, Protocol, SocketId, SocketOptions};
 
 use super::address::{ToSocketAddrs, first_that_works};
 use super::tcp_stream::now;
@@ -16,10 +15,9 @@ use super::tcp_stream::now;
 /// A UDP socket, like `tokio::net::UdpSocket`. Datagrams may be lost, duplicated, reordered or corrupted.
 #[derive(Debug)]
 pub struct UdpSocket {
-    socket: (usize, u16),
-    ip: IpAddr,
-    /// The only address with which this socket communicates, once it is connected.
-    peer: OnceLock<SocketAddr>,
+    socket: SocketId,
+    /// The bound address, which remains available after a crash.
+    bound: SocketAddr,
 }
 
 impl UdpSocket {
@@ -29,7 +27,7 @@ impl UdpSocket {
     ///
     /// Fails if the port is in use, or if called outside a simulation.
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Self> {
-        first_that_works(&address, Self::open)
+        first_that_works(&address, |address| Self::open(address, SocketOptions::default()))
     }
 
     /// Closes a real socket and binds a simulated one to the same port on the current host.
@@ -39,25 +37,28 @@ impl UdpSocket {
     /// See [`bind`](Self::bind).
     pub fn from_std(socket: std::net::UdpSocket) -> io::Result<Self> {
         let address = socket.local_addr()?;
+        let options = kernel::with(|kernel| kernel.options_at(Protocol::Udp, address))?;
         drop(socket);
-        Self::open(address)
+        Self::open(address, options)
     }
 
-    fn open(address: SocketAddr) -> io::Result<Self> {
-        let socket = kernel::with(|kernel| kernel.bind_datagrams(address))??;
-        let ip = if address.ip().is_unspecified() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { address.ip() };
-        Ok(Self { socket, ip, peer: OnceLock::new() })
+    fn open(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
+        let socket = kernel::with(|kernel| kernel.bind(Protocol::Udp, address, options))??;
+        Ok(Self { socket, bound: SocketAddr::new(address.ip(), socket.port) })
+    }
+
+    pub(super) fn handle(&self) -> Handle {
+        Handle::Bound(self.socket)
     }
 
     /// Connects the socket, so that it communicates only with the given address.
     ///
     /// # Errors
     ///
-    /// If the host name is unknown, or the socket is already connected.
+    /// If the host name is unknown.
     pub async fn connect(&self, address: impl ToSocketAddrs) -> io::Result<()> {
         first_that_works(&address, |address| {
-            let already = |_| io::Error::other("a simulated UDP socket is connected only once");
-            self.peer.set(address).map_err(already)
+            kernel::with(|kernel| kernel.connect_datagrams(self.socket, Some(address)))
         })
     }
 
@@ -170,7 +171,10 @@ impl UdpSocket {
     ///
     /// Never fails. The return type matches tokio's.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(SocketAddr::new(self.ip, self.socket.1))
+        match kernel::with(|kernel| kernel.socket_addresses(self.socket)) {
+            Ok(Ok((local, _))) => Ok(local),
+            _ => Ok(self.bound),
+        }
     }
 
     /// Returns the address to which the socket is connected.
@@ -179,7 +183,8 @@ impl UdpSocket {
     ///
     /// If the socket is not connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        self.peer.get().copied().ok_or_else(|| io::ErrorKind::NotConnected.into())
+        let (_, peer) = kernel::with(|kernel| kernel.socket_addresses(self.socket))??;
+        peer.ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
     fn receive(
@@ -188,8 +193,7 @@ impl UdpSocket {
         peeks: bool,
         context: Option<&mut Context<'_>>,
     ) -> Poll<io::Result<(usize, SocketAddr)>> {
-        let peer = self.peer.get().copied();
-        let datagram = kernel::with(|kernel| kernel.poll_datagram(self.socket, peer, peeks, context))?;
+        let datagram = kernel::with(|kernel| kernel.poll_datagram(self.socket, peeks, context))?;
         let (sender, bytes) = std::task::ready!(datagram)?;
         let count = bytes.len().min(buffer.len());
         buffer[..count].copy_from_slice(&bytes[..count]);
@@ -200,6 +204,6 @@ impl UdpSocket {
 impl Drop for UdpSocket {
     fn drop(&mut self) {
         // If the simulation has ended, the socket is already gone.
-        let _ = kernel::with(|kernel| kernel.close_datagrams(self.socket));
+        let _ = kernel::with(|kernel| kernel.unbind(self.socket));
     }
 }

@@ -58,7 +58,7 @@ impl Run {
                 let (server, port) = self.world.as_ref()?.borrow().unreachable_port()?;
                 let node = self.names.get(server)?;
                 Some(format!(
-                    "{node} listens on port {port} of a loopback address, which other hosts cannot reach. Bind 0.0.0.0:{port}"
+                    "{node} listens on port {port} of a loopback or IPv6-only address, which other hosts cannot reach. Bind 0.0.0.0:{port}"
                 ))
             }
             _ => None,

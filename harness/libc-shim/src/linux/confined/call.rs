@@ -63,7 +63,7 @@ macro_rules! plain {
     };
 }
 
-plain!(i32, u32, u64, [i32; 2], [libc::timespec; 2], libc::flock);
+plain!(i32, u32, u64, [i32; 2], [libc::timespec; 2], libc::flock, libc::utsname);
 plain!(libc::stat, libc::statx, libc::statfs, libc::timespec, libc::pollfd, libc::epoll_event);
 plain!(libc::iovec, libc::msghdr, libc::addrinfo, libc::sigaction, libc::sigevent, libc::sigset_t);
 

@@ -50,6 +50,10 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Syscall
             // SAFETY: this request takes a pointer to an `int`.
             libc::FIONREAD => unsafe { c.pointer() }.write(unread_bytes(&description)? as c_int),
             libc::FIOCLEX | libc::FIONCLEX => {}
+            libc::TIOCOUTQ | libc::SIOCGIFNAME..=libc::SIOCGIFINDEX => {
+                world.ignored("queries a send queue or a network interface with ioctl");
+                return Err(Errno(libc::ENOTTY));
+            }
             _ => return Err(Errno(libc::ENOTTY)),
         },
         // SAFETY: the second argument of this call is a `stat`.
@@ -76,7 +80,15 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Syscall
             return Err(Errno(libc::EINVAL));
         }
         (_, Kind::File(file)) => return of_file(world, &description, file, call),
-        (_, Kind::Socket(socket)) => return of_socket(world, &description, socket, call),
+        (_, Kind::Socket(socket)) => {
+            let was_fresh = socket.is_fresh();
+            let result = of_socket(world, &description, socket, call);
+            if was_fresh && !socket.is_fresh() {
+                // Epoll instances can watch a socket in the kernel only once it has a port.
+                description.notify();
+            }
+            return result;
+        }
         _ => return Err(unsupported(world, call)),
     }
     Ok(0)
@@ -114,6 +126,7 @@ fn offset_of(call: &Syscall) -> Result<Option<u64>, Errno> {
 fn unread_bytes(description: &Description) -> Result<usize, Errno> {
     match &description.kind {
         Kind::Pipe(pipe) => Ok(pipe.unread_bytes()),
+        Kind::Socket(socket) => socket.unread_bytes(),
         _ => Err(Errno(libc::ENOTTY)),
     }
 }
@@ -260,7 +273,7 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &S
     match call.number() {
         // SAFETY: this call takes a `sockaddr` and its length.
         libc::SYS_bind => socket.bind(node, Address::parse(unsafe { b.bytes(c.int() as usize) })?)?,
-        libc::SYS_listen => _ = socket.take_port()?,
+        libc::SYS_listen => socket.listen()?,
         libc::SYS_accept | libc::SYS_accept4 => {
             let flags = if call.number() == libc::SYS_accept4 { d } else { Argument::ZERO };
             // SAFETY: these calls take output pointers for an address and its length.
@@ -268,7 +281,11 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &S
         }
         libc::SYS_connect => {
             // SAFETY: this call takes a `sockaddr` and its length.
-            return socket.connect(description, Address::parse(unsafe { b.bytes(c.int() as usize) })?);
+            let address = unsafe { b.bytes(c.int() as usize) };
+            if address.starts_with(&(libc::AF_UNSPEC as u16).to_ne_bytes()) {
+                return socket.disconnect();
+            }
+            return socket.connect(description, Address::parse(address)?);
         }
         libc::SYS_shutdown => return socket.shut_down(b.int()),
         libc::SYS_getsockname | libc::SYS_getpeername => {
@@ -278,12 +295,15 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &S
         }
         libc::SYS_setsockopt => {
             // SAFETY: this call takes a value and its length.
-            return socket.set_option(b.int(), c.int(), unsafe { d.bytes(e.int() as usize) });
+            return socket.set_option(world, (b.int(), c.int()), unsafe { d.bytes(e.int() as usize) });
         }
         libc::SYS_getsockopt => {
-            let value = socket.option(b.int(), c.int())?;
+            let value = socket.option(world, (b.int(), c.int()))?;
             // SAFETY: this call takes output pointers for a value and its length.
             unsafe { write_sized(&value, d, e) };
+        }
+        libc::SYS_sendto | libc::SYS_recvfrom if d.has(libc::MSG_OOB) => {
+            return Err(world.unsupported("uses out-of-band data (MSG_OOB)"));
         }
         libc::SYS_sendto => {
             // SAFETY: `e` is null or points to a socket address of `f` bytes.
@@ -297,16 +317,16 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &S
             let received = socket.receive(description, unsafe { b.buffer(c.size()) }, d.int())?;
             // SAFETY: the call also takes output pointers for an address and its length.
             unsafe { write_sized(&received.sender, e, f) };
-            return Ok(received.count as c_long);
+            return Ok(if d.has(libc::MSG_TRUNC) { received.length } else { received.count } as c_long);
         }
         // SAFETY: the second argument of this call is a message to send.
-        libc::SYS_sendmsg => return unsafe { send_message(description, socket, b, c.int()) },
+        libc::SYS_sendmsg => return unsafe { send_message(world, description, socket, b, c.int()) },
         // SAFETY: the second argument of this call is a message to fill.
         libc::SYS_recvmsg => return unsafe { receive_message(description, socket, b, c.int()) },
         libc::SYS_sendmmsg => {
             // SAFETY: this call takes an array of messages to send, and its length.
             return unsafe {
-                each_message(b, c.int(), |place, _| send_message(description, socket, place, d.int()))
+                each_message(b, c.int(), |place, _| send_message(world, description, socket, place, d.int()))
             };
         }
         libc::SYS_recvmmsg => {
@@ -330,6 +350,7 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &S
 ///
 /// `place` must point to a `msghdr` that is valid for `sendmsg`.
 unsafe fn send_message(
+    world: &World,
     description: &Description,
     socket: &Socket,
     place: Argument,
@@ -337,6 +358,9 @@ unsafe fn send_message(
 ) -> SyscallResult {
     // SAFETY: the caller guarantees a valid message.
     let message = unsafe { place.pointer::<libc::msghdr>() }.read().ok_or(Errno(libc::EFAULT))?;
+    if message.msg_controllen > 0 && socket.is_unix() {
+        world.ignored("passes descriptors or credentials with sendmsg");
+    }
     let name = Argument::new(message.msg_name as usize);
     // SAFETY: in a valid message, `msg_name` is null or points to `msg_namelen` bytes.
     let to = (name.size() != 0)
@@ -368,7 +392,7 @@ unsafe fn receive_message(
         // SAFETY: in a valid message, `msg_name` is null or points to `msg_namelen` bytes.
         message.msg_namelen = unsafe { write_within(&received.sender, name, message.msg_namelen) };
         message.msg_controllen = 0;
-        message.msg_flags = if received.is_truncated { libc::MSG_TRUNC } else { 0 };
+        message.msg_flags = if received.count < received.length { libc::MSG_TRUNC } else { 0 };
         place.write(message);
         Ok(received.count)
     };

@@ -17,7 +17,7 @@ use super::polling::{self, Counter, Poller};
 use super::sockets::Socket;
 use super::threads::{NS_PER_MS, Node};
 use super::world::{World, inside, is_inside, with_world};
-use super::{descriptor_calls, exits, futex, mappings, paths, preemption, stopping};
+use super::{descriptor_calls, exits, futex, mappings, paths, preemption, socket_options, stopping};
 
 /// The work units charged for `sched_yield`, so that a spinning thread advances simulated time.
 const YIELD_WORK: u64 = 20;
@@ -59,7 +59,7 @@ pub(super) const TRAPPED_CALLS: [&[c_long]; 5] = [
         libc::SYS_socketpair, libc::SYS_epoll_create1, libc::SYS_eventfd2, libc::SYS_ppoll, libc::SYS_futex, libc::SYS_sched_yield,
         libc::SYS_nanosleep, libc::SYS_clock_nanosleep, libc::SYS_io_uring_setup, libc::SYS_io_setup, libc::SYS_timerfd_create,
         libc::SYS_inotify_init1, libc::SYS_setitimer, libc::SYS_timer_create, libc::SYS_umask, libc::SYS_pipe2, libc::SYS_kill,
-        libc::SYS_pselect6,
+        libc::SYS_pselect6, libc::SYS_uname,
     ],
     #[cfg(target_arch = "x86_64")]
     &[
@@ -259,6 +259,8 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Syscall) ->
             let (entries, time) = unsafe { (a.array(b.size()), c.pointer().read()) };
             poll(world, entries, time.map_or(u64::MAX, |time| to_ns(time).cast_unsigned()))
         }
+        (libc::SYS_setsockopt, Some(_)) => socket_options::set_on_placeholder(world, call),
+        (libc::SYS_uname, Some(_)) => Some(uname(call)),
         (libc::SYS_umask, Some(node)) => Some(Ok(node.umask.replace(a.int() & 0o777).into())),
         (libc::SYS_msync, Some(node)) if c.has(libc::MS_SYNC) => Some(mappings::sync(node, call)),
         (libc::SYS_sched_yield, Some(_)) => world.current_thread().map(|thread| thread.spend(YIELD_WORK)).map(|()| Ok(0)),
@@ -292,6 +294,24 @@ fn pipe(
     let open = |end, access| world.open(node, Kind::Pipe(end), access | flags.int() & libc::O_NONBLOCK);
     let [reader, writer] = PipeEnd::pair();
     descriptors.write([open(reader, libc::O_RDONLY)? as i32, open(writer, libc::O_WRONLY)? as i32]);
+    Ok(0)
+}
+
+/// Simulates `uname`, which `gethostname` also uses. Only the host name differs from the real result.
+fn uname(call: &Syscall) -> SyscallResult {
+    assert_eq!(call.number(), libc::SYS_uname);
+    call.pass()?;
+    let [place, ..] = call.arguments();
+    // SAFETY: this call takes a `utsname`.
+    let place = unsafe { place.pointer::<libc::utsname>() };
+    let mut names = place.read().ok_or(Errno(libc::EFAULT))?;
+    let name = kernel::with(|kernel| kernel.host_name().to_owned())?;
+    names.nodename.fill(0);
+    let [characters @ .., _terminator] = &mut names.nodename;
+    for (character, byte) in characters.iter_mut().zip(name.bytes()) {
+        *character = byte as _;
+    }
+    place.write(names);
     Ok(0)
 }
 

@@ -28,6 +28,7 @@ mod pipes;
 mod place;
 mod polling;
 mod preemption;
+mod socket_options;
 mod sockets;
 mod statics;
 mod stopping;

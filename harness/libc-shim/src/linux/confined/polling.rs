@@ -50,8 +50,12 @@ pub(super) fn poll<'a>(
     wait_for_events(limit_ns, |context| {
         let is_ready = |place: &Pointer<'_, libc::pollfd>| {
             let Some(mut entry) = place.read() else { return false };
-            let events =
-                world.description(entry.fd).map_or(0, |description| events_of(&description, context));
+            let events = world.description(entry.fd).map_or(0, |description| {
+                if let (Kind::Socket(socket), 0) = (&description.kind, limit_ns) {
+                    socket.deliver_local();
+                }
+                events_of(&description, context)
+            });
             entry.revents = (events & (c_int::from(entry.events) | ALWAYS)) as i16;
             place.write(entry);
             entry.revents != 0

@@ -4,17 +4,18 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::{c_int, c_long};
 use std::io::{self, IoSlice};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 
-use squall_host::kernel::{self, ConnectionId, Side};
+use squall_host::kernel::{self, ConnectionId, Handle, Protocol, Side, SocketId, SocketOptions};
 
 use super::addresses::Address;
 use super::attributes;
 use super::call::{Argument, Errno, SyscallResult};
 use super::descriptors::{Description, Kind};
 use super::files::on_disk;
+use super::socket_options::{self, OptionName};
 use super::threads::{Node, wait_for};
 use super::world::World;
 
@@ -22,9 +23,9 @@ use super::world::World;
 #[derive(Clone, Copy)]
 enum State {
     Fresh,
-    Listening((usize, u16)),
+    Bound(SocketId),
+    Listening(SocketId),
     Stream((ConnectionId, Side)),
-    Datagrams((usize, u16)),
 }
 
 /// A simulated socket owned by a node.
@@ -32,12 +33,10 @@ pub(super) struct Socket {
     family: c_int,
     is_stream: bool,
     state: Cell<State>,
-    /// The bound address. For a Unix socket, this is the loopback address that its name maps to.
-    local: Cell<SocketAddr>,
-    /// The peer address of a connected datagram socket.
-    peer: Cell<Option<SocketAddr>>,
-    /// The options that were set, by level and name. Only timeouts have an effect.
-    options: RefCell<BTreeMap<(c_int, c_int), Vec<u8>>>,
+    /// The options that the simulated kernel implements.
+    options: RefCell<SocketOptions>,
+    /// The values of all options that were set.
+    values: RefCell<BTreeMap<OptionName, Vec<u8>>>,
 }
 
 /// The result of a receive operation on a socket.
@@ -45,7 +44,8 @@ pub(super) struct Received {
     pub(super) count: usize,
     /// The sender of a datagram, as a `sockaddr`.
     pub(super) sender: Vec<u8>,
-    pub(super) is_truncated: bool,
+    /// The full length of a datagram, which exceeds `count` if it was truncated.
+    pub(super) length: usize,
 }
 
 fn polled<T>(poll: io::Result<Poll<io::Result<T>>>) -> Poll<Result<T, Errno>> {
@@ -61,20 +61,35 @@ impl Socket {
     pub(super) fn new(family: c_int, kind: c_int) -> Option<Self> {
         let kind = kind & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC);
         let is_known = [libc::AF_INET, libc::AF_INET6, libc::AF_UNIX].contains(&family);
-        let ip = if family == libc::AF_UNIX { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
         (is_known && [libc::SOCK_STREAM, libc::SOCK_DGRAM].contains(&kind)).then(|| Self {
             family,
             is_stream: kind == libc::SOCK_STREAM,
             state: Cell::new(State::Fresh),
-            local: Cell::new((ip, 0).into()),
-            peer: Cell::new(None),
+            values: RefCell::default(),
             options: RefCell::default(),
         })
     }
 
     fn another(&self, state: State) -> Self {
-        let (local, peer) = (self.local.clone(), Cell::new(None));
-        Self { state: Cell::new(state), local, peer, options: RefCell::default(), ..*self }
+        Self { state: Cell::new(state), options: self.options.clone(), values: self.values.clone(), ..*self }
+    }
+
+    pub(super) fn is_fresh(&self) -> bool {
+        matches!(self.state.get(), State::Fresh)
+    }
+
+    pub(super) fn is_unix(&self) -> bool {
+        self.family == libc::AF_UNIX
+    }
+
+    /// Returns the address of a socket that the software has not bound.
+    fn default_address(&self) -> SocketAddr {
+        let ip: IpAddr = match self.family {
+            libc::AF_UNIX => Ipv4Addr::LOCALHOST.into(),
+            libc::AF_INET6 => Ipv6Addr::UNSPECIFIED.into(),
+            _ => Ipv4Addr::UNSPECIFIED.into(),
+        };
+        (ip, 0).into()
     }
 
     /// Returns a new socket that is connected to this one.
@@ -85,34 +100,43 @@ impl Socket {
             return Ok(self.another(State::Stream((id, 1))));
         }
         let other = self.another(State::Fresh);
-        self.peer.set(Some(loopback(other.take_port()?.1)));
-        other.peer.set(Some(loopback(self.take_port()?.1)));
+        let (other_id, id) = (other.take_port()?, self.take_port()?);
+        kernel::with(|kernel| {
+            kernel.connect_datagrams(id, Some(loopback(other_id.port)));
+            kernel.connect_datagrams(other_id, Some(loopback(id.port)));
+        })?;
         Ok(other)
     }
 
-    /// Returns the port on which the socket listens or receives datagrams, binding it first if necessary.
-    pub(super) fn take_port(&self) -> Result<(usize, u16), Errno> {
-        let wanted = self.local.get();
-        let port = match self.state.get() {
-            State::Listening(port) | State::Datagrams(port) => return Ok(port),
-            State::Stream(_) => return Err(Errno(libc::EINVAL)),
-            State::Fresh if self.is_stream => kernel::with(|kernel| kernel.listen(wanted))??,
-            State::Fresh => kernel::with(|kernel| kernel.bind_datagrams(wanted))??,
-        };
-        self.state.set(if self.is_stream { State::Listening(port) } else { State::Datagrams(port) });
-        self.local.set((wanted.ip(), port.1).into());
-        Ok(port)
+    /// Returns the kernel's ID for the socket, binding it to an ephemeral port first if necessary.
+    fn take_port(&self) -> Result<SocketId, Errno> {
+        match self.state.get() {
+            State::Bound(id) | State::Listening(id) => Ok(id),
+            _ => self.bind_port(self.default_address()),
+        }
+    }
+
+    fn bind_port(&self, address: SocketAddr) -> Result<SocketId, Errno> {
+        let State::Fresh = self.state.get() else { return Err(Errno(libc::EINVAL)) };
+        let protocol = if self.is_stream { Protocol::Tcp } else { Protocol::Udp };
+        let id = kernel::with(|kernel| kernel.bind(protocol, address, self.options.borrow().clone()))??;
+        self.state.set(State::Bound(id));
+        Ok(id)
+    }
+
+    pub(super) fn listen(&self) -> Result<(), Errno> {
+        if !self.is_stream {
+            return Err(Errno(libc::EOPNOTSUPP));
+        }
+        let id = self.take_port()?;
+        kernel::with(|kernel| kernel.listen(id))??;
+        self.state.set(State::Listening(id));
+        Ok(())
     }
 
     pub(super) fn bind(&self, node: &Node, address: Address) -> Result<(), Errno> {
         match address {
-            Address::Internet(address) => {
-                self.local.set(address);
-                // A stream socket reserves its port only when it listens or connects.
-                if !self.is_stream {
-                    self.take_port()?;
-                }
-            }
+            Address::Internet(address) => _ = self.bind_port(address)?,
             Address::Unix(name) => {
                 if !name.starts_with('\0') {
                     let in_use =
@@ -120,7 +144,7 @@ impl Socket {
                     let inode = on_disk(node, |disk| disk.create_file(&name)).map_err(in_use)?;
                     attributes::change(node, inode, |attributes| attributes.is_socket = true)?;
                 }
-                node.unix_ports.borrow_mut().insert(name, self.take_port()?.1);
+                node.unix_ports.borrow_mut().insert(name, self.take_port()?.port);
             }
         }
         Ok(())
@@ -143,7 +167,7 @@ impl Socket {
 
     /// Encodes a simulated network address as a `sockaddr` for this socket's family.
     fn reported(&self, node: &Node, address: SocketAddr) -> Vec<u8> {
-        if self.family != libc::AF_UNIX {
+        if !self.is_unix() {
             return Address::Internet(address).to_bytes(self.family);
         }
         let ports = node.unix_ports.borrow();
@@ -156,9 +180,12 @@ impl Socket {
         let (local, peer) = match self.state.get() {
             State::Stream((id, side)) => {
                 let (local, peer) = kernel::with(|kernel| kernel.addresses(id, side))??;
-                (local, Some(peer))
+                let is_connected =
+                    side == 1 || self.is_unix() || kernel::with(|kernel| kernel.is_established(id))?;
+                (local, is_connected.then_some(peer))
             }
-            _ => (self.local.get(), self.peer.get()),
+            State::Bound(id) | State::Listening(id) => kernel::with(|kernel| kernel.socket_addresses(id))??,
+            State::Fresh => (self.default_address(), None),
         };
         Ok(self.reported(node, if is_of_peer { peer.ok_or(Errno(libc::ENOTCONN))? } else { local }))
     }
@@ -168,7 +195,7 @@ impl Socket {
         if description.has(libc::O_NONBLOCK) || flags & libc::MSG_DONTWAIT != 0 {
             return 0;
         }
-        let options = self.options.borrow();
+        let options = self.values.borrow();
         let word = |index: usize| {
             let bytes = options
                 .get(&(libc::SOL_SOCKET, option))
@@ -181,22 +208,60 @@ impl Socket {
 
     pub(super) fn connect(&self, description: &Description, address: Address) -> SyscallResult {
         let target = Self::resolve(&description.node, address)?;
-        let id = match self.state.get() {
+        let bound = match self.state.get() {
             _ if !self.is_stream => {
-                self.peer.set(Some(target));
-                return self.take_port().map(|_| 0);
+                let id = self.take_port()?;
+                kernel::with(|kernel| kernel.connect_datagrams(id, Some(target)))?;
+                return Ok(0);
             }
-            State::Fresh => kernel::with(|kernel| kernel.connect(self.local.get().port(), target))??,
+            State::Fresh => None,
+            State::Bound(id) => Some(id),
+            State::Stream((id, 0)) if !kernel::with(|kernel| kernel.is_established(id))? => {
+                kernel::with(|kernel| kernel.take_stream_error(id, 0))??;
+                return Err(Errno(libc::EALREADY));
+            }
             _ => return Err(Errno(libc::EISCONN)),
         };
+        let id = kernel::with(|kernel| kernel.connect(bound, target, self.options.borrow().clone()))??;
         self.state.set(State::Stream((id, 0)));
         description.notify();
         let limit_ns = self.limit_ns(description, 0, libc::SO_SNDTIMEO);
         match wait_for(limit_ns, |context| polled(kernel::with(|kernel| kernel.poll_connect(id, context)))) {
-            Err(Errno(libc::EAGAIN)) if self.family == libc::AF_UNIX => Ok(0),
+            Err(Errno(libc::EAGAIN)) if self.is_unix() => Ok(0),
             Err(Errno(libc::EAGAIN)) => Err(Errno(libc::EINPROGRESS)),
             result => result.map(|()| 0),
         }
+    }
+
+    /// Simulates `connect` with `AF_UNSPEC`, which removes the peer of a datagram socket.
+    pub(super) fn disconnect(&self) -> SyscallResult {
+        let id = self.take_port()?;
+        kernel::with(|kernel| kernel.connect_datagrams(id, None))?;
+        Ok(0)
+    }
+
+    /// Makes all data that was sent to a Unix socket readable. Such data otherwise arrives in the next millisecond,
+    /// which a call that does not wait could tell from Linux.
+    pub(super) fn deliver_local(&self) {
+        if self.is_unix() {
+            let _ = kernel::with(|kernel| match self.state.get() {
+                _ if kernel.has_legacy_semantics => {}
+                State::Stream((id, side)) => kernel.deliver_local_segments(id, side),
+                State::Bound(id) => kernel.deliver_local_datagrams(id),
+                State::Fresh | State::Listening(_) => {}
+            });
+        }
+    }
+
+    /// Simulates the `FIONREAD` request.
+    pub(super) fn unread_bytes(&self) -> Result<usize, Errno> {
+        self.deliver_local();
+        kernel::with(|kernel| match self.state.get() {
+            State::Fresh => Ok(0),
+            State::Bound(id) => Ok(kernel.next_datagram_bytes(id)),
+            State::Listening(_) => Err(Errno(libc::EINVAL)),
+            State::Stream((id, side)) => Ok(kernel.arrived_bytes(id, side)),
+        })?
     }
 
     pub(super) fn accept(
@@ -228,9 +293,10 @@ impl Socket {
     ) -> SyscallResult {
         if !self.is_stream {
             let named = to.map(|to| Self::resolve(&description.node, to)).transpose()?;
-            let (target, port) =
-                (named.or(self.peer.get()).ok_or(Errno(libc::EDESTADDRREQ))?, self.take_port()?);
-            kernel::with(|kernel| kernel.send_datagram(port, target, bytes))??;
+            let id = self.take_port()?;
+            let (_, peer) = kernel::with(|kernel| kernel.socket_addresses(id))??;
+            let target = named.or(peer).ok_or(Errno(libc::EDESTADDRREQ))?;
+            kernel::with(|kernel| kernel.send_datagram(id, target, bytes))??;
             return Ok(bytes.len() as c_long);
         }
         let State::Stream(side) = self.state.get() else { return Err(Errno(libc::ENOTCONN)) };
@@ -257,15 +323,21 @@ impl Socket {
     ) -> Result<Received, Errno> {
         let (limit_ns, peeks) =
             (self.limit_ns(description, flags, libc::SO_RCVTIMEO), flags & libc::MSG_PEEK != 0);
+        if flags & libc::MSG_ERRQUEUE != 0 {
+            return Err(Errno(libc::EAGAIN));
+        }
+        if limit_ns < u64::MAX {
+            self.deliver_local();
+        }
         if !self.is_stream {
-            let (port, peer) = (self.take_port()?, self.peer.get());
+            let id = self.take_port()?;
             let (sender, bytes) = wait_for(limit_ns, |context| {
-                polled(kernel::with(|kernel| kernel.poll_datagram(port, peer, peeks, Some(context))))
+                polled(kernel::with(|kernel| kernel.poll_datagram(id, peeks, Some(context))))
             })?;
             let count = bytes.len().min(buffer.len());
             buffer[..count].copy_from_slice(&bytes[..count]);
             let sender = self.reported(&description.node, sender);
-            return Ok(Received { count, sender, is_truncated: count < bytes.len() });
+            return Ok(Received { count, sender, length: bytes.len() });
         }
         let State::Stream(side) = self.state.get() else { return Err(Errno(libc::ENOTCONN)) };
         let mut count = 0;
@@ -284,10 +356,16 @@ impl Socket {
             }
         })
         .or_else(|errno| if count > 0 { Ok(()) } else { Err(errno) })?;
-        Ok(Received { count, sender: Vec::new(), is_truncated: false })
+        Ok(Received { count, sender: Vec::new(), length: count })
     }
 
     pub(super) fn shut_down(&self, how: c_int) -> SyscallResult {
+        if let State::Listening(id) = self.state.get() {
+            if how != libc::SHUT_WR {
+                kernel::with(|kernel| kernel.stop_listening(id))?;
+            }
+            return Ok(0);
+        }
         let State::Stream((id, side)) = self.state.get() else { return Err(Errno(libc::ENOTCONN)) };
         if how != libc::SHUT_RD {
             kernel::with(|kernel| kernel.shut_down(id, side))?;
@@ -298,37 +376,39 @@ impl Socket {
         Ok(0)
     }
 
-    pub(super) fn set_option(&self, level: c_int, name: c_int, value: &[u8]) -> SyscallResult {
-        // Segmentation offload is unsupported: each call sends or receives one datagram.
-        if level == libc::SOL_UDP {
-            return Err(Errno(libc::ENOPROTOOPT));
-        }
-        self.options.borrow_mut().insert((level, name), value.into());
+    pub(super) fn set_option(&self, world: &World, name: OptionName, value: &[u8]) -> SyscallResult {
+        socket_options::apply(world, &mut self.options.borrow_mut(), name, value)?;
+        self.values.borrow_mut().insert(name, value.into());
+        let handle = match self.state.get() {
+            State::Fresh => return Ok(0),
+            State::Bound(id) | State::Listening(id) => Handle::Bound(id),
+            State::Stream((id, side)) => Handle::Stream(id, side),
+        };
+        kernel::with(|kernel| kernel.set_options(handle, self.options.borrow().clone()))?;
         Ok(0)
     }
 
-    pub(super) fn option(&self, level: c_int, name: c_int) -> Result<Vec<u8>, Errno> {
-        let number = match (level, name, self.state.get()) {
-            (libc::SOL_UDP, ..) => return Err(Errno(libc::ENOPROTOOPT)),
-            (libc::SOL_SOCKET, libc::SO_ERROR, State::Stream((id, 0))) => {
-                let context = Context::from_waker(Waker::noop());
-                let connected = polled(kernel::with(|kernel| kernel.poll_connect(id, &context)));
-                if let Poll::Ready(Err(errno)) = connected { errno.0 } else { 0 }
+    fn take_error(&self) -> io::Result<()> {
+        kernel::with(|kernel| match self.state.get() {
+            State::Fresh | State::Listening(_) => Ok(()),
+            State::Bound(id) => kernel.take_socket_error(id),
+            State::Stream((id, side)) => kernel.take_stream_error(id, side),
+        })?
+    }
+
+    pub(super) fn option(&self, world: &World, name: OptionName) -> Result<Vec<u8>, Errno> {
+        let number: c_int = match name {
+            (libc::SOL_SOCKET, libc::SO_ERROR) => {
+                self.take_error().err().map_or(0, |error| Errno::from(error).0)
             }
-            _ if self.options.borrow().contains_key(&(level, name)) => {
-                return Ok(self.options.borrow()[&(level, name)].clone());
-            }
-            (libc::SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO, _) => return Ok(vec![0; 16]),
-            (libc::SOL_SOCKET, libc::SO_PEERCRED, _) => {
-                return Ok([1, 0, 0].map(c_int::to_ne_bytes).concat());
-            }
-            (libc::SOL_SOCKET, libc::SO_LINGER, _) => return Ok(vec![0; 8]),
-            (libc::SOL_SOCKET, libc::SO_TYPE, _) if self.is_stream => libc::SOCK_STREAM,
-            (libc::SOL_SOCKET, libc::SO_TYPE, _) => libc::SOCK_DGRAM,
-            (libc::SOL_SOCKET, libc::SO_DOMAIN, _) => self.family,
-            (libc::SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF, _) => 256 << 10,
-            (libc::IPPROTO_IP, libc::IP_TTL, _) => 64,
-            _ => 0,
+            (libc::SOL_SOCKET, libc::SO_TYPE) if self.is_stream => libc::SOCK_STREAM,
+            (libc::SOL_SOCKET, libc::SO_TYPE) => libc::SOCK_DGRAM,
+            (libc::SOL_SOCKET, libc::SO_PROTOCOL) if self.is_unix() => 0,
+            (libc::SOL_SOCKET, libc::SO_PROTOCOL) if self.is_stream => libc::IPPROTO_TCP,
+            (libc::SOL_SOCKET, libc::SO_PROTOCOL) => libc::IPPROTO_UDP,
+            (libc::SOL_SOCKET, libc::SO_DOMAIN) => self.family,
+            (libc::SOL_SOCKET, libc::SO_ACCEPTCONN) => matches!(self.state.get(), State::Listening(_)).into(),
+            _ => return socket_options::reported(world, name, self.values.borrow().get(&name)),
         };
         Ok(number.to_ne_bytes().into())
     }
@@ -337,16 +417,16 @@ impl Socket {
     pub(super) fn events(&self, context: &Context<'_>) -> c_int {
         let readiness = kernel::with(|kernel| match self.state.get() {
             State::Fresh => None,
-            State::Listening(port) => Some(kernel.watch_listener(port, context)),
+            State::Bound(id) | State::Listening(id) => Some(kernel.watch_socket(id, context)),
             State::Stream(side) => Some(kernel.watch_stream(side, context)),
-            State::Datagrams(port) => Some(kernel.watch_datagrams(port, context)),
         });
         let Ok(Some(readiness)) = readiness else { return libc::EPOLLOUT };
         let events = [
             (readiness.can_read, libc::EPOLLIN),
             (readiness.can_write, libc::EPOLLOUT),
             (readiness.has_ended, libc::EPOLLRDHUP),
-            (readiness.is_closed, libc::EPOLLERR | libc::EPOLLHUP),
+            (readiness.is_closed, libc::EPOLLHUP),
+            (readiness.has_error, libc::EPOLLERR),
         ];
         events.into_iter().filter(|(holds, _)| *holds).map(|(_, event)| event).sum()
     }
@@ -355,9 +435,8 @@ impl Socket {
         // If the simulation has ended, the socket is already gone.
         let _ = kernel::with(|kernel| match self.state.get() {
             State::Fresh => {}
-            State::Listening(port) => kernel.close_listener(port),
+            State::Bound(id) | State::Listening(id) => kernel.unbind(id),
             State::Stream((id, side)) => kernel.close_stream(id, side),
-            State::Datagrams(port) => kernel.close_datagrams(port),
         });
     }
 }
