@@ -4,20 +4,23 @@
 //! threads keep running so that they can free their memory, and such a loop would spin.
 //!
 //! - A loop that repeats a futile call is slowed down until the scheduler abandons its thread.
-//! - A loop that makes no call is sampled by a timer signal, and is abandoned once its registers and stack recur. Slow
-//!   code that makes progress is never interrupted.
+//! - A loop that makes no call is sampled by a timer signal. If its registers and stack recur, it is abandoned the next
+//!   time that it is receiving from a channel. Elsewhere it might hold a process-wide lock, such as that of `println!`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::ffi::{c_int, c_long};
-use std::sync::Once;
+use std::ffi::{CStr, c_int, c_long};
+use std::fs::File;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Once, OnceLock};
 
+use object::{Endianness, Object, ObjectSection, ObjectSymbol, ReadCache, SymbolKind};
 use squall_model::digest::mix;
 
 use super::super::system_call::raw;
 
 use super::call::{Syscall, SyscallResult, zeroed};
-use super::filter::is_own_code;
+use super::filter::{base, is_own_code};
 use super::threads::{NS_PER_MS, Thread};
 use super::world::{World, is_inside, with_world};
 
@@ -34,10 +37,19 @@ const SCHEDULE: libc::itimerspec = libc::itimerspec {
     it_value: libc::timespec { tv_sec: 0, tv_nsec: 10_000_000 },
     it_interval: libc::timespec { tv_sec: 0, tv_nsec: 1_000_000 },
 };
+/// The delay before the next sample once a loop is known to be endless. Few samples hit the code of its channel.
+const RETRY_AFTER: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 50_000 };
 /// The number of recent samples that a new sample is compared with.
 const SAMPLES_MAX: usize = 64;
 /// The depth of the deepest stack that is sampled, in bytes.
 const STACK_BYTES_MAX: usize = 64 << 10;
+
+/// The modules and crates that implement channels.
+const CHANNELS: [&str; 5] = ["mpmc", "mpsc", "_channel", "flume", "kanal"];
+
+/// The start and end addresses of the functions that receive from a channel.
+static RECEIVERS: OnceLock<Vec<(usize, usize)>> = OnceLock::new();
+static NEEDS_RECEIVERS: AtomicBool = AtomicBool::new(false);
 
 /// What a thread has repeated since its node stopped.
 #[derive(Default)]
@@ -49,6 +61,25 @@ pub(super) struct Repetitions {
     pub(super) stack_top: Cell<usize>,
     /// The most recent distinct samples, newest first.
     samples: Cell<Option<[u64; SAMPLES_MAX]>>,
+    /// The time slice in which a sample has recurred.
+    endless_slice: Cell<Option<u64>>,
+}
+
+impl Repetitions {
+    /// Records a sample. Returns true if the thread has returned to an earlier state within this time slice.
+    fn add_sample(&self, slice: u64, state: u64) -> bool {
+        let (mut samples, sample) = (self.samples.get().unwrap_or([0; SAMPLES_MAX]), state ^ mix(slice));
+        // On a busy machine, the thread may not have run at all since the last sample.
+        if samples[0] != sample {
+            if samples.contains(&sample) {
+                self.endless_slice.set(Some(slice));
+            }
+            samples.rotate_right(1);
+            samples[0] = sample;
+            self.samples.set(Some(samples));
+        }
+        self.endless_slice.get() == Some(slice)
+    }
 }
 
 /// Delays a stopped node's thread if it keeps making a call that fails, reaches the end of its input, or only polls.
@@ -149,8 +180,9 @@ fn registers(context: &libc::mcontext_t) -> (usize, usize, u64) {
     (context.pc as usize, context.sp as usize, hash)
 }
 
-/// Returns a hash of an interrupted thread's registers and stack, or `None` if the thread cannot be abandoned here.
-fn sample(thread: &Thread, context: &libc::mcontext_t) -> Option<u64> {
+/// Returns an interrupted thread's instruction pointer and a hash of its registers and stack, or `None` if the thread
+/// must not be abandoned now.
+fn sample(thread: &Thread, context: &libc::mcontext_t) -> Option<(usize, u64)> {
     let ((instruction, bottom, mut hash), top) = (registers(context), thread.repetitions.stack_top.get());
     // The C library and the panic hook hold process-wide locks.
     if !is_own_code(instruction) || std::thread::panicking() || top.checked_sub(bottom)? > STACK_BYTES_MAX {
@@ -160,21 +192,19 @@ fn sample(thread: &Thread, context: &libc::mcontext_t) -> Option<u64> {
         // SAFETY: the aligned word lies between two addresses of the thread's stack.
         hash = mix(hash ^ unsafe { (address as *const u64).read_volatile() });
     }
-    Some(hash)
+    Some((instruction, hash))
 }
 
-/// Abandons the interrupted thread if it has returned to an earlier state within one time slice. Must not allocate.
-unsafe extern "C" fn on_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut libc::ucontext_t) {
+/// Abandons the interrupted thread if it is in an endless loop over a channel. Must not allocate.
+unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: *mut libc::ucontext_t) {
     with_stopped_thread(|world, thread| {
         // SAFETY: the kernel passes a valid context.
-        let Some(state) = sample(thread, unsafe { &(*context).uc_mcontext }) else { return };
-        let state = state ^ mix(world.slot().switches.load(std::sync::atomic::Ordering::Relaxed));
-        let mut samples = thread.repetitions.samples.get().unwrap_or([0; SAMPLES_MAX]);
-        // On a busy machine, the thread may not have run at all since the last sample.
-        if samples[0] == state {
+        let Some((instruction, state)) = sample(thread, unsafe { &(*context).uc_mcontext }) else { return };
+        if !thread.repetitions.add_sample(world.slot().switches.load(Relaxed), state) {
             return;
         }
-        if samples.contains(&state) {
+        NEEDS_RECEIVERS.store(true, Relaxed);
+        if RECEIVERS.get().into_iter().flatten().any(|(start, end)| (*start..*end).contains(&instruction)) {
             let mask = 1_u64 << (SIGNAL - 1);
             // SAFETY: the call only reads the mask. It is needed because this handler never returns.
             unsafe {
@@ -185,8 +215,39 @@ unsafe extern "C" fn on_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut 
             };
             thread.suspend_forever();
         }
-        samples.rotate_right(1);
-        samples[0] = state;
-        thread.repetitions.samples.set(Some(samples));
+        let schedule = libc::itimerspec { it_value: RETRY_AFTER, ..SCHEDULE };
+        // SAFETY: the kernel passes valid signal information, in which a timer's ID takes the place of the sender's PID.
+        unsafe {
+            if (*signal).si_code == libc::SI_TIMER {
+                raw(
+                    libc::SYS_timer_settime,
+                    [(*signal).si_pid().into(), 0, &raw const schedule as c_long, 0, 0, 0],
+                );
+            }
+        }
     });
+}
+
+/// Reads the symbol table if the signal handler needs it. The handler cannot allocate, so the watchdog calls this.
+pub(super) fn find_receivers_if_needed() {
+    if NEEDS_RECEIVERS.load(Relaxed) {
+        RECEIVERS.get_or_init(|| find_receivers().unwrap_or_default());
+    }
+}
+
+fn find_receivers() -> Option<Vec<(usize, usize)>> {
+    let cache = ReadCache::new(File::open("/proc/self/exe").ok()?);
+    let program = object::read::elf::ElfFile64::<Endianness, _>::parse(&cache).ok()?;
+    // Reading all names at once saves two system calls per symbol.
+    let names = program.section_by_name(".strtab")?.data().ok()?;
+    let mut ranges = Vec::new();
+    for symbol in program.symbols().filter(|symbol| symbol.kind() == SymbolKind::Text) {
+        let offset = symbol.elf_symbol().st_name.get(program.endian()) as usize;
+        let name = CStr::from_bytes_until_nul(names.get(offset..)?).ok()?.to_string_lossy();
+        if name.contains("recv") && CHANNELS.iter().any(|channel| name.contains(channel)) {
+            let start = base() + symbol.address() as usize;
+            ranges.push((start, start + symbol.size() as usize));
+        }
+    }
+    Some(ranges)
 }

@@ -23,6 +23,7 @@ use super::exits::claim_process;
 use super::filter;
 use super::paths::real_name;
 use super::place::CallSite;
+use super::stopping::find_receivers_if_needed;
 use super::world::{World, is_inside, slot_of, take_slot, with_world};
 
 /// The interval between progress checks. The watchdog counts checks instead of time, so a debugger pause counts as one.
@@ -110,6 +111,7 @@ pub fn confine<T: Send>(
                 awaited: real_read.and_then(describe),
             });
         }
+        find_receivers_if_needed();
         let now = slot.heartbeats.load(Relaxed);
         (checks, attempts) =
             if std::mem::replace(&mut heartbeats, now) == now { (checks + 1, attempts) } else { (0, 0) };
