@@ -162,6 +162,7 @@ replace! {
     getaddrinfo => resolve,
     sched_getaffinity => count_cpus,
     sigaction => ignore_signals::<libc::sigaction>,
+    signal => ignore_handler,
     pthread_sigmask | sigprocmask => ignore_signals::<libc::sigset_t>,
     fork | system | execv | execve | execvp => start_program_or_fail,
     posix_spawn | posix_spawnp => start_program_or_return::<{ libc::EPERM }>,
@@ -301,6 +302,12 @@ unsafe fn ignore_signals<T: Pod>(original: &Original, arguments: Arguments) -> c
     // SAFETY: the pointer is null or valid for writing a `T`.
     unsafe { Argument::new(arguments[2]).pointer().write(zeroed::<T>()) };
     0
+}
+
+/// Handles `signal`, which has no effect in a node either.
+unsafe fn ignore_handler(original: &Original, arguments: Arguments) -> c_long {
+    // SAFETY: the caller's arguments are forwarded unchanged to the original function.
+    if is_in_node() { libc::SIG_DFL as c_long } else { unsafe { original.call(arguments) } }
 }
 
 /// Handles `exit` and its variants.
