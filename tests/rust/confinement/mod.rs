@@ -5,12 +5,17 @@
 
 mod escapes;
 mod exits;
+mod linux;
+mod network;
 mod parity;
 mod processes;
 mod races;
+mod stopping;
 mod storage;
 mod threads;
 mod traced_writes;
+mod unspecified;
+mod unsupported;
 
 use std::error::Error;
 use std::rc::Rc;
@@ -47,6 +52,25 @@ where
         .nemesis("none")
         .duration_ms(300)
         .seeds(0..2)
+}
+
+/// Runs a plan with `count` servers.
+fn run_plan<F>(
+    count: u32,
+    serve: F,
+    plan: &squall::trial::Plan<<NoWorkload as squall::workloads::Workload>::Step>,
+) -> Outcome
+where
+    F: AsyncFn(NodeContext) -> Served + Clone + Send + Sync + 'static,
+{
+    let system = move || Servers(count, serve.clone());
+    let options =
+        squall::trial::RunOptions { simulator: squall::trial::Simulator::Tokio, ..Default::default() };
+    system.run(&workloads::none(), plan, options)
+}
+
+fn ms(count: u64) -> std::time::Duration {
+    std::time::Duration::from_millis(count)
 }
 
 /// Returns true if the current test is running in its own process. Otherwise reruns it in one, and asserts that it
