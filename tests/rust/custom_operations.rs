@@ -170,7 +170,7 @@ fn a_search_that_reaches_its_bound_says_what_helps() {
     let outcome = trial(system, jobs(6)).nemesis("none").check_s(0).run();
     assert_eq!(outcome.verdict, Verdict::Unknown);
     assert!(
-        outcome.remarks.iter().any(|note| note.ends_with("or raise .check_s(…)")),
+        outcome.remarks.iter().any(|note| note.ends_with("or raise .check_limit(…)")),
         "{:?}",
         outcome.remarks
     );

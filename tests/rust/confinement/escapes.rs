@@ -241,6 +241,6 @@ fn software_that_keeps_time_from_passing_is_named() {
     let outcome = spinning.stall_s(1).run();
     assert!(unknown_reason(&outcome).starts_with("n2 has blocked simulated time for 1 s of wall time, in "));
     assert!(
-        unknown_reason(&outcome).contains("escapes") && unknown_reason(&outcome).ends_with(".stall_s(…)")
+        unknown_reason(&outcome).contains("escapes") && unknown_reason(&outcome).ends_with(".stall_limit(…)")
     );
 }

@@ -80,8 +80,8 @@ fn add_checks(
         };
         found.push(Finding::note(format!(
             "the checker's search for an order of {} operations did not finish {bound}. Use fewer \
-             .clients(…) or a shorter .duration_ms(…), let results reveal the state soon (a queue needs \
-             more removals than additions), give the Spec partitions, or raise .check_s(…)",
+             .clients(…) or a shorter .duration(…), let results reveal the state soon (a queue needs \
+             more removals than additions), give the Spec partitions, or raise .check_limit(…)",
             history.operations
         )));
         outcome.is_repeatable &= !history.is_late;

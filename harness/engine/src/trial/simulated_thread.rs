@@ -140,7 +140,7 @@ fn stall_advice(stall: &Stall) -> String {
         ),
         None => {
             "Make loops await or sleep, and in `probe` avoid locks that a waiting thread may hold. If the \
-                 work is just slow, raise .stall_s(…)"
+                 work is just slow, raise .stall_limit(…)"
                 .into()
         }
     }

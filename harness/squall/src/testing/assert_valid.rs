@@ -122,7 +122,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         let first = self.report(system, seed, self.run_plan(&self.spec(seed), false), stage);
         Some(format!(
             "vacuous: {} of {total} seeds had too little activity to check; the first:\n{first}\nMore \
-             .clients(…) and a longer .duration_ms(…) produce more operations. A fault counts only if \
+             .clients(…) and a longer .duration(…) produce more operations. A fault counts only if \
              it has an effect: a disk fault needs a server with files.",
             vacuous.len()
         ))
@@ -204,14 +204,17 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             .any(|event| matches!(event.what, ServerEventKind::LockWait { .. }));
         let advice = match run.outcome.first_violation().filter(|_| !system.traits().is_in_squall) {
             Some(first) if first.is_from(CheckKind::Start) => {
-                "\nIf the system only starts slowly, raise .start_ms(…)."
+                "\nIf the system only starts slowly, raise .start_timeout(…)."
             }
             Some(first) if first.is_from(CheckKind::Recovery) && !is_blocked => {
-                "\nIf the system only needs more time, raise .recovery_ms(…), or .final_reads_ms(…) for the final reads."
+                "\nIf the system only needs more time, raise .recovery_timeout(…), or .final_reads_timeout(…) for the final reads."
             }
             _ => "",
         };
-        let advice = scenario_failure(&run.outcome) + advice + &advice_on_files(&run.outcome);
+        let has_caveats = run.plan.config.mode.traits().has_simulated_descriptors
+            && run.outcome.verdict() == Verdict::Invalid;
+        let notes = if has_caveats { notes(&run.outcome) } else { String::new() };
+        let advice = scenario_failure(&run.outcome) + &notes + advice + &advice_on_files(&run.outcome);
         match run.plan.check() {
             Ok(()) => report(run, &results, self.shrink_limit) + &advice,
             Err(error) => format!(
@@ -267,6 +270,14 @@ fn advice_on_statics<S>(before: &StaticVariables) -> String {
 fn scenario_failure(outcome: &RunResult) -> String {
     let own = outcome.findings.violations().skip(1).find(|violation| violation.is_from(CheckKind::Scenario));
     own.map(|violation| format!("\nIn addition, {}", violation.message)).unwrap_or_default()
+}
+
+/// Returns a line for each note of a run, such as one about a spurious wakeup.
+fn notes(outcome: &RunResult) -> String {
+    let line = |finding: &Finding| {
+        if let Finding::Note { words } = finding { Some(format!("\nnote: {words}")) } else { None }
+    };
+    outcome.findings.0.iter().filter_map(line).collect()
 }
 
 /// Returns a hint that lists the files in the working directory which nodes have opened as processes.
