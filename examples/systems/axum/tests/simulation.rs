@@ -76,5 +76,9 @@ fn axum_survives_every_fault() {
 #[should_panic(expected = "shrunk to")]
 fn axum_must_finish_its_appends() {
     // Under all faults, about one seed in sixty shows this bug.
-    store().bug("cancelled-append").nemesis("client-crash,crash,slow-sync").shrink_s(5).assert_valid();
+    store()
+        .bug("cancelled-append")
+        .nemesis("client-crash,crash,slow-sync")
+        .shrink_limit(std::time::Duration::from_secs(5))
+        .assert_valid();
 }

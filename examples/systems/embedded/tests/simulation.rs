@@ -46,7 +46,11 @@ impl Client<KvSpec> for Session {
 
 fn lists<S: Store>() -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
     let trial = trial(|| Lists::<S>(PhantomData), append(2)).mutants(&["not-durable"]);
-    trial.nemesis("crash,lose-unsynced,torn-write").clients(6).duration_ms(3_000).shrink_s(10)
+    trial
+        .nemesis("crash,lose-unsynced,torn-write")
+        .clients(6)
+        .duration(std::time::Duration::from_secs(3))
+        .shrink_limit(std::time::Duration::from_secs(10))
 }
 
 #[test]

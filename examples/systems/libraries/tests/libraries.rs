@@ -57,8 +57,8 @@ where
     let pair = move || Pair { server: server.clone(), client: client.clone(), is_done: Cell::new(false) };
     trial(pair, workloads::none())
         .nemesis(nemesis)
-        .duration_ms(2_000)
-        .recovery_ms(20_000)
+        .duration(Duration::from_secs(2))
+        .recovery_timeout(Duration::from_secs(20))
         .seeds(0..4)
         .assert_valid();
 }

@@ -76,5 +76,19 @@ fn openraft_survives_every_fault() {
 #[test]
 #[should_panic(expected = "shrunk to")]
 fn openraft_needs_its_sync() {
-    store().bug("no-sync").shrink_s(5).assert_valid();
+    store().bug("no-sync").shrink_limit(std::time::Duration::from_secs(5)).assert_valid();
+}
+
+#[test]
+fn openraft_replaces_an_isolated_leader() {
+    let test = store().seeds(0..4).scenario(async |sim| {
+        let old = sim.leader().ok_or("no leader")?;
+        sim.client(&old).call(KvOp::append("x", 1)).await?;
+        sim.inject(squall::scenario::Fault::isolate(&old)).await;
+        sim.wait_until(|| sim.leader().is_some_and(|new| new != old)).await;
+        sim.client(sim.leader().unwrap()).call(KvOp::append("x", 2)).await?;
+        assert!(sim.client(&old).call(KvOp::get("x")).await.is_err());
+        Ok(())
+    });
+    test.assert_valid();
 }

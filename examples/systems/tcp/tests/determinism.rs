@@ -46,7 +46,7 @@ impl Client<KvSpec> for Dice {
 }
 
 fn digest(seed: u64) -> String {
-    let outcome = squall::trial(|| Dice, append(1)).duration_ms(2_000).seed(seed).run();
+    let outcome = squall::trial(|| Dice, append(1)).duration(Duration::from_secs(2)).seed(seed).run();
     assert_eq!(outcome.violations, []);
     outcome.digest
 }

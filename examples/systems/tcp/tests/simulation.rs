@@ -63,7 +63,7 @@ fn tcp_survives_every_fault() {
 #[test]
 #[should_panic(expected = "shrunk to")]
 fn tcp_must_not_read_copies() {
-    store().bug("reads-copies").shrink_s(5).assert_valid();
+    store().bug("reads-copies").shrink_limit(std::time::Duration::from_secs(5)).assert_valid();
 }
 
 /// A project may import these types from either Squall or tokio.
