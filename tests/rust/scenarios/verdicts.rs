@@ -87,6 +87,21 @@ fn a_mistake_or_a_hang_is_unknown_and_names_its_line() {
 }
 
 #[test]
+fn a_background_client_ends_with_its_scenario() {
+    let test = store().scenario(async |sim| {
+        let reader = sim.client("proxy");
+        tokio::task::spawn_local(async move {
+            loop {
+                reader.call(KvOp::get("x")).await.unwrap();
+            }
+        });
+        sim.client("db").call(KvOp::append("x", 1)).await?;
+        Ok(())
+    });
+    test.assert_valid();
+}
+
+#[test]
 fn a_setup_that_keeps_failing_is_unknown() {
     assert_fails(
         store().bug("no-table").start_timeout(SECOND),

@@ -69,13 +69,15 @@ pub(crate) struct Panic {
     pub(crate) text: String,
     /// The test setup error that the panic indicates, if any.
     pub(crate) mistake: Option<GapCause>,
+    /// True if tokio has panicked because the thread has no runtime.
+    lacks_runtime: bool,
     /// The `exit` or `abort` call, if the software terminated that way instead of panicking.
     exit: Option<NodeExit>,
 }
 
 impl From<String> for Panic {
     fn from(text: String) -> Self {
-        Self { server: None, place: None, text, mistake: None, exit: None }
+        Self { server: None, place: None, text, mistake: None, lacks_runtime: false, exit: None }
     }
 }
 
@@ -91,6 +93,7 @@ impl From<&PanicHookInfo<'_>> for Panic {
         Self {
             server: NodeLog::selected(),
             place,
+            lacks_runtime: NO_RUNTIME.iter().any(|sign| text.contains(sign)),
             text,
             mistake: hint.map(|(_, cause, _)| *cause),
             exit: None,
@@ -119,7 +122,7 @@ impl Panic {
     /// Converts the panic to a violation or a setup error. The violation kind includes the source location, so that
     /// shrinking cannot switch to a different panic.
     pub(crate) fn into_finding(self, servers: &[String], now: Micros) -> Finding {
-        let Self { server, place, text, mistake, exit } = self;
+        let Self { server, place, text, mistake, exit, .. } = self;
         let (ms, node) = (now.0 / 1_000, server.map_or("the software", |server| &servers[server]));
         if let Some(NodeExit { termination, place }) = exit {
             let message = format!("{node} called {termination} at {ms} ms{}", in_place(&place.to_string()));
@@ -197,7 +200,7 @@ impl PanicRecorder {
     pub(crate) fn take_from_scenario() -> Panic {
         // Another panic hook may have replaced the recorder.
         let mut panic = with_panics(Vec::pop).flatten().unwrap_or_else(|| "it panicked".to_owned().into());
-        if NO_RUNTIME.iter().any(|sign| panic.text.contains(sign)) {
+        if panic.lacks_runtime {
             panic.text += SCENARIO_WITHOUT_RUNTIME;
             panic.mistake = Some(GapCause::Setup);
         }

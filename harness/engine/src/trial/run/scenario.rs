@@ -62,8 +62,6 @@ impl<'a> ScriptedRun<'a> {
         while self.state.has_calls() {
             self.step(&mut steps_left)?;
         }
-        // A task that the scenario has spawned may have injected more.
-        self.end(FaultSelector::All)?;
         self.run.end_all_faults()?;
         self.run.enter(RunPhase::Liveness);
         Ok(())

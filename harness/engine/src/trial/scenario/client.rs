@@ -44,7 +44,13 @@ impl<S: Spec> ScenarioClient<S> {
         });
         self.state.last_call.set(Some(Location::caller()));
         self.state.send(self.index, ClientCommand::Call { server: self.server, op: Box::new(op), reply });
-        async { result.await.unwrap_or_else(|_| Err(OpError::Indeterminate("the run has ended".into()))) }
+        async {
+            match result.await {
+                Ok(result) => result,
+                // The scenario is over, and an error would make a background task panic or spin.
+                Err(_) => std::future::pending().await,
+            }
+        }
     }
 }
 

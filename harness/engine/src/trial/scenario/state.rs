@@ -70,6 +70,7 @@ pub(crate) struct ScenarioState {
     pub(crate) last_call: Cell<Option<Caller>>,
     /// The first failure or mistake of the scenario, which ends the run.
     pub(crate) failure: RefCell<Option<Finding>>,
+    /// True once the scenario has returned. The requests and calls of tasks that it has spawned are then ignored.
     pub(crate) has_returned: Cell<bool>,
     faults: Cell<FaultId>,
     clients: Vec<ClientQueue>,
@@ -122,7 +123,9 @@ impl ScenarioState {
     #[track_caller]
     pub(super) fn request(&self, request: FaultRequest) -> Sleep {
         self.last_call.set(Some(Location::caller()));
-        self.requests.borrow_mut().push((request, Location::caller()));
+        if !self.has_returned.get() {
+            self.requests.borrow_mut().push((request, Location::caller()));
+        }
         self.sleep(STEP)
     }
 
@@ -180,7 +183,7 @@ impl ScenarioState {
     }
 
     pub(super) fn send(&self, client: usize, command: ClientCommand) {
-        let Some(queue) = self.clients.get(client) else { return };
+        let Some(queue) = self.clients.get(client).filter(|_| !self.has_returned.get()) else { return };
         queue.calls.update(|calls| calls + usize::from(matches!(command, ClientCommand::Call { .. })));
         queue.commands.borrow_mut().push_back(command);
         queue.has_command.notify_one();

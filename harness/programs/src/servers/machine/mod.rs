@@ -1,5 +1,7 @@
 //! A server's machine: manages its files and network, and starts programs on it.
 
+mod listening;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use crate::cluster::lifecycle::Task;
 use crate::cluster::operator::{OperatorQueue, Step};
 use crate::cluster::placeholders::literal;
 use crate::cluster::ports::{PortKind, Ports, Target};
-use crate::cluster::role::{CompletionPolicy, Condition, Hook, Role};
+use crate::cluster::role::{CompletionPolicy, Hook, Role};
 use crate::network::connection::Connection;
 use crate::network::keepalive::TickCounts;
 use crate::network::own_network::OwnNetwork;
@@ -38,14 +40,8 @@ use crate::servers::setup::set_up_on_host;
 use crate::servers::site::Site;
 use crate::snapshots::logged::LoggedAssertions;
 
-/// In real-time mode, the interval between connection probes to a server that is not yet known to be up.
-const PROBE: Duration = Duration::from_millis(500);
 /// When machines have their own IP addresses, one in this many connections is reset rather than surviving a partition.
 const CONNECTIONS_PER_RESET: u64 = 4;
-
-/// The remedy for servers that bind to localhost and cannot be changed.
-const SHARE_LOCALHOST: &str =
-    ", or remove `port` so that the nodes share localhost, and list their ports in `client_ports`";
 
 /// A program on a server or client machine, with its assertion file.
 #[derive(Debug)]
@@ -413,67 +409,6 @@ impl Machine {
     /// Calls `act` with mutable access to the server's readiness state.
     pub(crate) fn health<R: Default>(&self, act: impl FnOnce(&mut NodeHealth) -> R) -> R {
         self.run.readiness.with(self.number, act).unwrap_or_default()
-    }
-
-    /// Checks whether the server has started listening, and updates its readiness state.
-    pub(crate) fn check_listening(&mut self) {
-        if !self.health(|health| {
-            health.meets(Condition::Started) && matches!(health.unmet, Some(UnmetCondition::Listener(_)))
-        }) {
-            return;
-        }
-        let (run, node) = (Arc::clone(&self.run), self.number);
-        let port = run.cluster.serves_clients(node).then(|| run.ports.of(node, PortKind::Client));
-        let mut is_listening =
-            run.routes(node).has_listened(node, port) || port.is_none() && self.has_reached_others;
-        let is_checked = self.role().check.is_some();
-        // A role that serves no clients is not required to use the network.
-        is_listening |= port.is_none()
-            && run.cluster.has_roles
-            && (is_checked || self.health(|health| health.has_settled()));
-        // Nor is the node of a Rust test, whose clients wait for the first response.
-        is_listening |= run.cluster.rust.is_some();
-        if run.is_in_real_time() && self.now.steady >= self.probed + PROBE {
-            self.probed = self.now.steady;
-            is_listening |= self.connect(PortKind::Client).is_ok()
-                || port.is_none() && self.connect(PortKind::Peer).is_ok();
-        }
-        let unmet = match port {
-            Some(port) if self.listens_only_on_localhost(port) => format!(
-                "listened on {}:{port}, only on localhost; bind 0.0.0.0 or {{host}}{}",
-                run.ports.host(node),
-                if run.cluster.has_roles { "" } else { SHARE_LOCALHOST }
-            ),
-            _ if is_listening || port.is_some_and(|port| self.works_without(port)) => {
-                return self
-                    .health(|health| health.unmet = is_checked.then_some(UnmetCondition::Success(None)));
-            }
-            Some(port) if !run.cluster.has_roles && run.routes(node).has_listened(node, None) => format!(
-                "listened on its client port, {port}, only on another port; if each node has its own client \
-                 port, list them in `client_ports`, without `port`"
-            ),
-            _ => return,
-        };
-        self.health(|health| health.unmet = Some(UnmetCondition::Listener(unmet)));
-    }
-
-    /// Returns true if other machines cannot reach `port`, because it is bound to a loopback address.
-    fn listens_only_on_localhost(&self, port: u16) -> bool {
-        self.run.ports.has_own_addresses()
-            && self.run.routes(self.number).ask(port, |routes| routes.is_only_local(port))
-    }
-
-    /// Returns true if this machine is up although it has not listened on `port`, which may belong to another role.
-    fn works_without(&self, port: u16) -> bool {
-        if !self.role().is_port_optional || !self.health(|health| health.has_settled()) {
-            return false;
-        }
-        let has_listened = |node, port| self.run.routes(node).has_listened(node, port);
-        match (1..=self.cluster().servers).find(|node| has_listened(*node, Some(port))) {
-            Some(owner) => self.cluster().role(owner).name != self.role().name,
-            // The role that owns the port may be waiting for this one.
-            None => self.has_reached_others || has_listened(self.number, None),
-        }
     }
 
     /// Returns the readiness check or `after_start` task that this node should run now, if any.
