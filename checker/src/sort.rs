@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 
 /// Stable slice sorts that share one compiled implementation.
-pub(crate) trait SharedSort<T> {
+pub trait SharedSort<T> {
     /// Sorts the items by a key. Items with equal keys keep their order.
     fn sort_shared_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K);
 

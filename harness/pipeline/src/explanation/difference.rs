@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_checker::SharedSort;
 use squall_engine::trial::{DifferentEvent, RunDifference};
 
 use super::events::{EventType, RunEvent};
@@ -17,7 +18,7 @@ pub fn difference(first: &[RunEvent], second: &[RunEvent], events_max: usize) ->
     let alike = &words(&removed) & &words(&added);
     let mut all: Vec<(bool, &RunEvent)> = removed.iter().map(|event| (false, *event)).collect();
     all.extend(added.iter().map(|event| (true, *event)));
-    all.sort_by_key(|(_, event)| event.at_us);
+    all.sort_shared_by_key(|(_, event)| event.at_us);
     let describe = |(is_added, event): &(bool, &RunEvent)| {
         // If two messages have the same description, they must differ in content.
         let is_alike = alike.contains(&(event.at_us, event.text.clone()));

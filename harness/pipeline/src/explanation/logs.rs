@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_checker::SharedSort;
 use squall_checker::ViolationKind;
 use squall_engine::facts::line_shape;
 
@@ -107,7 +108,7 @@ pub(super) fn add_relevant_lines(
     };
     let rank = |text: &str| RELEVANT_KEYWORDS.iter().position(|word| text.to_lowercase().contains(word));
     let mut all = lines(during);
-    all.sort_by_key(|(event, _)| !is_of_party(event));
+    all.sort_shared_by_key(|(event, _)| !is_of_party(event));
     let new =
         all.into_iter().filter(|(event, text)| !repeats_role(event, text) && known.insert(line_shape(text)));
     // Without a passing run to compare with, most new lines are just side effects of the faults.
@@ -115,7 +116,7 @@ pub(super) fn add_relevant_lines(
         .map(|(event, text)| (rank(&text), event, text))
         .filter(|(rank, ..)| rank.is_some() || passing.is_some())
         .collect();
-    ranked.sort_by_key(|(rank, ..)| rank.unwrap_or(usize::MAX));
+    ranked.sort_shared_by_key(|(rank, ..)| rank.unwrap_or(usize::MAX));
     for (_, event, text) in ranked.into_iter().take(LINES_MAX) {
         let text = in_words(&failing.nodes[event.server], &text);
         if explanation.steps.iter().any(|step| step.text == text) {

@@ -20,7 +20,7 @@ mod writes;
 
 use std::collections::BTreeSet;
 
-use squall_checker::{CheckKind, Edge, EdgeKind, Violation, ViolationKind};
+use squall_checker::{CheckKind, Edge, EdgeKind, SharedSort, Violation, ViolationKind};
 use squall_model::breach::breach_name;
 
 use squall_engine::facts::without_colours;
@@ -91,7 +91,7 @@ fn named_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
     let left = ids.iter().copied().filter(|id| !order.is_empty() && !order.contains(id));
     let answered = left.filter(|id| run.operations[*id].ending == Ending::Answered);
     let misfit = answered.min_by_key(|id| run.operations[*id].ended_us);
-    ids.sort_by_key(|id| (Some(*id) == misfit, *id));
+    ids.sort_shared_by_key(|id| (Some(*id) == misfit, *id));
     ids
 }
 
@@ -140,7 +140,7 @@ pub(crate) fn find_explanation_against(
     let missed = MissedWrite::from_violation(violation);
     let mut explanation = if violation.is_from(CheckKind::Scenario) {
         scenario::explain_scenario(&run)
-    } else if config.mode.nodes().has_programs {
+    } else if cfg!(feature = "programs") && config.mode.nodes().has_programs {
         machines::Failure::new(&run, violation).explain(describe_needs(needed_faults))
     } else {
         explain_nodes(&run, violation, missed)
@@ -174,7 +174,7 @@ fn explain_nodes(run: &RecordedRun<'_>, violation: &Violation, missed: Option<Mi
     let mut steps = std::mem::take(&mut cause.evidence);
     // The files of a Rust system are not searched for the value, so show what the first power loss discarded.
     steps.extend(steps::first_loss(run, violation, &cause, trace.write().invoked_us));
-    steps.sort_by_key(|step| step.at_us);
+    steps.sort_shared_by_key(|step| step.at_us);
     cause.into_explanation(&run.outcome.nodes, steps)
 }
 

@@ -1,5 +1,6 @@
 //! Explains a failed assertion in a scripted scenario by listing what led up to it. It names no cause.
 
+use squall_checker::SharedSort;
 use squall_engine::trial::{Explanation, ExplanationStep};
 
 use super::cause::Cause;
@@ -33,6 +34,6 @@ pub(super) fn explain_scenario(run: &RecordedRun<'_>) -> Explanation {
     }
     // Within one millisecond, a fault comes before the operations and losses.
     steps.reverse();
-    steps.sort_by_key(|step| step.at_us);
+    steps.sort_shared_by_key(|step| step.at_us);
     Cause::default().into_explanation(nodes, steps)
 }

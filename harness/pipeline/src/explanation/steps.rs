@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_checker::{CheckKind, Violation, ViolationKind};
+use squall_checker::{CheckKind, SharedSort, Violation, ViolationKind};
 
 use squall_engine::facts::{Content, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use squall_engine::trial::ExplanationStep;
@@ -105,7 +105,7 @@ pub(super) fn find_steps(
     if cause.is_none_or(|cause| cause.losses.is_empty()) {
         chosen.extend(lost_changes(run, violation, cause, (from_us, to_us), missed.is_some()));
     }
-    chosen.sort();
+    chosen.sort_shared();
     chosen.into_iter().map(|Event { at_us, text, .. }| ExplanationStep { at_us, text }).collect()
 }
 
@@ -260,7 +260,7 @@ fn lost_changes(
         .collect();
     // The server's last log lines may mention the missing file.
     let is_named = |path: &str| names_file(&violation.message, path);
-    own.sort_by_key(
+    own.sort_shared_by_key(
         |(_, event)| !matches!(&event.what, ServerEventKind::Lost(loss) if loss.name().is_some_and(is_named)),
     );
     own.into_iter()
@@ -301,7 +301,7 @@ fn related_events(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -
     let events = earlier.filter(|(_, entry)| entry.what == TraceStep::Event);
     let related = events.map(|(at, entry)| (relation(entry), entry.node == breach.node, at, entry));
     let mut related: Vec<_> = related.filter(|(relation, ..)| *relation > 0).collect();
-    related.sort_by_key(|(relation, is_same_node, ..)| std::cmp::Reverse((*relation, *is_same_node)));
+    related.sort_shared_by_key(|(relation, is_same_node, ..)| std::cmp::Reverse((*relation, *is_same_node)));
     let mut seen = BTreeSet::new();
     related.retain(|(.., entry)| seen.insert(&entry.words));
     related.into_iter().take(RELATED_MAX).map(|(_, _, at, entry)| event(run, at, entry)).collect()

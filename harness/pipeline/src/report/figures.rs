@@ -5,6 +5,7 @@ use askama::Template;
 
 use super::html::PlotSection;
 use crate::figures::Figures;
+use squall_checker::SharedSort;
 use squall_engine::trial::Actor;
 use squall_engine::trial::BranchResults;
 use squall_engine::trial::RunResult;
@@ -89,7 +90,7 @@ fn time_labels(outcome: &RunResult) -> Vec<(u64, String)> {
 
 fn messages(figures: &Figures, outcome: &RunResult) -> Option<Plot> {
     let mut kinds: Vec<_> = Figures::messages_of_servers(outcome).collect();
-    kinds.sort_by_key(|(_, sent)| std::cmp::Reverse(*sent));
+    kinds.sort_shared_by_key(|(_, sent)| std::cmp::Reverse(*sent));
     kinds.truncate(KINDS_MAX);
     let (most, width) = (kinds.first()?.1, WIDTH / KINDS_MAX as u64);
     let per_operation = |sent: u64| format!("{:.2}", sent as f64 / figures.operations as f64);

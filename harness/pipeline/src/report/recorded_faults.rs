@@ -3,6 +3,7 @@
 //! A fault lasts until its matching end event; for example, `restart` ends `kill`. Any other event is shown as an
 //! instant.
 
+use squall_checker::SharedSort;
 use squall_checker::Violation;
 use squall_checker::format::FaultEvent;
 
@@ -106,7 +107,7 @@ pub(super) fn explanation(
 ) -> Option<Explanation> {
     let mut named: Vec<&ReportOperation> =
         violation.operations.iter().map(|id| &operations[id.index()]).collect();
-    named.sort_by_key(|operation| operation.invoke);
+    named.sort_shared_by_key(|operation| operation.invoke);
     let last = named.last()?;
     let earlier: Vec<&FaultSpan> =
         faults.iter().filter(|fault| fault.start_us <= last.invoke.time_us).collect();
@@ -119,7 +120,7 @@ pub(super) fn explanation(
     };
     let mut steps: Vec<ExplanationStep> = earlier.iter().rev().take(STEPS_MAX).map(of_fault).collect();
     steps.extend(named.iter().rev().take(STEPS_MAX).map(|operation| step(operation)));
-    steps.sort();
+    steps.sort_shared();
     Some(Explanation {
         name: name_of_violation(&violation.check, &violation.kind),
         headline: capitalized(&violation.message),

@@ -3,6 +3,7 @@
 //! An application often fails because a fault came between two steps of a job. Removing other operations changes when
 //! that job runs, so the fault would miss it. These plans start the fault when a service receives the operation's id.
 
+use squall_checker::SharedSort;
 use squall_engine::nemesis::{Family, PlannedFaultSpec, Target, TriggerSpec, VALUE_RECEIVED};
 use squall_engine::trial::RunSpec;
 use squall_workloads::ScriptedStep;
@@ -31,7 +32,7 @@ pub(super) fn candidates(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> 
         .filter_map(|planned| Some((*timetable.fired_ms.get(&planned.id)?, planned.clone())))
         .filter(|(at_ms, _)| (invoked_ms..=timetable.failed_ms).contains(at_ms))
         .collect();
-    fired.sort_by_key(|(at_ms, planned)| (planned.fault.family() == Family::Disk, *at_ms));
+    fired.sort_shared_by_key(|(at_ms, planned)| (planned.fault.family() == Family::Disk, *at_ms));
     let mut faults: Vec<PlannedFaultSpec> = Vec::new();
     for (_, mut planned) in fired {
         if let ([target], Some(server)) =

@@ -144,3 +144,11 @@ pub(super) fn with_random_steps(plan: &RunSpec, timetable: &Timetable) -> Vec<Ru
     };
     (0..SELECTIONS).map(selected).filter(|plan| self::steps(plan).len() < steps.len()).collect()
 }
+
+/// Converts an edited JSON value back to a fault. Going through text reuses the parser of plans, where `from_value` would
+/// compile a second one.
+pub(super) fn fault_from_json<T: serde::de::DeserializeOwned>(
+    value: &serde_json::Value,
+) -> serde_json::Result<T> {
+    serde_json::from_slice(value.to_string().as_bytes())
+}

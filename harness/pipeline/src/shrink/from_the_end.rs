@@ -4,6 +4,7 @@
 //! therefore trimmed first: the remaining prefix is unchanged and can resume from a snapshot. Events before the failure
 //! are removed only after that.
 
+use squall_checker::SharedSort;
 use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::trial::RunSpec;
 
@@ -73,7 +74,7 @@ fn cut_at(plan: &RunSpec, timetable: &Timetable, last_ms: u64) -> RunSpec {
 /// Keeps only the last `count` faults to fire, and moves them `sooner_ms` earlier.
 fn with_last_faults(plan: &RunSpec, timetable: &Timetable, (count, sooner_ms): (usize, u64)) -> RunSpec {
     let mut by_time: Vec<&PlannedFaultSpec> = plan.faults.iter().collect();
-    by_time.sort_by_key(|fault| timetable.fired_ms.get(&fault.id));
+    by_time.sort_shared_by_key(|fault| timetable.fired_ms.get(&fault.id));
     edited(plan, |plan| {
         plan.faults.retain(|fault| by_time[by_time.len() - count..].contains(&fault));
         plan.faults.iter_mut().for_each(|fault| fault.at_ms = fault.at_ms.saturating_sub(sooner_ms));

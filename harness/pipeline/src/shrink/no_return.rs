@@ -3,6 +3,7 @@
 //! The failing run is resumed from a checkpoint with different random decisions. Bisection finds the first checkpoint
 //! from which all such continuations fail.
 
+use squall_checker::SharedSort;
 use squall_engine::trial::{BranchResults, Counterfactual, RunPhase};
 use squall_workloads::Decide;
 
@@ -42,7 +43,7 @@ impl ShrunkPlan {
             tried.push(BranchResults { from_ms: *from_ms, runs: RUNS, failing });
             open = if failing == RUNS { earlier } else { later };
         }
-        tried.sort_by_key(|futures| futures.from_ms);
+        tried.sort_shared_by_key(|futures| futures.from_ms);
         tried
     }
 

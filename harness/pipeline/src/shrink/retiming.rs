@@ -134,7 +134,7 @@ fn at_the_leader(plan: RunSpec) -> RunSpec {
         {
             target["target"] = "leader".into();
         }
-        serde_json::from_value(value).unwrap_or_else(|_| fault.clone())
+        super::edits::fault_from_json(&value).unwrap_or_else(|_| fault.clone())
     };
     RunSpec { faults: plan.faults.iter().map(retarget).collect(), ..plan }
 }

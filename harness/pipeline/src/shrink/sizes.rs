@@ -111,7 +111,7 @@ pub(super) fn with_nodes(plan: &RunSpec, nodes: u32) -> RunSpec {
         wrap(&mut value, &["server"], nodes);
         wrap(&mut value, &["follower"], (nodes - 1).max(1));
         let mut moved: PlannedFaultSpec =
-            serde_json::from_value(value).expect("the same fault of another server");
+            super::edits::fault_from_json(&value).expect("the same fault of another server");
         // Two servers may now map to the same one, which can only be on one side of the partition.
         if let FaultSpec::Common(Fault::Partition(PartitionFault::Split { left, right, .. })) =
             &mut moved.fault

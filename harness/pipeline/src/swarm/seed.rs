@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use squall_checker::SharedSort;
 use squall_engine::nemesis::catalogue::FaultKind;
 use squall_engine::nemesis::{
     DiskLoss, FAULTS_MAX, Family, Fault, FaultSpec, PlannedFaultSpec, ProcessFault, Target, Topology,
@@ -184,7 +185,7 @@ impl<'a> Seed<'a> {
             }
             planned.for_ms > 0
         });
-        faults.sort_by_key(|planned| planned.at_ms);
+        faults.sort_shared_by_key(|planned| planned.at_ms);
         faults.truncate(FAULTS_MAX);
         let mut draw = choices.draw("swarm.roles");
         for (id, planned) in (1..).zip(&mut faults) {

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use squall_checker::SharedSort;
 use squall_checker::ViolationKind;
 use squall_engine::facts::{FileOperation, ServerEvent, ServerEventKind, Wait, WaitReason};
 use squall_engine::nemesis::{Fault, FaultSpec, ServerFault, TriggerEvent};
@@ -169,7 +170,9 @@ fn add_last_acts(explanation: &mut Explanation, failure: &Failure<'_>, fault_eve
     let mut calls: Vec<_> =
         recent.iter().rev().filter_map(|event| Some((event, call(event, &server, is_at_call)?))).collect();
     // Within a millisecond, waits are reported first, although a thread makes its other syscalls before it waits.
-    calls.sort_by_key(|(event, _)| Reverse((event.time_us, matches!(event.what, ServerEventKind::Wait(_)))));
+    calls.sort_shared_by_key(|(event, _)| {
+        Reverse((event.time_us, matches!(event.what, ServerEventKind::Wait(_))))
+    });
     // If a syscall's return is shown, omit its entry.
     calls.dedup_by(|(earlier, _), (later, _)| match (&earlier.what, &later.what) {
         (ServerEventKind::CrashPoint(begun), ServerEventKind::CrashPoint(ended)) => {

@@ -1,5 +1,6 @@
 //! Rules that attribute a failure to a fault: a fatal disk error, a precisely timed crash or a hung fsync.
 
+use squall_checker::SharedSort;
 use squall_engine::facts::{ServerEvent, ServerEventKind};
 use squall_engine::nemesis::{DiskFault, Fault, FaultSpec, TriggerEvent};
 use squall_engine::trial::{Counterfactual, FaultEpisode};
@@ -40,7 +41,7 @@ pub(super) fn suspects(failure: &Failure<'_>) -> Vec<Suspect> {
     });
     let mut all: Vec<_> = from_fault_events.collect();
     all.dedup_by(|one, other| one.counterfactual == other.counterfactual);
-    all.sort_by_key(|one| failure.server() != Some(&one.cause.party));
+    all.sort_shared_by_key(|one| failure.server() != Some(&one.cause.party));
     all.truncate(FAULT_EVENTS_MAX);
     all.extend(hanging_sync(failure));
     all

@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use squall_checker::SharedSort;
 use squall_engine::facts::{Content, Excerpt, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use squall_engine::nemesis::{DiskFault, Fault, FaultSpec, ProcessFault};
 use squall_engine::trial::{FaultEpisode, RunPhase};
@@ -152,8 +153,9 @@ impl<'a> Outage<'a> {
                 later.push(fault);
             }
         }
-        earlier.sort_by_key(|fault| (!is_disruptive(fault), Reverse(fault.end_us.unwrap_or(u64::MAX))));
-        later.sort_by_key(|fault| !is_disruptive(fault));
+        earlier
+            .sort_shared_by_key(|fault| (!is_disruptive(fault), Reverse(fault.end_us.unwrap_or(u64::MAX))));
+        later.sort_shared_by_key(|fault| !is_disruptive(fault));
         earlier.into_iter().take(EARLIER_FAULTS_MAX).chain(later.into_iter().take(LATER_FAULTS_MAX)).collect()
     }
 
@@ -201,7 +203,7 @@ fn frequent_errors(run: &RecordedRun<'_>, from_us: u64) -> Option<String> {
         *counts.entry(shortened(error)).or_default() += 1;
     }
     let mut errors: Vec<_> = counts.into_iter().collect();
-    errors.sort_by_key(|(_, count)| Reverse(*count));
+    errors.sort_shared_by_key(|(_, count)| Reverse(*count));
     let shown: Vec<_> = errors.iter().take(ERRORS_MAX).map(|(error, _)| format!("\"{error}\"")).collect();
     (!shown.is_empty()).then(|| shown.join(" and "))
 }
@@ -218,7 +220,7 @@ fn with_waiting_threads(mut cause: Cause, run: &RecordedRun<'_>) -> Cause {
         |threads: &WaitingThreads| all.iter().filter(|(_, other)| other.stack == threads.stack).count() == 1;
     let mut places: Vec<_> =
         all.iter().copied().filter(|(_, threads)| is_blocked(threads) || is_unique(threads)).collect();
-    places.sort_by_key(|(_, threads)| (threads.awaited, Reverse(threads.count)));
+    places.sort_shared_by_key(|(_, threads)| (threads.awaited, Reverse(threads.count)));
     if let Some(&(server, threads)) = places.first().filter(|(_, threads)| is_blocked(threads)) {
         if cause.party.is_empty() {
             cause.party.clone_from(&run.outcome.nodes[server]);

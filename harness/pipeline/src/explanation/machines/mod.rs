@@ -10,7 +10,7 @@ mod proof;
 mod stalls;
 mod witnesses;
 
-use squall_checker::{Violation, ViolationKind};
+use squall_checker::{SharedSort, Violation, ViolationKind};
 use squall_engine::trial::{Counterfactual, Explanation};
 
 use super::cause::{Cause, find_cause};
@@ -126,7 +126,7 @@ impl<'a> Failure<'a> {
         }
         // A loss that is not linked to the write is the weakest suspect, because nearly every power loss has one.
         if self.trace.is_some() {
-            all.sort_by_key(|one| {
+            all.sort_shared_by_key(|one| {
                 matches!(one.counterfactual, Counterfactual::Loss { .. }) && one.cause.name.is_empty()
             });
         }
@@ -191,7 +191,7 @@ impl<'a> Failure<'a> {
             }
             steps.extend(proved.evidence.into_iter().chain(proved.losses));
         }
-        steps.sort_by_key(|step| step.at_us);
+        steps.sort_shared_by_key(|step| step.at_us);
         let mut seen = std::collections::BTreeSet::new();
         steps.retain(|step| seen.insert(step.clone()));
         let mut explanation = cause.into_explanation(nodes, steps);

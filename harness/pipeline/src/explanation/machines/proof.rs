@@ -83,6 +83,10 @@ pub fn prove(
     outcome: &RunResult,
     execute: &dyn Fn(&RunSpec) -> RunResult,
 ) -> Option<(Counterfactual, Comparison)> {
+    // This saves build time in tests that cannot run programs.
+    if !cfg!(feature = "programs") {
+        return None;
+    }
     with_failure(plan, outcome, |failure| {
         let runs = Runs { plan: until_failure(plan, failure), failure, execute };
         let suspects = failure.suspects();

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_checker::{CheckKind, Violation};
+use squall_checker::{CheckKind, SharedSort, Violation};
 use squall_engine::facts::ServerEvent;
 use squall_engine::nemesis::{Family, Fault, FaultSpec, ProcessFault};
 use squall_engine::trial::{ExplanationStep, FaultEpisode};
@@ -177,7 +177,7 @@ impl<'a> FailedAssertion<'a> {
             self.operations_with_ids().into_iter().map(|index| &self.run.operations[index]).collect();
         calls.extend(Some(self.check).filter(|check| !Id::of(self.run, check).is_empty()));
         calls.retain(|call| call.success.is_some());
-        calls.sort_by_key(|call| call.invoked_us);
+        calls.sort_shared_by_key(|call| call.invoked_us);
         let pair = calls.windows(2).find(|pair| Some(pair[1].invoked_us) < pair[0].ended_us)?;
         let name = |call: &RecordedOperation| {
             format!("{} of client {}", self.run.outcome.lines[call.invocation].f, call.client)
@@ -223,7 +223,7 @@ impl<'a> FailedAssertion<'a> {
         steps.extend(first_crashes.into_iter().map(step));
         steps.extend(abridged(others.into_iter().map(step).collect(), "faults"));
         steps.retain(|(at_us, ..)| *at_us <= self.failed_us());
-        steps.sort_by_key(|(at_us, order, _)| (*at_us, *order));
+        steps.sort_shared_by_key(|(at_us, order, _)| (*at_us, *order));
         let RecordedOperation { call, client, .. } = self.check;
         steps.push((
             self.failed_us(),

@@ -1,6 +1,7 @@
 //! Finds the ids of an application's operations in messages, log lines and files.
 
 use serde_json::Value;
+use squall_checker::SharedSort;
 use squall_engine::facts::{ChangedBy, TraceEvent, TraceStep, traceable};
 
 use super::traffic::{Traffic, payload_text, values};
@@ -72,7 +73,7 @@ impl Id {
         let mut all: Vec<_> =
             traffic.between_servers(0, to_us).filter_map(|one| self.in_message(one)).collect();
         // A retransmission is not an action of the program.
-        all.sort_by_key(|(segment, _)| *segment);
+        all.sort_shared_by_key(|(segment, _)| *segment);
         all.dedup_by(|(later, again), (earlier, first)| {
             let is_same = later.is_some() && later == earlier;
             first.is_dropped &= !is_same || again.is_dropped;
@@ -99,7 +100,7 @@ impl Id {
             };
             add(at_us, change.server, action, String::new());
         }
-        all.sort_by_key(|one| (one.at_us, one.action));
+        all.sort_shared_by_key(|one| (one.at_us, one.action));
         all
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use squall_checker::SharedSort;
 use squall_engine::facts::{
     ChangedBy, DiskError, ServerEvent, ServerEventKind, TraceEvent, TraceStep, Wait, WaitReason,
 };
@@ -84,7 +85,7 @@ impl<'a> Path<'a> {
         path.add_messages(disputed, traffic);
         path.add_files(disputed, run.outcome, failed_us);
         path.sightings.retain(|one| one.at_us >= disputed.write.invoked_us);
-        path.sightings.sort_by_key(|one| (one.at_us, one.stage));
+        path.sightings.sort_shared_by_key(|one| (one.at_us, one.stage));
         path
     }
 

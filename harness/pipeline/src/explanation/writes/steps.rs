@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use squall_checker::SharedSort;
 use squall_engine::facts::{ServerEventKind, TraceEvent};
 use squall_engine::nemesis::{Family, FaultSpec};
 use squall_engine::trial::{ExplanationStep, FaultEpisode};
@@ -54,7 +55,7 @@ impl WriteTrace<'_> {
         steps.extend(abridged(self.fault_steps(cause, end_us), "faults"));
         steps.extend(abridged(self.restart_steps(to_us), "restarts"));
         steps.extend(self.disk_error_steps(&cause.party, to_us));
-        steps.sort_by_key(|(at_us, order, _)| (*at_us, *order));
+        steps.sort_shared_by_key(|(at_us, order, _)| (*at_us, *order));
         let mut seen = BTreeSet::new();
         let steps = steps.into_iter().map(|(at_us, _, text)| ExplanationStep { at_us, text });
         steps.filter(|step| seen.insert(step.clone())).collect()
@@ -286,7 +287,7 @@ impl WriteTrace<'_> {
 
 /// Replaces the middle of a long list of steps with their count.
 pub(super) fn abridged(mut steps: Vec<Step>, noun: &str) -> Vec<Step> {
-    steps.sort();
+    steps.sort_shared();
     steps.dedup();
     if steps.len() > CONTEXT_MAX + 1 {
         let middle = CONTEXT_MAX / 2..steps.len() - CONTEXT_MAX / 2;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use squall_checker::SharedSort;
 use squall_engine::trial::RunResult;
 
 use super::{Role, RoleChange, RoleSource, are_programs, role_changes};
@@ -60,7 +61,7 @@ pub(crate) fn role_marks(result: &RunResult) -> Vec<RoleMark> {
             });
         }
     }
-    marks.sort_by_key(|mark| mark.at_us);
+    marks.sort_shared_by_key(|mark| mark.at_us);
     marks
 }
 

@@ -11,6 +11,7 @@ mod traffic;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use squall_checker::SharedSort;
 use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::RunResult;
 
@@ -101,7 +102,7 @@ pub fn role_changes(result: &RunResult) -> Vec<RoleChange> {
     if !claims.iter().any(|claim| claim.role == Role::Leader) {
         claims.extend(traffic::claims(result));
     }
-    claims.sort_by_key(|claim| claim.at_us);
+    claims.sort_shared_by_key(|claim| claim.at_us);
     without_repetitions(result, claims)
 }
 
