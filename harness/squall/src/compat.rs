@@ -3,6 +3,7 @@
 
 #![expect(missing_docs, reason = "each item is documented under today's name")]
 
+#[doc(hidden)]
 pub use crate::{SansIoNode as DrivenNode, explanation as story, sans_io as driven};
 
 pub mod nemesis {
