@@ -64,5 +64,9 @@ fn leases_have_one_holder() {
 #[test]
 #[should_panic(expected = "both hold the lease")]
 fn leases_must_not_expire_by_the_wall_clock() {
-    leases().bug("wall-clock").shrink_limit(std::time::Duration::from_secs(5)).assert_valid();
+    leases()
+        .bug("wall-clock")
+        .nemesis("clock-jump")
+        .shrink_limit(std::time::Duration::from_secs(5))
+        .assert_valid();
 }
