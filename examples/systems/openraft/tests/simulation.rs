@@ -86,6 +86,8 @@ fn openraft_replaces_an_isolated_leader() {
         sim.client(&old).call(KvOp::append("x", 1)).await?;
         sim.inject(squall::scenario::Fault::isolate(&old)).await;
         sim.wait_until(|| sim.leader().is_some_and(|new| new != old)).await;
+        // A new leader may reject writes at first.
+        sim.sleep(std::time::Duration::from_millis(100)).await;
         sim.client(sim.leader().unwrap()).call(KvOp::append("x", 2)).await?;
         assert!(sim.client(&old).call(KvOp::get("x")).await.is_err());
         Ok(())
