@@ -46,7 +46,7 @@ const CHECK_S: u64 = 20;
 
 /// Creates a trial that tests a system with a workload.
 ///
-/// `system` is the built-in cluster, such as [`paxos(3)`](crate::paxos), or a closure that returns a new instance of
+/// `system` is the built-in cluster, such as `paxos(3)`, or a closure that returns a new instance of
 /// your [`System`](crate::System) for each run. By default, a trial runs 64 seeds with 10 clients and
 /// [`all`](Trial::nemesis) faults for 10 simulated seconds.
 ///
