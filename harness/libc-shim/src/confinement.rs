@@ -51,7 +51,7 @@ impl Default for Confinement {
 pub struct Escape {
     /// The index of the node, if it is known.
     pub node: Option<usize>,
-    /// What the software did, as a verb phrase such as `starts a program`.
+    /// The action of the software, as a verb phrase such as `starts a program`.
     pub act: String,
     /// The source location in the user's code, or an empty string if unknown.
     pub place: String,
@@ -68,7 +68,7 @@ pub struct Escape {
 pub struct Caveat {
     /// The index of the affected host.
     pub host: usize,
-    /// What the software did, as a verb phrase.
+    /// The action of the software, as a verb phrase.
     pub act: String,
     /// The call site in the user's code. It displays as an empty string if unknown.
     pub place: Rc<dyn Display>,

@@ -92,7 +92,7 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Delivers the messages whose links are no longer held.
+    /// Delivers the waiting messages of released links.
     pub(super) fn release_held(&mut self) {
         let mut released = Vec::new();
         for held in std::mem::take(&mut self.held) {

@@ -147,7 +147,7 @@ pub(crate) struct LinkSet {
     pub(crate) description: String,
 }
 
-/// What a network fault does to each of its links.
+/// The effect of a network fault on each of its links.
 #[derive(PartialEq, Eq)]
 pub(crate) enum LinkAction {
     Cut,

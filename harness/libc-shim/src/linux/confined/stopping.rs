@@ -51,7 +51,7 @@ const CHANNELS: [&str; 5] = ["mpmc", "mpsc", "_channel", "flume", "kanal"];
 static RECEIVERS: OnceLock<Vec<(usize, usize)>> = OnceLock::new();
 static NEEDS_RECEIVERS: AtomicBool = AtomicBool::new(false);
 
-/// What a thread has repeated since its node stopped.
+/// The calls and states that a thread has repeated since its node stopped.
 #[derive(Default)]
 pub(super) struct Repetitions {
     /// The number of futile calls, by system call number and descriptor.
