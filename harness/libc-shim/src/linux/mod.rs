@@ -5,6 +5,7 @@
 
 #![expect(clippy::cast_possible_truncation, reason = "results of system calls have the width of a register")]
 
+mod arch;
 #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
 pub(crate) mod confined;
 mod original;

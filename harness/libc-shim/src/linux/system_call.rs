@@ -4,13 +4,13 @@
 
 #![expect(clippy::cast_possible_truncation, reason = "arguments and results have the width of a register")]
 
-use std::arch::naked_asm;
 use std::ffi::{c_int, c_long, c_uint};
 
 use libc::{clockid_t, timespec};
 
 use crate::simulated::{self, Clock};
 
+use super::arch::{enter_kernel, jump_to};
 use super::{clock_gettime, getrandom, real_clock_gettime, to_ns, to_timespec};
 
 /// The largest errno value that a system call can return.
@@ -48,34 +48,7 @@ pub(super) unsafe fn raw(number: c_long, arguments: [c_long; 6]) -> c_long {
 #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
 pub(super) fn raw_range() -> std::ops::Range<usize> {
     let start = enter_kernel as *const () as usize;
-    start..start + 36
-}
-
-#[unsafe(naked)]
-unsafe extern "C" fn enter_kernel(number: c_long, arguments: &[c_long; 6]) -> c_long {
-    #[cfg(target_arch = "x86_64")]
-    naked_asm!(
-        ".cfi_startproc",
-        "mov rax, rdi",
-        "mov rdi, [rsi]",
-        "mov rdx, [rsi + 16]",
-        "mov r10, [rsi + 24]",
-        "mov r8, [rsi + 32]",
-        "mov r9, [rsi + 40]",
-        "mov rsi, [rsi + 8]",
-        "syscall",
-        "ret",
-        ".cfi_endproc",
-    );
-    #[cfg(target_arch = "aarch64")]
-    naked_asm!(
-        "mov x8, x0",
-        "ldp x2, x3, [x1, #16]",
-        "ldp x4, x5, [x1, #32]",
-        "ldp x0, x1, [x1]",
-        "svc 0",
-        "ret"
-    );
+    start..start + super::arch::ENTER_KERNEL_BYTES
 }
 
 /// Replaces libc's variadic `syscall`, which stable Rust cannot define directly. Both supported architectures pass
@@ -84,10 +57,7 @@ unsafe extern "C" fn enter_kernel(number: c_long, arguments: &[c_long; 6]) -> c_
 #[unsafe(no_mangle)]
 #[unsafe(naked)]
 pub(super) unsafe extern "C" fn syscall(number: c_long) -> c_long {
-    #[cfg(target_arch = "x86_64")]
-    naked_asm!("jmp {answer}", answer = sym answer);
-    #[cfg(target_arch = "aarch64")]
-    naked_asm!("b {answer}", answer = sym answer);
+    jump_to!(answer);
 }
 
 /// Implements `syscall` by either simulating the call or forwarding it to the kernel.

@@ -5,13 +5,13 @@
 //! between these threads, and a context switch needs no system call. When the thread finishes, the context returns to
 //! the OS thread.
 
-use std::arch::{asm, naked_asm};
 use std::cell::UnsafeCell;
 use std::ffi::c_long;
 use std::mem::MaybeUninit;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, AtomicUsize};
 
+use super::super::arch;
 use super::super::system_call::raw;
 
 const STARTING: u32 = 0;
@@ -29,15 +29,7 @@ pub(super) struct Registers {
 impl Registers {
     /// Associates this context with the current thread by recording its thread pointer.
     pub(super) fn claim(&self) {
-        let pointer: usize;
-        // SAFETY: the instruction only reads the address of the thread-local storage.
-        unsafe {
-            #[cfg(target_arch = "x86_64")]
-            asm!("mov {}, fs:0", out(reg) pointer, options(nostack, readonly));
-            #[cfg(target_arch = "aarch64")]
-            asm!("mrs {}, tpidr_el0", out(reg) pointer, options(nostack, nomem));
-        }
-        self.thread_pointer.store(pointer, Relaxed);
+        self.thread_pointer.store(arch::thread_pointer(), Relaxed);
     }
 
     /// Returns the base address of the thread's thread-local storage.
@@ -71,16 +63,9 @@ impl Registers {
     /// The requirements of [`switch_to`](Self::switch_to) apply. No other running thread may use the thread-local
     /// storage at `thread_pointer`.
     unsafe fn switch_with_storage(&self, next: *const Self, thread_pointer: usize) {
-        // SAFETY: `getauxval` has no preconditions. The bit indicates that user space may use `wrfsbase`.
-        let is_direct = unsafe { libc::getauxval(libc::AT_HWCAP2) } & 2 != 0;
         // SAFETY: the caller passes saved registers.
         unsafe {
-            switch(
-                self.stack_pointer.as_ptr(),
-                (*next).stack_pointer.load(Relaxed),
-                thread_pointer,
-                is_direct.into(),
-            )
+            arch::switch(self.stack_pointer.as_ptr(), (*next).stack_pointer.load(Relaxed), thread_pointer)
         }
     }
 }
@@ -120,7 +105,7 @@ impl ThreadContext {
         self.thread_id.store(unsafe { raw(libc::SYS_gettid, [0; 6]) } as i32, Relaxed);
         let top = self.second_stack.get().wrapping_add(1) as usize;
         // SAFETY: the second stack is unused, aligned, and large enough for `sleep`.
-        unsafe { leave(self.registers.stack_pointer.as_ptr(), top, sleep, self) }
+        unsafe { arch::leave(self.registers.stack_pointer.as_ptr(), top, sleep, self) }
     }
 
     fn swap_mask(new: &AtomicU64, old: Option<&AtomicU64>) {
@@ -177,67 +162,4 @@ extern "C" fn sleep(thread_context: &ThreadContext) -> usize {
     }
     ThreadContext::swap_mask(&thread_context.mask, None);
     thread_context.registers.stack_pointer.load(Relaxed)
-}
-
-/// Wraps instructions in code that saves and restores the callee-saved registers. The old stack pointer is stored
-/// through the first argument, and the instructions must load a new one.
-#[cfg(target_arch = "x86_64")]
-macro_rules! with_saved_registers {
-    ($($line:literal),*) => {
-        naked_asm!(
-            "push rbp", "push rbx", "push r12", "push r13", "push r14", "push r15", "mov [rdi], rsp",
-            $($line,)*
-            "pop r15", "pop r14", "pop r13", "pop r12", "pop rbx", "pop rbp", "ret",
-        )
-    };
-}
-
-#[cfg(target_arch = "aarch64")]
-macro_rules! with_saved_registers {
-    ($($line:literal),*) => {
-        naked_asm!(
-            "stp x29, x30, [sp, #-160]!", "stp x19, x20, [sp, #16]", "stp x21, x22, [sp, #32]", "stp x23, x24, [sp, #48]",
-            "stp x25, x26, [sp, #64]", "stp x27, x28, [sp, #80]", "stp d8, d9, [sp, #96]", "stp d10, d11, [sp, #112]",
-            "stp d12, d13, [sp, #128]", "stp d14, d15, [sp, #144]", "mov x9, sp", "str x9, [x0]",
-            $($line,)*
-            "ldp x19, x20, [sp, #16]", "ldp x21, x22, [sp, #32]", "ldp x23, x24, [sp, #48]", "ldp x25, x26, [sp, #64]",
-            "ldp x27, x28, [sp, #80]", "ldp d8, d9, [sp, #96]", "ldp d10, d11, [sp, #112]", "ldp d12, d13, [sp, #128]",
-            "ldp d14, d15, [sp, #144]", "ldp x29, x30, [sp], #160", "ret",
-        )
-    };
-}
-
-/// Switches to another thread's context. On x86-64 without `wrfsbase`, this calls `arch_prctl(ARCH_SET_FS)`.
-#[unsafe(naked)]
-unsafe extern "C" fn switch(saved: *mut usize, stack: usize, thread: usize, is_direct: usize) {
-    #[cfg(target_arch = "x86_64")]
-    with_saved_registers!(
-        "mov rsp, rsi",
-        "test rcx, rcx",
-        "jz 2f",
-        "wrfsbase rdx",
-        "jmp 3f",
-        "2:",
-        "mov eax, 158",
-        "mov edi, 0x1002",
-        "mov rsi, rdx",
-        "syscall",
-        "3:"
-    );
-    #[cfg(target_arch = "aarch64")]
-    with_saved_registers!("mov sp, x1", "msr tpidr_el0, x2");
-}
-
-/// Calls `sleep` on another stack, and continues at the stack pointer that it returns.
-#[unsafe(naked)]
-unsafe extern "C" fn leave(
-    saved: *mut usize,
-    stack: usize,
-    sleep: extern "C" fn(&ThreadContext) -> usize,
-    thread_context: &ThreadContext,
-) {
-    #[cfg(target_arch = "x86_64")]
-    with_saved_registers!("mov rsp, rsi", "mov rdi, rcx", "call rdx", "mov rsp, rax");
-    #[cfg(target_arch = "aarch64")]
-    with_saved_registers!("mov sp, x1", "mov x0, x3", "blr x2", "mov sp, x0");
 }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use crate::simulated;
 
+use super::super::arch::{SYS_FADVISE, SYS_SENDFILE};
 use super::addresses::{Address, write_sized, write_within};
 use super::attributes;
 use super::call::{Argument, Errno, Pointer, Syscall, SyscallResult, zeroed};
@@ -93,10 +94,6 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Syscall
     }
     Ok(0)
 }
-
-/// Syscall numbers that the `libc` crate does not define on every architecture.
-const SYS_SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
-const SYS_FADVISE: c_long = if cfg!(target_arch = "x86_64") { 221 } else { 223 };
 
 fn unsupported(world: &World, call: &Syscall) -> Errno {
     let name = match call.number() {

@@ -8,6 +8,7 @@ use squall_host::kernel;
 
 use crate::confinement::{OWN_PROCESSES, Termination};
 
+use super::super::arch::SYS_RENAMEAT;
 use super::super::to_ns;
 
 use super::call::{Argument, Errno, Pointer, Syscall, SyscallResult};
@@ -23,8 +24,6 @@ use super::{descriptor_calls, exits, futex, mappings, paths, preemption, socket_
 const YIELD_WORK: u64 = 20;
 pub(super) const OWN_SIGNAL: &str = "sends a signal to its own process";
 const SIGNAL_TIMER: &str = "sets a timer that sends a signal";
-/// The syscall number of `renameat`, which the `libc` crate does not define on every architecture.
-const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
 /// System calls whose first two arguments are a directory descriptor and a path.
 #[rustfmt::skip]

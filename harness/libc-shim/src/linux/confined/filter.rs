@@ -11,6 +11,7 @@ use std::sync::OnceLock;
 
 use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_LD, BPF_RET, BPF_W, sock_filter};
 
+use super::super::arch::{AUDIT_ARCH, trapped_call};
 use super::super::system_call::{raw, raw_range};
 
 use super::call::{Syscall, zeroed};
@@ -20,8 +21,6 @@ use super::supervision::freeze;
 
 /// The `si_code` of a signal raised by a seccomp filter.
 const SYS_SECCOMP: c_int = 1;
-/// The seccomp `AUDIT_ARCH_*` value for the target architecture.
-const AUDIT_ARCH: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
 
 /// The memory layout of the executable and its shared libraries.
 #[derive(Debug, Default)]
@@ -160,26 +159,11 @@ pub(super) fn install() -> bool {
     }
 }
 
-/// Returns a trapped system call's instruction pointer, number and arguments, and a pointer to its result register.
-#[cfg(target_arch = "x86_64")]
-fn registers(context: &mut libc::mcontext_t) -> (usize, c_long, [c_long; 6], *mut c_long) {
-    use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
-    let read = |register: c_int| context.gregs[register as usize];
-    let arguments = [REG_RDI, REG_RSI, REG_RDX, REG_R10, REG_R8, REG_R9].map(read);
-    (read(REG_RIP) as usize, read(REG_RAX), arguments, &raw mut context.gregs[REG_RAX as usize])
-}
-
-#[cfg(target_arch = "aarch64")]
-fn registers(context: &mut libc::mcontext_t) -> (usize, c_long, [c_long; 6], *mut c_long) {
-    let arguments = std::array::from_fn(|index| context.regs[index] as c_long);
-    (context.pc as usize, context.regs[8] as c_long, arguments, context.regs.as_mut_ptr().cast())
-}
-
 /// The `SIGSYS` handler. Simulates a trapped system call, or freezes a stalled run.
 unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: *mut libc::ucontext_t) {
     // SAFETY: the kernel passes valid signal information and context, and libc returns a valid `errno` pointer.
     let (signal, context, errno) = unsafe { (&*signal, &mut *context, *libc::__errno_location()) };
-    let (address, number, arguments, result) = registers(&mut context.uc_mcontext);
+    let (address, number, arguments, result) = trapped_call(&mut context.uc_mcontext);
     let is_of_library = !is_own_code(address);
     if signal.si_code != SYS_SECCOMP {
         return freeze(is_of_library);

@@ -4,7 +4,6 @@
 //! rest spawn threads and programs, exit, resolve names or handle signals, which cannot be simulated one system call at
 //! a time.
 
-use std::arch::naked_asm;
 use std::ffi::{CString, c_int, c_long, c_void};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -12,6 +11,7 @@ use squall_host::kernel;
 
 use crate::confinement::{OWN_PROCESSES, Termination};
 
+use super::super::arch::jump_to;
 use super::super::system_call::fail;
 
 use super::call::{Argument, Pod, Syscall, zeroed};
@@ -79,10 +79,7 @@ macro_rules! replace {
             #[unsafe(no_mangle)]
             #[unsafe(naked)]
             pub(super) unsafe extern "C" fn $name() {
-                #[cfg(target_arch = "x86_64")]
-                naked_asm!("jmp {handle}", handle = sym handle);
-                #[cfg(target_arch = "aarch64")]
-                naked_asm!("b {handle}", handle = sym handle);
+                jump_to!(handle);
             }
         })+)*
 

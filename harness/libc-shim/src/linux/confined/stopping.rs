@@ -17,6 +17,7 @@ use std::sync::{Once, OnceLock};
 use object::{Endianness, Object, ObjectSection, ObjectSymbol, ReadCache, SymbolKind};
 use squall_model::digest::mix;
 
+use super::super::arch::cpu_state;
 use super::super::system_call::raw;
 
 use super::call::{Syscall, SyscallResult, zeroed};
@@ -166,24 +167,10 @@ impl Drop for Sampler {
     }
 }
 
-/// Returns the instruction pointer, the stack pointer, and a hash of the general registers.
-#[cfg(target_arch = "x86_64")]
-fn registers(context: &libc::mcontext_t) -> (usize, usize, u64) {
-    let general = &context.gregs[..=libc::REG_RIP as usize];
-    let hash = general.iter().fold(0, |hash, word| mix(hash ^ word.cast_unsigned()));
-    (general[libc::REG_RIP as usize] as usize, general[libc::REG_RSP as usize] as usize, hash)
-}
-
-#[cfg(target_arch = "aarch64")]
-fn registers(context: &libc::mcontext_t) -> (usize, usize, u64) {
-    let hash = context.regs.iter().fold(context.pc, |hash, word| mix(hash ^ word));
-    (context.pc as usize, context.sp as usize, hash)
-}
-
 /// Returns an interrupted thread's instruction pointer and a hash of its registers and stack, or `None` if the thread
 /// must not be abandoned now.
 fn sample(thread: &Thread, context: &libc::mcontext_t) -> Option<(usize, u64)> {
-    let ((instruction, bottom, mut hash), top) = (registers(context), thread.repetitions.stack_top.get());
+    let ((instruction, bottom, mut hash), top) = (cpu_state(context), thread.repetitions.stack_top.get());
     // The C library and the panic hook hold process-wide locks.
     if !is_own_code(instruction) || std::thread::panicking() || top.checked_sub(bottom)? > STACK_BYTES_MAX {
         return None;
