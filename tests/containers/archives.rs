@@ -10,7 +10,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tar::EntryType::{Fifo, GNULongName, Link, Regular, Symlink};
 
-use super::project::{Layer, Project, archive, base, printed, service};
+use super::project::{ARCHITECTURE, Layer, Project, archive, base, printed, service};
 use crate::common::command::wrapped;
 use crate::common::signals::signalled;
 
@@ -93,7 +93,10 @@ fn a_bad_archive_gets_an_error_and_leaves_nothing_in_the_cache() {
         (of(Layer::new().entry(Regular, "x", b"", |header| header.set_size(1 << 50))), "too large"),
         (of(Layer::new().entry(GNULongName, "x", &vec![b'x'; 5 << 20], |_| ()).file("y", "")), "too large"),
         (good.replace("content", "contend").into(), "does not match the digest"),
-        (good.replace("amd64", "arm64").into(), "--platform linux/amd64"),
+        (
+            good.replace(ARCHITECTURE, if ARCHITECTURE == "amd64" { "arm64" } else { "amd64" }).into(),
+            &format!("--platform linux/{ARCHITECTURE}"),
+        ),
         (good.replace("\"0/layer.tar", "\"/etc/passwd").into(), "the file \"/etc/passwd\" is missing"),
         (good[..good.len() - 2_000].into(), "truncated"),
         (vec![b'x'; 2_000], "not a tar archive"),
@@ -139,7 +142,7 @@ fn a_pinned_digest_selects_the_image_and_the_run_names_its_source() {
     };
     let layer = blob(base().bytes());
     let configuration =
-        json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": [layer["digest"]]}});
+        json!({"os": "linux", "architecture": ARCHITECTURE, "rootfs": {"diff_ids": [layer["digest"]]}});
     let mut manifest =
         blob(json!({"config": blob(configuration.to_string().into()), "layers": [layer]}).to_string().into());
     manifest["annotations"] = json!({"org.opencontainers.image.ref.name": "app:1"});

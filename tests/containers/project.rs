@@ -13,6 +13,10 @@ use tempfile::TempDir;
 use crate::common::command::{directory, squall, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
 
+/// The architecture of the images that this machine runs.
+pub(super) const ARCHITECTURE: &str =
+    if cfg!(all(target_os = "linux", target_arch = "aarch64")) { "arm64" } else { "amd64" };
+
 const PROGRAMS: [&str; 13] =
     ["sh", "cat", "chown", "getent", "id", "ls", "mkdir", "mv", "rm", "setpriv", "sleep", "stat", "sync"];
 
@@ -76,8 +80,7 @@ pub(super) fn base() -> Layer {
 /// Returns an archive in `docker save` format that contains the image `app`.
 pub(super) fn archive(layers: &[Vec<u8>], settings: &Value) -> Vec<u8> {
     let digests: Vec<_> = layers.iter().map(|layer| format!("sha256:{:x}", Sha256::digest(layer))).collect();
-    let configuration =
-        json!({"os": "linux", "architecture": "amd64", "config": settings, "rootfs": {"diff_ids": digests}});
+    let configuration = json!({"os": "linux", "architecture": ARCHITECTURE, "config": settings, "rootfs": {"diff_ids": digests}});
     let names: Vec<_> = (0..layers.len()).map(|number| format!("{number}/layer.tar")).collect();
     let manifest =
         json!([{"Config": "c.json", "RepoTags": ["docker.io/library/app:latest"], "Layers": names}]);

@@ -8,7 +8,8 @@ import sys
 import time
 from pathlib import Path
 
-SYS_FUTEX, FUTEX_WAIT, FUTEX_WAKE = 202, 0, 1
+SYS_FUTEX = {"x86_64": 202, "aarch64": 98}[os.uname().machine]
+FUTEX_WAIT, FUTEX_WAKE = 0, 1
 
 
 def futex(memory: mmap.mmap, operation: int, value: int) -> None:

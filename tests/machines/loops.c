@@ -8,6 +8,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "../../harness/tracer/tests/arch.h"
+
 static long monotonic_ns(void) {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
@@ -26,7 +28,6 @@ static long wall_ns(void) {
     return now.tv_sec * 1000000000 + now.tv_usec * 1000;
 }
 
-static long cycles(void) { return __builtin_ia32_rdtsc(); }
 
 static void calibrate(const char *name, long (*clock)(void), long percent, long wanted) {
     for (long count = 10; count < 1 << 28; count = count * percent / 100) {
@@ -72,7 +73,7 @@ static __attribute__((noinline)) void back_off(long length_ns) {
     long deadline = monotonic_ns() + length_ns;
     for (int exponent = 0; monotonic_ns() <= deadline; exponent++) {
         if (exponent > 20) exit(1);
-        for (unsigned done = 0; done >> exponent == 0; done++) __builtin_ia32_pause();
+        for (unsigned done = 0; done >> exponent == 0; done++) spin_hint();
     }
 }
 
@@ -101,7 +102,7 @@ int main(int argc, char **argv) {
         calibrate("tenfold", monotonic_ns, 1000, 20000000);
         calibrate("gettimeofday", wall_ns, 150, 1000000);
         calibrate("syscall", syscall_ns, 200, 1000000);
-        calibrate("rdtsc", cycles, 300, 100000);
+        calibrate("counter", read_counter, 300, 100000);
     } else if (strcmp(argv[1], "backoff") == 0) {
         await_thread(5000);
         await_thread(500000);

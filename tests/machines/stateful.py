@@ -20,6 +20,7 @@ from collections.abc import Iterator
 
 libc = ctypes.CDLL(None)
 libc.shmat.restype = ctypes.c_void_p
+IO_SETUP, IO_DESTROY, IOPRIO_SET, IOPRIO_GET = {"x86_64": (206, 207, 251, 252), "aarch64": (0, 1, 30, 31)}[os.uname().machine]
 KINDS = []
 kind = KINDS.append
 
@@ -145,10 +146,10 @@ def events():
     timer = libc.timerfd_create(time.CLOCK_MONOTONIC, 0)
     libc.timerfd_settime(timer, 0, (ctypes.c_long * 4)(0, 10**7, 0, 10**7), None)
     ring = ctypes.c_ulong()
-    libc.syscall(206, 8, ctypes.byref(ring))  # io_setup
+    libc.syscall(IO_SETUP, 8, ctypes.byref(ring))
     yield
     os.eventfd_write(counters[2], 1)
-    destroyed = libc.syscall(207, ring)
+    destroyed = libc.syscall(IO_DESTROY, ring)
     yield epoll.poll(0), os.eventfd_read(counters[3]), os.read(reader, 9), os.read(reader, 9), os.read(timer, 8), destroyed
 
 
@@ -160,7 +161,7 @@ def signals_and_threads():
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, signal.SIGUSR2])
     signal.raise_signal(signal.SIGUSR1)
     signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
-    thread = threading.Thread(target=lambda: seen.append(libc.sigsuspend(bytes(128)) + libc.syscall(186)))  # gettid
+    thread = threading.Thread(target=lambda: seen.append(libc.sigsuspend(bytes(128)) + threading.get_native_id()))
     thread.start()
     os.umask(0o27)
     resource.setrlimit(resource.RLIMIT_MSGQUEUE, (5, 7))
@@ -169,6 +170,26 @@ def signals_and_threads():
     signal.pthread_kill(thread.ident, signal.SIGUSR2)
     thread.join()
     yield seen, signal.sigpending(), os.umask(0), resource.getrlimit(resource.RLIMIT_MSGQUEUE)
+
+
+@kind
+def interrupted_wait() -> Iterator[object]:
+    """Blocks in a call that the kernel restarts only if the signal's handler asks for it."""
+    held, wanted = (os.open("contended", os.O_RDWR | os.O_CREAT) for _ in range(2))
+    fcntl.flock(held, fcntl.LOCK_EX)
+    signal.signal(signal.SIGWINCH, lambda *_: None)
+    results = []
+
+    def lock() -> None:
+        signal.pthread_sigmask(signal.SIG_SETMASK, signal.valid_signals() - {signal.SIGWINCH})
+        results.append(libc.flock(wanted, fcntl.LOCK_EX))
+
+    thread = threading.Thread(target=lock)
+    thread.start()
+    yield
+    signal.pthread_kill(thread.ident, signal.SIGWINCH)
+    thread.join()
+    yield results
 
 
 @kind
@@ -182,13 +203,13 @@ def seals_and_settings() -> Iterator[object]:
     own.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, 7)
     os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     libc.prctl(29, 777)  # PR_SET_TIMERSLACK
-    libc.syscall(251, 1, 0, 3 << 13)  # ioprio_set
+    libc.syscall(IOPRIO_SET, 1, 0, 3 << 13)
     scanned, entries = os.open("c", os.O_RDONLY), ctypes.create_string_buffer(4096)
     libc.getdents64(scanned, entries, 4096)
     yield
     mapped[:] = b"new"
     seals = [fcntl.fcntl(file, fcntl.F_GET_SEALS) for file in (sealed, unsealed)]
-    settings = own.getsockopt(socket.IPPROTO_IP, socket.IP_TTL), os.sched_getscheduler(0), libc.prctl(30), libc.syscall(252, 1, 0)
+    settings = own.getsockopt(socket.IPPROTO_IP, socket.IP_TTL), os.sched_getscheduler(0), libc.prctl(30), libc.syscall(IOPRIO_GET, 1, 0)
     yield seals, os.fstat(sealed).st_mode, settings, libc.getdents64(scanned, entries, 4096)
 
 

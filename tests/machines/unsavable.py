@@ -9,16 +9,16 @@ import sys
 import threading
 import time
 
-libc = ctypes.CDLL(None)
+libc = ctypes.CDLL("librt.so.1")
 mode = sys.argv[1]
 own = socket.socket(type=socket.SOCK_DGRAM)
 if mode == "scan":
     libc.getdents64(os.open(".", os.O_RDONLY), ctypes.create_string_buffer(32), 32)
 elif mode == "closed-queue":
-    os.close(libc.syscall(240, b"own", os.O_RDWR | os.O_CREAT, 0o600, None))  # mq_open
+    os.close(libc.mq_open(b"/own", os.O_RDWR | os.O_CREAT, 0o600, None))
 elif mode == "unlinked-queue":
-    libc.syscall(240, b"own", os.O_RDWR | os.O_CREAT, 0o600, None)
-    libc.syscall(241, b"own")  # mq_unlink
+    libc.mq_open(b"/own", os.O_RDWR | os.O_CREAT, 0o600, None)
+    libc.mq_unlink(b"/own")
 elif mode == "mapped-lock":
     with open("locked", "w+") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

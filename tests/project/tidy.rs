@@ -61,6 +61,34 @@ fn every_file_begins_with_a_description() {
 }
 
 #[test]
+fn only_the_architecture_modules_name_registers() {
+    const WORDS: [&str; 12] = [
+        "user_regs_struct",
+        "gregs",
+        "orig_rax",
+        "rax",
+        "rip",
+        "rsp",
+        "x0",
+        "x8",
+        "iced_x86",
+        "asm!",
+        "global_asm!",
+        "naked_asm!",
+    ];
+    let names_one = |text: &str| {
+        text.split(|one: char| !one.is_alphanumeric() && !"_!".contains(one))
+            .any(|word| WORDS.contains(&word))
+    };
+    let is_shared = |name: &str| name.contains("/src/linux/") && !name.contains("/arch/");
+    let offenders = sources().into_iter().filter(|(name, text)| is_shared(name) && names_one(text));
+    complain(
+        "registers and machine code belong in linux/arch",
+        &offenders.map(|(name, _)| name).collect::<Vec<_>>(),
+    );
+}
+
+#[test]
 fn no_debug_assertion_is_switched_off() {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("the manifest");
     let is_off = |package: &str| {

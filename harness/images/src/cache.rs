@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::bundle::{Bundle, digest, unpacked};
 use crate::image::{CONFIGURATION, Configuration, ROOT, TREE};
 use crate::layer::Layers;
-use crate::manifests::{Listed, Platform};
+use crate::manifests::{ARCHITECTURE, Listed, Platform};
 use crate::tree::set_mode;
 
 /// The name prefix of the directories in which images are saved and unpacked.
@@ -84,7 +84,7 @@ fn digests_of_layers(configuration: &[u8], listed: &Listed) -> io::Result<Vec<St
     if !platform.can_run() {
         let Platform { os, architecture } = platform;
         return Err(io::Error::other(format!(
-            "it is for {os}/{architecture}, and must be built with --platform linux/amd64"
+            "it is for {os}/{architecture}, and must be built with --platform linux/{ARCHITECTURE}"
         )));
     }
     if rootfs.diff_ids.len() != listed.layers.len() {

@@ -17,6 +17,9 @@ const MEDIA_TYPES: [&str; 4] = [
     "application/vnd.docker.distribution.manifest.v2+json",
     "application/vnd.docker.distribution.manifest.list.v2+json",
 ];
+/// The CPU architecture of the images that can run, by its name in image manifests.
+pub(crate) const ARCHITECTURE: &str =
+    if cfg!(all(target_os = "linux", target_arch = "aarch64")) { "arm64" } else { "amd64" };
 /// The maximum nesting depth of image indexes.
 const DEPTH_MAX: usize = 4;
 
@@ -94,7 +97,7 @@ pub(crate) struct Platform {
 
 impl Platform {
     pub(crate) fn can_run(&self) -> bool {
-        self.os == "linux" && self.architecture == "amd64"
+        self.os == "linux" && self.architecture == ARCHITECTURE
     }
 }
 

@@ -3,7 +3,7 @@
 //! silently diverge.
 #![cfg(all(
     target_os = "linux",
-    target_arch = "x86_64",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
     target_env = "gnu",
     not(target_feature = "crt-static")
 ))]
@@ -28,9 +28,9 @@ const CASE_MS_MAX: u64 = 1_000;
 const ESCAPE: &str = "escape: ";
 /// The cases that need features unavailable to a Rust node, such as child processes and signals.
 #[rustfmt::skip]
-const ESCAPING: [&str; 14] = [
+const ESCAPING: [&str; 15] = [
     "locks", "fifos", "system_v", "shared_futex", "inherited_priority", "interruptions", "awaited_signals", "kills", "executions",
-    "posix_timers", "timer_descriptors", "asynchronous_io", "restricted_paths", "idle_loops",
+    "posix_timers", "timer_descriptors", "asynchronous_io", "restricted_paths", "idle_loops", "interrupted_sleeps",
 ];
 /// The cases that are documented to fail in a node. `splice`, `sendfile` and `close_range` return errors that make
 /// libraries fall back, simulated descriptors are too high for `select`, and a bad address causes a segmentation fault.
@@ -38,6 +38,9 @@ const FAILING: [&str; 4] = ["splices", "closing_all", "selects", "bad_addresses"
 
 /// Runs the named case inside a node, by calling `main` in `calls.so`.
 fn run_in_node(library: &Path, name: &str) {
+    let mut rules = Confinement::default();
+    // One of the escaping cases waits for this limit. In an emulator, the other cases need a longer one.
+    rules.stall_max = Duration::from_secs(if ESCAPING.contains(&name) { 1 } else { 30 });
     let [library, name] =
         [library.to_str().expect("valid UTF-8"), name].map(|text| CString::new(text).expect("no NUL byte"));
     // SAFETY: the library has no constructor, and its `main` has this signature.
@@ -46,8 +49,6 @@ fn run_in_node(library: &Path, name: &str) {
         assert!(!main.is_null());
         std::mem::transmute(main)
     };
-    let mut rules = Confinement::default();
-    rules.stall_max = Duration::from_secs(1);
     let run = || {
         let (_run, mut hosts, has_ended) = (Run::enter(1), one_host(), Rc::new(Cell::new(false)));
         let reported = Rc::clone(&has_ended);

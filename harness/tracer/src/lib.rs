@@ -25,7 +25,7 @@
 //!
 //! # Limits
 //!
-//! - Requires Linux on x86-64. [`self_check`] tests whether the host is supported.
+//! - Requires Linux on x86-64 or, experimentally, aarch64. [`self_check`] tests whether the host is supported.
 //! - A thread in a spin loop is preempted. The preemption point is deterministic if the loop has no side effects.
 //! - A thread that computes for two seconds while other threads are runnable is preempted. Such a run may not be
 //!   reproducible, which [`Program::was_interrupted`] reports.
@@ -42,12 +42,12 @@ mod limits;
 mod machine_faults;
 mod writers;
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod linux;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 use linux as platform;
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
 #[path = "other_platforms.rs"]
 mod platform;
 

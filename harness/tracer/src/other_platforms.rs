@@ -33,7 +33,7 @@ macro_rules! unreachable_methods {
 }
 
 fn unsupported_platform() -> LaunchError {
-    LaunchError::Untraceable("it needs Linux on x86-64".into())
+    LaunchError::Untraceable("it needs Linux on x86-64 or aarch64".into())
 }
 
 #[derive(Clone, Debug)]

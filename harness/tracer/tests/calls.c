@@ -35,6 +35,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "arch.h"
+
 #define SHOW(call) show(#call, (errno = 0, (long)(call)))
 #define MS 1000000
 
@@ -104,9 +106,7 @@ static void polls(void) {
     struct pollfd entry = {ends[0], POLLIN, POLLIN};
     SHOW(poll(&entry, 1, 5)), SHOW(entry.revents);
     SHOW(poll(&(struct pollfd){77, POLLIN}, 1, -1));
-    long result = SYS_poll, timeout = 5;
-    __asm__ volatile("syscall" : "+a"(result), "+d"(timeout) : "D"(0), "S"(0) : "rcx", "r11", "memory");
-    SHOW(timeout);
+    SHOW(keeps_registers_while_polling());
 }
 static void selects(void) {
     struct timeval rest = {0, 5000}; fd_set set;
@@ -152,6 +152,15 @@ static void interruptions(void) {
     SHOW(nanosleep(&(struct timespec){1000}, &rest)), SHOW((rest.tv_sec + 50) / 100);
     SHOW(write(ends[0], big, sizeof big) < sizeof big);
     catch(SIGALRM, SA_RESTART), start(send_late), SHOW(read(ends[0], small, 1)), untick();
+}
+// These calls are not trapped, so a signal finds the thread asleep in the kernel.
+static void interrupted_sleeps(void) {
+    int file = open("lock", O_RDWR | O_CREAT, 0600); struct flock whole = {.l_type = F_WRLCK};
+    if (!fork()) fcntl(file, F_SETLK, &whole), write(ends[1], "x", 1), read(ends[1], small, 1), nap(), nap(), nap(), _exit(0);
+    read(ends[0], small, 1), mkfifo("fifo", 0600), catch(SIGALRM, 0), tick();
+    SHOW(fcntl(file, F_SETLKW, &whole)), SHOW(open("fifo", O_WRONLY | O_CREAT, 0600));
+    catch(SIGALRM, SA_RESTART), SHOW(poll(0, 0, -1)), SHOW(epoll_wait(epoll_create1(0), &(struct epoll_event){0}, 1, -1));
+    write(ends[0], "x", 1), SHOW(fcntl(file, F_SETLKW, &whole)), untick();
 }
 static void awaited_signals(void) {
     sigset_t set = block(SIGALRM), none; struct signalfd_siginfo about; struct epoll_event event = {EPOLLIN};
@@ -237,7 +246,9 @@ static void bad_addresses(void) {
     SHOW(syscall(SYS_clock_gettime, CLOCK_MONOTONIC, bad));
     SHOW(syscall(SYS_gettimeofday, bad, 0));
     SHOW(syscall(SYS_gettimeofday, 0, 0));
+#ifdef SYS_time
     SHOW(syscall(SYS_time, bad));
+#endif
     SHOW(syscall(SYS_nanosleep, bad, 0));
     SHOW(syscall(SYS_futex, bad, FUTEX_WAIT_PRIVATE, 0, &SOON));
     SHOW(syscall(SYS_futex, &word, FUTEX_WAIT_PRIVATE, 0, bad));
@@ -293,10 +304,13 @@ static void *rise(void *late) { return late && nanosleep(&SOON, 0), seen++, NULL
 static void idle_loops(void) {
     pthread_t thread;
     pthread_create(&thread, 0, rise, 0);
-    while (seen < 1) __builtin_ia32_pause();
+    while (seen < 1) spin_hint();
     SHOW(pthread_join(thread, 0));
     pthread_create(&thread, 0, rise, "late");
     while (seen < 2) pthread_mutex_lock(&free_lock), pthread_mutex_unlock(&free_lock);
+    SHOW(pthread_join(thread, 0));
+    pthread_create(&thread, 0, rise, "late");
+    while (fetch_and_add(&seen, 0) < 3) {}
     SHOW(pthread_join(thread, 0));
 }
 
@@ -311,24 +325,12 @@ static void counting_loops(void) {
     }
 }
 
-// Prints hardware random numbers of each operand width. The constant contains the bytes of such an instruction.
-static void random_instructions(void) {
-    uint64_t wide, seed;
-    uint16_t narrow;
-    uint8_t is_ready;
-    volatile uint32_t constant = 0xf0c70f;
-    __asm__ volatile("rdrand %0; rdseed %%r9; mov %%r9, %1; rdrand %2; setc %3"
-                     : "=&r"(wide), "=&r"(seed), "=&r"(narrow), "=&r"(is_ready) : : "r9", "cc");
-    printf("%x %d %lx %lx %x\n", constant, is_ready, wide, seed, narrow);
-}
-
 #define CASE(name) {#name, name}
 static const struct { const char *name; void (*run)(void); } CASES[] = {
     CASE(long_writes), CASE(long_output), CASE(splices), CASE(socket_timeouts), CASE(whole_reads), CASE(polls), CASE(selects), CASE(locks), CASE(fifos),
     CASE(system_v), CASE(shared_futex), CASE(inherited_priority), CASE(interruptions), CASE(awaited_signals), CASE(kills),
     CASE(executions), CASE(posix_timers), CASE(timer_descriptors), CASE(asynchronous_io), CASE(busy_waiting), CASE(restricted_paths),
-    CASE(closing_all), CASE(bad_addresses), CASE(idle_loops), CASE(files), CASE(mappings),
-
+    CASE(closing_all), CASE(bad_addresses), CASE(idle_loops), CASE(files), CASE(mappings), CASE(interrupted_sleeps),
 };
 
 int main(int count, char **words) {
@@ -336,7 +338,7 @@ int main(int count, char **words) {
     if (count > 1 && !strcmp(words[1], "ptrace")) return ptrace(PTRACE_TRACEME, 0, 0, 0);
     if (count > 1 && !strcmp(words[1], "stop")) return raise(SIGSTOP);
     if (count > 1 && !strcmp(words[1], "counting")) return counting_loops(), 0;
-    if (count > 1 && !strcmp(words[1], "random")) return random_instructions(), 0;
+    if (count > 1 && !strcmp(words[1], "random")) return print_random_numbers(), 0;
     for (size_t index = 0; index < sizeof CASES / sizeof *CASES; index++) {
         if (count == 1) puts(CASES[index].name);
         else if (!strcmp(words[1], CASES[index].name)) CASES[index].run();

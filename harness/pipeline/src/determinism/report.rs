@@ -7,8 +7,8 @@ pub(super) const CALL: &str = "call: ";
 /// The maximum number of preceding events that a [`Divergence`] keeps as context.
 pub(super) const EVENTS_BEFORE: usize = 5;
 const LABELS: [&str; 2] = ["in one run", "in the other"];
-const PROGRAM_SUSPECTS: &str = "a host file that changes, a system call result that depends on the host (as in /proc), the RDRAND \
-     instruction in JIT-compiled code";
+const PROGRAM_SUSPECTS: &str = "a host file that changes, a system call result that depends on the host (as in /proc), hardware \
+     random numbers in JIT-compiled code";
 
 /// The error returned when two runs of the same plan differ.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

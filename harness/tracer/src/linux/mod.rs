@@ -14,6 +14,7 @@
 //! | [`stacks`] | stack traces |
 //! | [`code`] | breakpoints for code coverage and for stalls at functions |
 //! | [`tracing`] | ptrace and other kernel interfaces to a tracee |
+//! | [`arch`] | everything that differs between x86-64 and aarch64 |
 //! | [`compat`] | released features that Squall itself no longer uses |
 //!
 //! Assertions in these modules catch bugs in Squall. A traced program must never be able to trip one, so arithmetic on
@@ -26,6 +27,7 @@
     reason = "arguments and results of system calls have the width of a register"
 )]
 
+mod arch;
 mod calls;
 mod code;
 mod compat;

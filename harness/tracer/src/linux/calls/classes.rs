@@ -65,7 +65,9 @@ pub(crate) fn name_of(number: u64) -> &'static str {
 mod tests {
     use std::collections::BTreeSet;
 
+    use super::super::table::ALL_CALLS;
     use super::{Class, Handler, TABLE};
+    use crate::linux::arch::numbers::RANGES;
 
     /// The marker in the manual after which all text is generated from the syscall table.
     const MARK: &str = "<!-- The rest is made from harness/tracer/src/linux/calls/table.rs. -->\n";
@@ -102,7 +104,7 @@ mod tests {
                 "Report one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does."
             }
             Handler::Map => {
-                "Writes to shared mappings are detected at the next fsync or power loss. RDRAND and RDSEED in mapped code return seeded values."
+                "Writes to shared mappings are detected at the next fsync or power loss. Random number instructions in mapped code return seeded values."
             }
             Handler::Absent => {
                 "Fails with `ENOSYS`. If the program then exits, the error message mentions this syscall."
@@ -115,13 +117,13 @@ mod tests {
     }
 
     fn names(class: Class) -> String {
-        let names: BTreeSet<_> = TABLE.iter().filter(|row| row.2 == class).map(|row| row.1).collect();
+        let names: BTreeSet<_> = ALL_CALLS.iter().filter(|row| row.2 == class).map(|row| row.1).collect();
         names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
     }
 
     fn manual() -> String {
         let handler = |row: &(_, _, Class)| if let Class::Simulated(own) = row.2 { Some(own) } else { None };
-        let handlers: BTreeSet<_> = TABLE.iter().filter_map(handler).collect();
+        let handlers: BTreeSet<_> = ALL_CALLS.iter().filter_map(handler).collect();
         let mut text = "\n## Simulated\n\n| System calls | Behaviour |\n|---|---|\n".to_owned();
         for handler in handlers {
             text += &format!("| {} | {} |\n", names(Class::Simulated(handler)), describe(handler));
@@ -158,8 +160,7 @@ mod tests {
     #[test]
     fn the_table_has_every_number_once() {
         let numbers: Vec<u32> = TABLE.iter().map(|row| row.0).collect();
-        // x86-64 has no syscalls between these ranges.
-        assert_eq!(numbers, (0..=336).chain(424..=469).collect::<Vec<_>>());
+        assert_eq!(numbers, RANGES.iter().cloned().flatten().collect::<Vec<_>>());
     }
 
     /// Set `INSTA_UPDATE=always` to regenerate the manual, as for test snapshots.

@@ -6,6 +6,7 @@
 
 use libc::{c_int, c_long};
 
+use crate::linux::arch::numbers;
 use crate::linux::tracing::memory::{Address, Buffer, TimeUnit};
 
 use super::classes::{Class, Handler, classify};
@@ -37,7 +38,9 @@ pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
         Handler::Random => Request::Random(buffer(a, b)),
         Handler::Yield => Request::Yield,
         Handler::Futex => Request::Futex(futex(arguments)),
-        Handler::Exit if number == libc::SYS_exit_group => Request::ExitProcess { code: a as c_int & 0xff },
+        Handler::Exit if number == numbers::SYS_exit_group => {
+            Request::ExitProcess { code: a as c_int & 0xff }
+        }
         Handler::Exit => Request::ExitThread,
         Handler::Signal => Request::Signal(signal(number, arguments)),
         Handler::SignalDescriptor => Request::SignalDescriptor,
@@ -91,20 +94,20 @@ fn path(text: u64) -> PathArgument {
 
 fn clock_reading(number: c_long, [a, b, ..]: Arguments) -> ClockReading {
     match number {
-        libc::SYS_clock_gettime => ClockReading::Nanoseconds { clock: a as c_int, place: Address(b) },
-        libc::SYS_gettimeofday => ClockReading::Microseconds { place: Address(a) },
-        libc::SYS_time => ClockReading::Seconds { place: Address(a) },
+        numbers::SYS_clock_gettime => ClockReading::Nanoseconds { clock: a as c_int, place: Address(b) },
+        numbers::SYS_gettimeofday => ClockReading::Microseconds { place: Address(a) },
+        numbers::SYS_time => ClockReading::Seconds { place: Address(a) },
         _ => not_decoded(number),
     }
 }
 
 fn sleep(number: c_long, [a, b, c, d, ..]: Arguments) -> Sleep {
     match number {
-        libc::SYS_nanosleep => Sleep { time: Address(a), until: None, rest: Address(b) },
-        libc::SYS_clock_nanosleep if b as c_int & libc::TIMER_ABSTIME != 0 => {
+        numbers::SYS_nanosleep => Sleep { time: Address(a), until: None, rest: Address(b) },
+        numbers::SYS_clock_nanosleep if b as c_int & libc::TIMER_ABSTIME != 0 => {
             Sleep { time: Address(c), until: Some(a as c_int), rest: Address::NULL }
         }
-        libc::SYS_clock_nanosleep => Sleep { time: Address(c), until: None, rest: Address(d) },
+        numbers::SYS_clock_nanosleep => Sleep { time: Address(c), until: None, rest: Address(d) },
         _ => not_decoded(number),
     }
 }
@@ -120,23 +123,23 @@ fn timer(number: c_long, [a, b, c, d, ..]: Arguments) -> TimerRequest {
         is_absolute: b as c_int & libc::TIMER_ABSTIME != 0,
     };
     match number {
-        libc::SYS_alarm => TimerRequest::Alarm { seconds: a as u32 },
-        libc::SYS_getitimer => get(interval_timer),
-        libc::SYS_setitimer => TimerRequest::Set {
+        numbers::SYS_alarm => TimerRequest::Alarm { seconds: a as u32 },
+        numbers::SYS_getitimer => get(interval_timer),
+        numbers::SYS_setitimer => TimerRequest::Set {
             timer: interval_timer,
             setting: Address(b),
             old_place: Address(c),
             is_absolute: false,
         },
-        libc::SYS_timer_create => {
+        numbers::SYS_timer_create => {
             TimerRequest::Create { clock: a as c_int, event: Address(b), id_place: Address(c) }
         }
-        libc::SYS_timer_gettime => get(TimerName::Posix(id)),
-        libc::SYS_timer_settime => set(TimerName::Posix(id)),
-        libc::SYS_timer_getoverrun => TimerRequest::GetOverrun { id },
-        libc::SYS_timer_delete => TimerRequest::Delete { id },
-        libc::SYS_timerfd_gettime => get(TimerName::Descriptor(id)),
-        libc::SYS_timerfd_settime => set(TimerName::Descriptor(id)),
+        numbers::SYS_timer_gettime => get(TimerName::Posix(id)),
+        numbers::SYS_timer_settime => set(TimerName::Posix(id)),
+        numbers::SYS_timer_getoverrun => TimerRequest::GetOverrun { id },
+        numbers::SYS_timer_delete => TimerRequest::Delete { id },
+        numbers::SYS_timerfd_gettime => get(TimerName::Descriptor(id)),
+        numbers::SYS_timerfd_settime => set(TimerName::Descriptor(id)),
         _ => not_decoded(number),
     }
 }
@@ -183,10 +186,10 @@ fn futex([word, flags, value, time, second, value3]: Arguments) -> Futex {
 
 fn signal(number: c_long, [a, b, c, ..]: Arguments) -> Signal {
     let (receiver, signal) = match number {
-        libc::SYS_kill | libc::SYS_rt_sigqueueinfo => (Receiver::Process(a as c_int), b),
-        libc::SYS_tkill => (Receiver::Thread(a as c_int), b),
-        libc::SYS_tgkill | libc::SYS_rt_tgsigqueueinfo => (Receiver::Thread(b as c_int), c),
-        libc::SYS_pidfd_send_signal => (Receiver::Unknown, b),
+        numbers::SYS_kill | numbers::SYS_rt_sigqueueinfo => (Receiver::Process(a as c_int), b),
+        numbers::SYS_tkill => (Receiver::Thread(a as c_int), b),
+        numbers::SYS_tgkill | numbers::SYS_rt_tgsigqueueinfo => (Receiver::Thread(b as c_int), c),
+        numbers::SYS_pidfd_send_signal => (Receiver::Unknown, b),
         _ => not_decoded(number),
     };
     Signal { receiver, number: signal as c_int }
@@ -204,34 +207,34 @@ fn transfer(number: c_long, [a, b, c, d, e, f]: Arguments) -> Transfer {
     let vector = Transfer { data: Data::Vector { pieces: Address(b), count: count(c, UIO_MAXIOV) }, ..plain };
     let offset = (d != u64::MAX).then_some(d);
     match number {
-        libc::SYS_read | libc::SYS_write => plain,
-        libc::SYS_pread64 | libc::SYS_pwrite64 => Transfer { offset, ..plain },
-        libc::SYS_readv | libc::SYS_writev => vector,
-        libc::SYS_preadv | libc::SYS_pwritev => Transfer { offset, ..vector },
-        libc::SYS_preadv2 | libc::SYS_pwritev2 => Transfer { offset, file_flags: f as c_int, ..vector },
-        libc::SYS_recvfrom => Transfer { message_flags: d as c_int, ..plain },
-        libc::SYS_sendto => {
+        numbers::SYS_read | numbers::SYS_write => plain,
+        numbers::SYS_pread64 | numbers::SYS_pwrite64 => Transfer { offset, ..plain },
+        numbers::SYS_readv | numbers::SYS_writev => vector,
+        numbers::SYS_preadv | numbers::SYS_pwritev => Transfer { offset, ..vector },
+        numbers::SYS_preadv2 | numbers::SYS_pwritev2 => Transfer { offset, file_flags: f as c_int, ..vector },
+        numbers::SYS_recvfrom => Transfer { message_flags: d as c_int, ..plain },
+        numbers::SYS_sendto => {
             Transfer { message_flags: d as c_int, receiver: (e != 0).then(|| socket_address(e, f)), ..plain }
         }
-        libc::SYS_recvmsg | libc::SYS_sendmsg => {
+        numbers::SYS_recvmsg | numbers::SYS_sendmsg => {
             Transfer { data: Data::Message(Address(b)), message_flags: c as c_int, ..plain }
         }
-        libc::SYS_recvmmsg | libc::SYS_sendmmsg => {
-            let has_timeout = number == libc::SYS_recvmmsg && e != 0;
+        numbers::SYS_recvmmsg | numbers::SYS_sendmmsg => {
+            let has_timeout = number == numbers::SYS_recvmmsg && e != 0;
             let data = Data::Messages { first: Address(b), count: count(c, UIO_MAXIOV), has_timeout };
             Transfer { data, message_flags: d as c_int, ..plain }
         }
-        libc::SYS_accept | libc::SYS_accept4 => Transfer { data: Data::Connection, ..plain },
+        numbers::SYS_accept | numbers::SYS_accept4 => Transfer { data: Data::Connection, ..plain },
         _ => not_decoded(number),
     }
 }
 
 fn splice(number: c_long, [a, b, c, d, _, f]: Arguments) -> Splice {
     let (from, to, flags) = match number {
-        libc::SYS_sendfile => (b, Some(a), 0),
-        libc::SYS_tee => (a, Some(b), d),
-        libc::SYS_vmsplice => (a, None, d),
-        libc::SYS_splice | libc::SYS_copy_file_range => (a, Some(c), f),
+        numbers::SYS_sendfile => (b, Some(a), 0),
+        numbers::SYS_tee => (a, Some(b), d),
+        numbers::SYS_vmsplice => (a, None, d),
+        numbers::SYS_splice | numbers::SYS_copy_file_range => (a, Some(c), f),
         _ => not_decoded(number),
     };
     Splice {
@@ -243,22 +246,24 @@ fn splice(number: c_long, [a, b, c, d, _, f]: Arguments) -> Splice {
 
 fn poll(number: c_long, [a, b, c, d, e, f]: Arguments) -> Poll {
     let descriptors = match number {
-        libc::SYS_poll | libc::SYS_ppoll => {
+        numbers::SYS_poll | numbers::SYS_ppoll => {
             Polled::Entries { first: Address(a), count: count(b, DESCRIPTORS_MAX) }
         }
-        libc::SYS_select | libc::SYS_pselect6 => Polled::Sets {
+        numbers::SYS_select | numbers::SYS_pselect6 => Polled::Sets {
             count: count(a, DESCRIPTORS_MAX),
             readable: Address(b),
             writable: Address(c),
             exceptional: Address(d),
         },
-        libc::SYS_epoll_wait | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2 => Polled::Epoll(a as c_int),
+        numbers::SYS_epoll_wait | numbers::SYS_epoll_pwait | numbers::SYS_epoll_pwait2 => {
+            Polled::Epoll(a as c_int)
+        }
         _ => not_decoded(number),
     };
     let mask = match number {
-        libc::SYS_ppoll if d != 0 => SignalMask::Changed,
-        libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2 if e != 0 => SignalMask::Changed,
-        libc::SYS_pselect6 if f != 0 => SignalMask::Behind(Address(f)),
+        numbers::SYS_ppoll if d != 0 => SignalMask::Changed,
+        numbers::SYS_epoll_pwait | numbers::SYS_epoll_pwait2 if e != 0 => SignalMask::Changed,
+        numbers::SYS_pselect6 if f != 0 => SignalMask::Behind(Address(f)),
         _ => SignalMask::Unchanged,
     };
     Poll { descriptors, mask }
@@ -266,18 +271,18 @@ fn poll(number: c_long, [a, b, c, d, e, f]: Arguments) -> Poll {
 
 fn awaited(number: c_long, [_, _, _, d, ..]: Arguments) -> Awaited {
     match number {
-        libc::SYS_pause | libc::SYS_rt_sigsuspend | libc::SYS_rt_sigtimedwait => Awaited::Signal,
-        libc::SYS_wait4 => Awaited::Child { usage_place: Address(d) },
-        libc::SYS_waitid => Awaited::Child { usage_place: Address::NULL },
+        numbers::SYS_pause | numbers::SYS_rt_sigsuspend | numbers::SYS_rt_sigtimedwait => Awaited::Signal,
+        numbers::SYS_wait4 => Awaited::Child { usage_place: Address(d) },
+        numbers::SYS_waitid => Awaited::Child { usage_place: Address::NULL },
         _ => Awaited::Other,
     }
 }
 
 fn socket(number: c_long, [a, b, c, ..]: Arguments) -> SocketRequest {
     let operation = match number {
-        libc::SYS_bind => SocketOperation::Bind(socket_address(b, c)),
-        libc::SYS_listen => SocketOperation::Listen,
-        libc::SYS_connect => SocketOperation::Connect(socket_address(b, c)),
+        numbers::SYS_bind => SocketOperation::Bind(socket_address(b, c)),
+        numbers::SYS_listen => SocketOperation::Listen,
+        numbers::SYS_connect => SocketOperation::Connect(socket_address(b, c)),
         _ => not_decoded(number),
     };
     SocketRequest { descriptor: a as c_int, operation }
@@ -286,8 +291,8 @@ fn socket(number: c_long, [a, b, c, ..]: Arguments) -> SocketRequest {
 fn keepalive(number: c_long, [a, b, c, d, e, _]: Arguments) -> Option<Request> {
     let access = match number {
         _ if (b as c_int, c as c_int) != super::filter::KEEPALIVE => return None,
-        libc::SYS_setsockopt => OptionAccess::Set { length: e as u32 },
-        libc::SYS_getsockopt => OptionAccess::Get { length: Address(e) },
+        numbers::SYS_setsockopt => OptionAccess::Set { length: e as u32 },
+        numbers::SYS_getsockopt => OptionAccess::Get { length: Address(e) },
         _ => return None,
     };
     Some(Request::Keepalive(SocketOption { descriptor: a as c_int, value: Address(d), access }))
@@ -295,28 +300,28 @@ fn keepalive(number: c_long, [a, b, c, d, e, _]: Arguments) -> Option<Request> {
 
 fn open(number: c_long, [a, b, c, ..]: Arguments) -> Open {
     match number {
-        libc::SYS_open => Open { path: path(a), flags: OpenFlags::Given(b as c_int) },
-        libc::SYS_creat => {
+        numbers::SYS_open => Open { path: path(a), flags: OpenFlags::Given(b as c_int) },
+        numbers::SYS_creat => {
             Open { path: path(a), flags: OpenFlags::Given(libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC) }
         }
-        libc::SYS_openat => Open { path: path_at(a, b), flags: OpenFlags::Given(c as c_int) },
-        libc::SYS_openat2 => Open { path: path_at(a, b), flags: OpenFlags::Behind(Address(c)) },
+        numbers::SYS_openat => Open { path: path_at(a, b), flags: OpenFlags::Given(c as c_int) },
+        numbers::SYS_openat2 => Open { path: path_at(a, b), flags: OpenFlags::Behind(Address(c)) },
         _ => not_decoded(number),
     }
 }
 
 fn name_change(number: c_long, [a, b, c, d, ..]: Arguments) -> NameChange {
     match number {
-        libc::SYS_mkdir | libc::SYS_mknod => NameChange::Create(path(a)),
-        libc::SYS_mkdirat | libc::SYS_mknodat => NameChange::Create(path_at(a, b)),
-        libc::SYS_symlink => NameChange::Create(path(b)),
-        libc::SYS_symlinkat => NameChange::Create(path_at(b, c)),
-        libc::SYS_link => NameChange::Link(path(b)),
-        libc::SYS_linkat => NameChange::Link(path_at(c, d)),
-        libc::SYS_unlink | libc::SYS_rmdir => NameChange::Remove(path(a)),
-        libc::SYS_unlinkat => NameChange::Remove(path_at(a, b)),
-        libc::SYS_rename => NameChange::Rename { from: path(a), to: path(b) },
-        libc::SYS_renameat | libc::SYS_renameat2 => {
+        numbers::SYS_mkdir | numbers::SYS_mknod => NameChange::Create(path(a)),
+        numbers::SYS_mkdirat | numbers::SYS_mknodat => NameChange::Create(path_at(a, b)),
+        numbers::SYS_symlink => NameChange::Create(path(b)),
+        numbers::SYS_symlinkat => NameChange::Create(path_at(b, c)),
+        numbers::SYS_link => NameChange::Link(path(b)),
+        numbers::SYS_linkat => NameChange::Link(path_at(c, d)),
+        numbers::SYS_unlink | numbers::SYS_rmdir => NameChange::Remove(path(a)),
+        numbers::SYS_unlinkat => NameChange::Remove(path_at(a, b)),
+        numbers::SYS_rename => NameChange::Rename { from: path(a), to: path(b) },
+        numbers::SYS_renameat | numbers::SYS_renameat2 => {
             NameChange::Rename { from: path_at(a, b), to: path_at(c, d) }
         }
         _ => not_decoded(number),
@@ -325,9 +330,9 @@ fn name_change(number: c_long, [a, b, c, d, ..]: Arguments) -> NameChange {
 
 fn resize(number: c_long, [a, b, c, d, ..]: Arguments) -> Resize {
     match number {
-        libc::SYS_truncate => Resize::Path(path(a)),
-        libc::SYS_ftruncate => Resize::Descriptor(a as c_int),
-        libc::SYS_fallocate => {
+        numbers::SYS_truncate => Resize::Path(path(a)),
+        numbers::SYS_ftruncate => Resize::Descriptor(a as c_int),
+        numbers::SYS_fallocate => {
             Resize::Allocate { descriptor: a as c_int, mode: b as c_int, start: c, end: c.saturating_add(d) }
         }
         _ => not_decoded(number),
@@ -337,14 +342,14 @@ fn resize(number: c_long, [a, b, c, d, ..]: Arguments) -> Resize {
 fn map(number: c_long, [a, b, c, d, e, f]: Arguments) -> Request {
     let descriptor = e as c_int;
     match number {
-        libc::SYS_mmap if d as c_int & libc::MAP_ANONYMOUS != 0 => Request::Passing,
-        libc::SYS_mmap if d as c_int & libc::MAP_SHARED == 0 => {
+        numbers::SYS_mmap if d as c_int & libc::MAP_ANONYMOUS != 0 => Request::Passing,
+        numbers::SYS_mmap if d as c_int & libc::MAP_SHARED == 0 => {
             Request::MapCode(MapCode { descriptor, offset: f, length: b })
         }
-        libc::SYS_mmap => {
+        numbers::SYS_mmap => {
             Request::File(FileRequest::Map { descriptor, is_writable: c as c_int & libc::PROT_WRITE != 0 })
         }
-        libc::SYS_mprotect | libc::SYS_pkey_mprotect => {
+        numbers::SYS_mprotect | numbers::SYS_pkey_mprotect => {
             Request::File(FileRequest::MakeWritable(buffer(a, b)))
         }
         _ => not_decoded(number),
@@ -357,25 +362,25 @@ fn file_times(number: c_long, [a, b, c, d, e, _]: Arguments) -> FileRequest {
         FileRequest::SetTimes(SetTimes { path, times: Address(times), may_have_marks })
     };
     match number {
-        libc::SYS_stat => FileRequest::Describe(describe(NamedFile::by_path(a, true), b)),
-        libc::SYS_lstat => FileRequest::Describe(describe(NamedFile::by_path(a, false), b)),
-        libc::SYS_fstat => FileRequest::Describe(describe(NamedFile::by_descriptor(a), b)),
-        libc::SYS_newfstatat => FileRequest::Describe(describe(NamedFile::at(a, b, d), c)),
-        libc::SYS_statx => FileRequest::DescribeExtended(describe(NamedFile::at(a, b, c), e)),
-        libc::SYS_utime | libc::SYS_utimes => set(path(a), b, false),
-        libc::SYS_futimesat => set(path_at(a, b), c, false),
-        libc::SYS_utimensat => set(path_at(a, b), c, true),
+        numbers::SYS_stat => FileRequest::Describe(describe(NamedFile::by_path(a, true), b)),
+        numbers::SYS_lstat => FileRequest::Describe(describe(NamedFile::by_path(a, false), b)),
+        numbers::SYS_fstat => FileRequest::Describe(describe(NamedFile::by_descriptor(a), b)),
+        numbers::SYS_newfstatat => FileRequest::Describe(describe(NamedFile::at(a, b, d), c)),
+        numbers::SYS_statx => FileRequest::DescribeExtended(describe(NamedFile::at(a, b, c), e)),
+        numbers::SYS_utime | numbers::SYS_utimes => set(path(a), b, false),
+        numbers::SYS_futimesat => set(path_at(a, b), c, false),
+        numbers::SYS_utimensat => set(path_at(a, b), c, true),
         _ => not_decoded(number),
     }
 }
 
 fn sync(number: c_long, [a, b, c, ..]: Arguments) -> SyncRequest {
     match number {
-        libc::SYS_sync | libc::SYS_syncfs => SyncRequest::All,
-        libc::SYS_fsync => SyncRequest::File { descriptor: a as c_int, is_data_only: false },
-        libc::SYS_fdatasync => SyncRequest::File { descriptor: a as c_int, is_data_only: true },
-        libc::SYS_sync_file_range => SyncRequest::Range { descriptor: a as c_int },
-        libc::SYS_msync => {
+        numbers::SYS_sync | numbers::SYS_syncfs => SyncRequest::All,
+        numbers::SYS_fsync => SyncRequest::File { descriptor: a as c_int, is_data_only: false },
+        numbers::SYS_fdatasync => SyncRequest::File { descriptor: a as c_int, is_data_only: true },
+        numbers::SYS_sync_file_range => SyncRequest::Range { descriptor: a as c_int },
+        numbers::SYS_msync => {
             SyncRequest::Memory { range: buffer(a, b), waits: c as c_int & libc::MS_SYNC != 0 }
         }
         _ => not_decoded(number),
@@ -384,12 +389,12 @@ fn sync(number: c_long, [a, b, c, ..]: Arguments) -> SyncRequest {
 
 fn resource(number: c_long, [a, b, c, ..]: Arguments) -> Resource {
     match number {
-        libc::SYS_getrusage => Resource::Usage(Address(b)),
-        libc::SYS_times => Resource::Times(Address(a)),
-        libc::SYS_sysinfo => Resource::System(Address(a)),
-        libc::SYS_sched_getaffinity => Resource::Affinity(buffer(c, b)),
-        libc::SYS_getcpu => Resource::Cpu { cpu_place: Address(a), node_place: Address(b) },
-        libc::SYS_statfs | libc::SYS_fstatfs => Resource::FileSystem(Address(b)),
+        numbers::SYS_getrusage => Resource::Usage(Address(b)),
+        numbers::SYS_times => Resource::Times(Address(a)),
+        numbers::SYS_sysinfo => Resource::System(Address(a)),
+        numbers::SYS_sched_getaffinity => Resource::Affinity(buffer(c, b)),
+        numbers::SYS_getcpu => Resource::Cpu { cpu_place: Address(a), node_place: Address(b) },
+        numbers::SYS_statfs | numbers::SYS_fstatfs => Resource::FileSystem(Address(b)),
         _ => not_decoded(number),
     }
 }
@@ -401,7 +406,7 @@ mod tests {
 
     #[test]
     fn every_simulated_call_is_decoded_whatever_its_arguments_are() {
-        for (number, name, class) in TABLE {
+        for (number, name, class) in TABLE.iter() {
             // The filter does not trap anonymous mappings.
             let all_bits = if *name == "mmap" { !(libc::MAP_ANONYMOUS as u64) } else { u64::MAX };
             for argument in [0, 1, 1 << 31, 1 << 63, all_bits] {

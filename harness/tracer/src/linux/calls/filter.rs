@@ -4,6 +4,7 @@
 
 use libc::{c_int, c_long, sock_filter};
 
+use crate::linux::arch::numbers;
 use crate::linux::time::page::DESCRIPTOR;
 
 use super::classes::Class;
@@ -14,33 +15,33 @@ use super::user_calls;
 pub(crate) const FOREIGN: u32 = 1;
 
 /// The syscalls that could close the time page's file descriptor before the next `execve`.
-const CLOSING: [c_long; 3] = [libc::SYS_close, libc::SYS_fcntl, libc::SYS_ioctl];
+const CLOSING: [c_long; 3] = [numbers::SYS_close, numbers::SYS_fcntl, numbers::SYS_ioctl];
 
 /// Syscalls that are trapped only if an argument has certain bits set, as (syscall, argument index, bit mask).
 const CONDITIONS: &[(c_long, u32, c_int)] = &[
-    (libc::SYS_epoll_wait, 3, !0),
-    (libc::SYS_epoll_pwait, 3, !0),
-    (libc::SYS_mmap, 3, libc::MAP_SHARED),
-    (libc::SYS_mprotect, 2, libc::PROT_WRITE),
-    (libc::SYS_pkey_mprotect, 2, libc::PROT_WRITE),
-    (libc::SYS_open, 1, CHANGING),
-    (libc::SYS_openat, 2, CHANGING),
+    (numbers::SYS_epoll_wait, 3, !0),
+    (numbers::SYS_epoll_pwait, 3, !0),
+    (numbers::SYS_mmap, 3, libc::MAP_SHARED),
+    (numbers::SYS_mprotect, 2, libc::PROT_WRITE),
+    (numbers::SYS_pkey_mprotect, 2, libc::PROT_WRITE),
+    (numbers::SYS_open, 1, CHANGING),
+    (numbers::SYS_openat, 2, CHANGING),
 ];
 /// The `open` flags that may create or modify a file.
 pub(crate) const CHANGING: c_int = libc::O_CREAT | libc::O_TRUNC | libc::O_TMPFILE & !libc::O_DIRECTORY;
 
 /// File and memory syscalls that are trapped only when stalls may be injected at any syscall.
 const STALLING: [c_long; 10] = [
-    libc::SYS_access,
-    libc::SYS_close,
-    libc::SYS_fcntl,
-    libc::SYS_getdents64,
-    libc::SYS_lseek,
-    libc::SYS_madvise,
-    libc::SYS_mremap,
-    libc::SYS_munmap,
-    libc::SYS_open,
-    libc::SYS_openat,
+    numbers::ACCESS,
+    numbers::SYS_close,
+    numbers::SYS_fcntl,
+    numbers::SYS_getdents64,
+    numbers::SYS_lseek,
+    numbers::SYS_madvise,
+    numbers::SYS_mremap,
+    numbers::SYS_munmap,
+    numbers::SYS_open,
+    numbers::SYS_openat,
 ];
 
 /// Socket options that would start a real-time kernel timer. Setting them succeeds but has no effect.
@@ -57,7 +58,6 @@ pub(super) const KEEPALIVE: (c_int, c_int) = (libc::SOL_SOCKET, libc::SO_KEEPALI
 const NUMBER: u32 = 0;
 const ARCHITECTURE: u32 = 4;
 const ARGUMENTS: u32 = 16;
-const AUDIT_ARCH_X86_64: u32 = 0xc000_003e;
 
 const LOAD: u16 = 0x20;
 const JUMP_IF_EQUAL: u16 = 0x15;
@@ -69,13 +69,13 @@ const RETURN: u16 = 0x06;
 pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_filter> {
     let mut filter = vec![
         statement(LOAD, ARCHITECTURE),
-        jump(JUMP_IF_EQUAL, AUDIT_ARCH_X86_64, 1, 0),
+        jump(JUMP_IF_EQUAL, numbers::AUDIT_ARCH, 1, 0),
         statement(RETURN, libc::SECCOMP_RET_TRACE | FOREIGN),
         statement(LOAD, NUMBER),
     ];
     // Always trap executable mappings, regardless of the other arguments.
     filter.extend([
-        jump(JUMP_IF_EQUAL, libc::SYS_mmap as u32, 0, 4),
+        jump(JUMP_IF_EQUAL, numbers::SYS_mmap as u32, 0, 4),
         statement(LOAD, ARGUMENTS + 16),
         jump(JUMP_IF_ANY_BIT, libc::PROT_EXEC as u32, 0, 1),
         statement(RETURN, libc::SECCOMP_RET_TRACE),
@@ -90,9 +90,9 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
             statement(LOAD, NUMBER),
         ]);
     }
-    let ignored = TIMED_OPTIONS.map(|option| (libc::SYS_setsockopt, option, fail_with(0)));
-    let trapped =
-        [libc::SYS_setsockopt, libc::SYS_getsockopt].map(|call| (call, KEEPALIVE, libc::SECCOMP_RET_TRACE));
+    let ignored = TIMED_OPTIONS.map(|option| (numbers::SYS_setsockopt, option, fail_with(0)));
+    let trapped = [numbers::SYS_setsockopt, numbers::SYS_getsockopt]
+        .map(|call| (call, KEEPALIVE, libc::SECCOMP_RET_TRACE));
     for (call, (level, name), action) in ignored.into_iter().chain(trapped) {
         filter.extend([
             jump(JUMP_IF_EQUAL, call as u32, 0, 6),
@@ -121,9 +121,9 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
         by_argument(*call, *argument, JUMP_IF_ANY_BIT, *bits, libc::SECCOMP_RET_TRACE);
     }
     if is_in_container {
-        by_argument(libc::SYS_socket, 2, JUMP_IF_EQUAL, libc::IPPROTO_ICMP, libc::SECCOMP_RET_TRACE);
-        by_argument(libc::SYS_prlimit64, 2, JUMP_IF_ANY_BIT, !0, libc::SECCOMP_RET_TRACE);
-        by_argument(libc::SYS_getsockopt, 2, JUMP_IF_EQUAL, libc::SO_PEERCRED, libc::SECCOMP_RET_TRACE);
+        by_argument(numbers::SYS_socket, 2, JUMP_IF_EQUAL, libc::IPPROTO_ICMP, libc::SECCOMP_RET_TRACE);
+        by_argument(numbers::SYS_prlimit64, 2, JUMP_IF_ANY_BIT, !0, libc::SECCOMP_RET_TRACE);
+        by_argument(numbers::SYS_getsockopt, 2, JUMP_IF_EQUAL, libc::SO_PEERCRED, libc::SECCOMP_RET_TRACE);
     }
     for (last, action) in ranges(is_in_container) {
         filter.extend([jump(JUMP_IF_GREATER, last, 1, 0), statement(RETURN, action)]);
@@ -145,14 +145,14 @@ fn jump(code: u16, k: u32, jt: u8, jf: u8) -> sock_filter {
 fn without_packet_times() -> [sock_filter; 12] {
     const SIOCGSTAMP: u32 = 0x8906;
     [
-        jump(JUMP_IF_EQUAL, libc::SYS_setsockopt as u32, 0, 6),
+        jump(JUMP_IF_EQUAL, numbers::SYS_setsockopt as u32, 0, 6),
         statement(LOAD, ARGUMENTS + 8),
         jump(JUMP_IF_EQUAL, libc::SOL_SOCKET as u32, 0, 3),
         statement(LOAD, ARGUMENTS + 16),
         jump(JUMP_IF_EQUAL, libc::SO_TIMESTAMP as u32, 0, 1),
         statement(RETURN, fail_with(0)),
         statement(LOAD, NUMBER),
-        jump(JUMP_IF_EQUAL, libc::SYS_ioctl as u32, 0, 4),
+        jump(JUMP_IF_EQUAL, numbers::SYS_ioctl as u32, 0, 4),
         statement(LOAD, ARGUMENTS + 8),
         jump(JUMP_IF_EQUAL, SIOCGSTAMP, 0, 1),
         statement(RETURN, fail_with(libc::ENOENT)),
@@ -163,7 +163,7 @@ fn without_packet_times() -> [sock_filter; 12] {
 /// Groups consecutive syscall numbers that share a seccomp action. Each range is identified by its last number.
 fn ranges(is_in_container: bool) -> Vec<(u32, u32)> {
     let mut ranges: Vec<(u32, u32)> = Vec::new();
-    for (number, _, class) in TABLE {
+    for (number, _, class) in TABLE.iter() {
         let action = match class {
             _ if is_in_container && user_calls::request((*number).into(), [0; 6]).is_some() => {
                 libc::SECCOMP_RET_TRACE

@@ -9,13 +9,14 @@ use std::ops::RangeInclusive;
 use libc::{c_long, pid_t};
 use squall_model::machine::{LoggedCall, LoggedKind};
 
+use crate::linux::arch::numbers;
 use crate::linux::random::mix;
 use crate::linux::threads::thread::Thread;
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace;
 
+use super::Call;
 use super::requests::Request;
-use super::{Call, arguments_of};
 
 /// The maximum number of syscalls that are logged between two drains, and the maximum size of their data.
 const LINES_MAX: usize = 1_000_000;
@@ -25,16 +26,16 @@ const RESTARTS: RangeInclusive<i64> = -516..=-512;
 /// Syscalls whose number may vary between equal runs. An interrupt shortens a directory listing, and memory management
 /// depends on the length of any input, and on how the kernel merges mappings.
 const INCIDENTAL: [c_long; 10] = [
-    libc::SYS_brk,
-    libc::SYS_clock_gettime,
-    libc::SYS_getdents,
-    libc::SYS_getdents64,
-    libc::SYS_madvise,
-    libc::SYS_mmap,
-    libc::SYS_mprotect,
-    libc::SYS_mremap,
-    libc::SYS_munmap,
-    libc::SYS_restart_syscall,
+    numbers::SYS_brk,
+    numbers::SYS_clock_gettime,
+    numbers::SYS_getdents,
+    numbers::SYS_getdents64,
+    numbers::SYS_madvise,
+    numbers::SYS_mmap,
+    numbers::SYS_mprotect,
+    numbers::SYS_mremap,
+    numbers::SYS_munmap,
+    numbers::SYS_restart_syscall,
 ];
 /// Tags that represent non-syscall events in the digest.
 const NEW_THREAD: u64 = 1;
@@ -73,14 +74,14 @@ impl CallRecord {
     /// Adds a syscall's number and first argument to the digest.
     pub(crate) fn note_call(&mut self, call: &Call) {
         assert!(self.stops > 0, "a call is handled only after its stop was counted");
-        if call.number() != libc::SYS_clock_gettime {
-            self.add_to_digest(call.registers.orig_rax, call.registers.rdi);
+        if call.number() != numbers::SYS_clock_gettime {
+            self.add_to_digest(call.number().cast_unsigned(), call.registers.arguments()[0]);
         }
     }
 
     /// Records in the digest that a syscall blocked.
     pub(crate) fn note_blocked(&mut self, call: &Call) {
-        self.add_to_digest(BLOCKED_CALL, call.registers.orig_rax);
+        self.add_to_digest(BLOCKED_CALL, call.number().cast_unsigned());
     }
 
     /// Records a thread creation in the digest, along with the number of threads now waiting to be scheduled.
@@ -115,7 +116,7 @@ impl CallRecord {
         if ptrace::is_before_call(thread.id) {
             log.begun.insert(thread.own_id, call);
         } else {
-            self.log_result(thread, call.result());
+            self.log_result(thread, call.registers.result());
         }
     }
 
@@ -135,10 +136,10 @@ impl CallRecord {
 }
 
 fn describe(thread: &Thread, call: &Call, result: i64) -> LoggedCall {
-    let (number, arguments) = (call.number(), arguments_of(&call.registers));
+    let (number, arguments) = (call.number(), call.registers.arguments());
     let data = content(call, thread.memory(), result.max(0) as u64);
     let is_input = matches!(call.request, Request::Read(_))
-        || matches!(number, libc::SYS_readlink | libc::SYS_readlinkat);
+        || matches!(number, numbers::SYS_readlink | numbers::SYS_readlinkat);
     let (given, received) = if is_input { (None, Some(&data)) } else { (Some(&data), None) };
     let values: Vec<u32> = value_arguments(call).iter().map(|index| arguments[*index] as u32).collect();
     let hasher = BuildHasherDefault::<DefaultHasher>::new();
@@ -156,14 +157,16 @@ fn describe(thread: &Thread, call: &Call, result: i64) -> LoggedCall {
 /// Returns the indexes of the arguments that are compared between runs. Other registers hold addresses or leftovers.
 fn value_arguments(call: &Call) -> &'static [usize] {
     match call.number() {
-        libc::SYS_pread64 | libc::SYS_pwrite64 | libc::SYS_preadv | libc::SYS_pwritev => &[0, 3],
-        libc::SYS_fallocate => &[0, 1, 2, 3],
-        libc::SYS_lseek | libc::SYS_tgkill => &[0, 1, 2],
-        libc::SYS_fchmod | libc::SYS_flock | libc::SYS_ftruncate | libc::SYS_kill | libc::SYS_shutdown => {
-            &[0, 1]
-        }
-        libc::SYS_chmod | libc::SYS_getrandom | libc::SYS_truncate => &[1],
-        libc::SYS_close | libc::SYS_fdatasync | libc::SYS_fsync => &[0],
+        numbers::SYS_pread64 | numbers::SYS_pwrite64 | numbers::SYS_preadv | numbers::SYS_pwritev => &[0, 3],
+        numbers::SYS_fallocate => &[0, 1, 2, 3],
+        numbers::SYS_lseek | numbers::SYS_tgkill => &[0, 1, 2],
+        numbers::SYS_fchmod
+        | numbers::SYS_flock
+        | numbers::SYS_ftruncate
+        | numbers::SYS_kill
+        | numbers::SYS_shutdown => &[0, 1],
+        numbers::SYS_chmod | numbers::SYS_getrandom | numbers::SYS_truncate => &[1],
+        numbers::SYS_close | numbers::SYS_fdatasync | numbers::SYS_fsync => &[0],
         _ if matches!(call.request, Request::Read(_) | Request::Write(_)) => &[0],
         _ => &[],
     }
@@ -172,44 +175,44 @@ fn value_arguments(call: &Call) -> &'static [usize] {
 /// Returns the data to log for a syscall: its path argument, or the `count` bytes it transferred. Most of these
 /// syscalls are not simulated, so they have no decoded request.
 fn content(call: &Call, memory: Memory, count: u64) -> Vec<u8> {
-    let [a, b, c, ..] = arguments_of(&call.registers).map(Address);
+    let [a, b, c, ..] = call.registers.arguments().map(Address);
     match call.number() {
-        libc::SYS_read
-        | libc::SYS_pread64
-        | libc::SYS_readv
-        | libc::SYS_preadv
-        | libc::SYS_preadv2
-        | libc::SYS_recvfrom
-        | libc::SYS_recvmsg
-        | libc::SYS_write
-        | libc::SYS_pwrite64
-        | libc::SYS_writev
-        | libc::SYS_pwritev
-        | libc::SYS_pwritev2
-        | libc::SYS_sendto
-        | libc::SYS_sendmsg => transferred(call, memory, count),
-        libc::SYS_readlink => memory.read_available(b, count),
-        libc::SYS_readlinkat => memory.read_available(c, count),
-        libc::SYS_open
-        | libc::SYS_stat
-        | libc::SYS_lstat
-        | libc::SYS_chdir
-        | libc::SYS_creat
-        | libc::SYS_rmdir
-        | libc::SYS_access
-        | libc::SYS_mkdir
-        | libc::SYS_unlink
-        | libc::SYS_rename => memory.read_text(a).unwrap_or_default(),
-        libc::SYS_openat
-        | libc::SYS_openat2
-        | libc::SYS_newfstatat
-        | libc::SYS_statx
-        | libc::SYS_faccessat
-        | libc::SYS_faccessat2
-        | libc::SYS_renameat2
-        | libc::SYS_mkdirat
-        | libc::SYS_unlinkat
-        | libc::SYS_renameat => memory.read_text(b).unwrap_or_default(),
+        numbers::SYS_read
+        | numbers::SYS_pread64
+        | numbers::SYS_readv
+        | numbers::SYS_preadv
+        | numbers::SYS_preadv2
+        | numbers::SYS_recvfrom
+        | numbers::SYS_recvmsg
+        | numbers::SYS_write
+        | numbers::SYS_pwrite64
+        | numbers::SYS_writev
+        | numbers::SYS_pwritev
+        | numbers::SYS_pwritev2
+        | numbers::SYS_sendto
+        | numbers::SYS_sendmsg => transferred(call, memory, count),
+        numbers::SYS_readlink => memory.read_available(b, count),
+        numbers::SYS_readlinkat => memory.read_available(c, count),
+        numbers::SYS_open
+        | numbers::SYS_stat
+        | numbers::SYS_lstat
+        | numbers::SYS_chdir
+        | numbers::SYS_creat
+        | numbers::SYS_rmdir
+        | numbers::SYS_access
+        | numbers::SYS_mkdir
+        | numbers::SYS_unlink
+        | numbers::SYS_rename => memory.read_text(a).unwrap_or_default(),
+        numbers::SYS_openat
+        | numbers::SYS_openat2
+        | numbers::SYS_newfstatat
+        | numbers::SYS_statx
+        | numbers::SYS_faccessat
+        | numbers::SYS_faccessat2
+        | numbers::SYS_renameat2
+        | numbers::SYS_mkdirat
+        | numbers::SYS_unlinkat
+        | numbers::SYS_renameat => memory.read_text(b).unwrap_or_default(),
         _ => Vec::new(),
     }
 }

@@ -3,16 +3,14 @@
 //!
 //! The [generic blocking mechanism](crate::linux::threads::blocking) needs no other syscall-specific knowledge.
 
-use libc::{c_int, c_long, pid_t, user_regs_struct};
+use libc::c_int;
 
+use crate::linux::arch::{Registers, numbers};
 use crate::linux::tracing::memory::{Address, Memory, TimeUnit};
-use crate::linux::tracing::ptrace;
 
 use super::Call;
 use super::decode::FUTEX_LOCK_PI2;
 use super::requests::{Awaited, Data, MESSAGE_BYTES, POLL_ENTRY_BYTES, Poll, Polled, Request, Timeout};
-
-const IO_PGETEVENTS: c_long = 333;
 
 /// How a timeout argument is encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,76 +22,72 @@ enum Form {
     Until(c_int),
 }
 
-/// The register that holds a syscall's timeout argument.
-struct TimeoutRegister<'a> {
-    value: &'a mut u64,
+/// The argument that holds a syscall's timeout.
+struct TimeoutArgument {
+    index: usize,
     form: Form,
     /// The errno to return on timeout, or 0 if a timeout is not an error.
     error: c_int,
 }
 
-fn timeout_register(call: &mut user_regs_struct) -> Option<TimeoutRegister<'_>> {
+fn timeout_argument(call: &Call) -> Option<TimeoutArgument> {
     let length = Form::Length(TimeUnit::Nanoseconds);
     let wall = Form::Until(libc::CLOCK_REALTIME);
-    let (value, form, error) = match call.orig_rax.cast_signed() {
-        libc::SYS_epoll_wait | libc::SYS_epoll_pwait => (&mut call.r10, Form::Milliseconds, 0),
-        libc::SYS_poll => (&mut call.rdx, Form::Milliseconds, 0),
-        libc::SYS_ppoll => (&mut call.rdx, length, 0),
-        libc::SYS_epoll_pwait2 => (&mut call.r10, length, 0),
-        libc::SYS_select => (&mut call.r8, Form::Length(TimeUnit::Microseconds), 0),
-        libc::SYS_pselect6 | libc::SYS_io_getevents | IO_PGETEVENTS => (&mut call.r8, length, 0),
-        libc::SYS_rt_sigtimedwait => (&mut call.rdx, length, libc::EAGAIN),
-        libc::SYS_semtimedop => (&mut call.r10, length, libc::EAGAIN),
-        libc::SYS_mq_timedsend | libc::SYS_mq_timedreceive => (&mut call.r8, wall, libc::ETIMEDOUT),
+    let (index, form, error) = match call.number() {
+        numbers::SYS_epoll_wait | numbers::SYS_epoll_pwait => (3, Form::Milliseconds, 0),
+        numbers::SYS_poll => (2, Form::Milliseconds, 0),
+        numbers::SYS_ppoll => (2, length, 0),
+        numbers::SYS_epoll_pwait2 => (3, length, 0),
+        numbers::SYS_select => (4, Form::Length(TimeUnit::Microseconds), 0),
+        numbers::SYS_pselect6 | numbers::SYS_io_getevents | numbers::SYS_io_pgetevents => (4, length, 0),
+        numbers::SYS_rt_sigtimedwait => (2, length, libc::EAGAIN),
+        numbers::SYS_semtimedop => (3, length, libc::EAGAIN),
+        numbers::SYS_mq_timedsend | numbers::SYS_mq_timedreceive => (4, wall, libc::ETIMEDOUT),
         // Priority-inheritance futexes are the only ones that wait in the kernel with a timeout.
-        libc::SYS_futex => {
-            let is_steady = call.rsi as c_int & !libc::FUTEX_PRIVATE_FLAG == FUTEX_LOCK_PI2;
+        numbers::SYS_futex => {
+            let is_steady =
+                call.registers.arguments()[1] as c_int & !libc::FUTEX_PRIVATE_FLAG == FUTEX_LOCK_PI2;
             let form = if is_steady { Form::Until(libc::CLOCK_MONOTONIC) } else { wall };
-            (&mut call.r10, form, libc::ETIMEDOUT)
+            (3, form, libc::ETIMEDOUT)
         }
         _ => return None,
     };
-    Some(TimeoutRegister { value, form, error })
+    Some(TimeoutArgument { index, form, error })
 }
 
 impl Call {
     /// Returns the timeout that the syscall would use if it blocked in the kernel.
     pub(crate) fn timeout(&self) -> Timeout {
-        let mut registers = self.registers;
-        let Some(TimeoutRegister { value, form, .. }) = timeout_register(&mut registers) else {
+        let Some(TimeoutArgument { index, form, .. }) = timeout_argument(self) else {
             return Timeout::Never;
         };
+        let value = self.registers.arguments()[index];
         match form {
-            Form::Milliseconds => {
-                u32::try_from(*value as c_int).map_or(Timeout::Never, Timeout::Milliseconds)
-            }
-            _ if *value == 0 => Timeout::Never,
-            Form::Length(unit) => Timeout::After { time: Address(*value), unit },
-            Form::Until(clock) => Timeout::At { time: Address(*value), clock },
+            Form::Milliseconds => u32::try_from(value as c_int).map_or(Timeout::Never, Timeout::Milliseconds),
+            _ if value == 0 => Timeout::Never,
+            Form::Length(unit) => Timeout::After { time: Address(value), unit },
+            Form::Until(clock) => Timeout::At { time: Address(value), clock },
         }
     }
 
-    /// Sets up the thread's registers to attempt this syscall without its timeout, which would run in real time. If the
-    /// thread is stopped after an earlier attempt, `restart` is that attempt's result.
-    pub(crate) fn prepare_attempt(&self, thread: pid_t, restart: Option<i64>) {
-        let mut registers = self.registers;
-        if let Some(TimeoutRegister { value, form, .. }) = timeout_register(&mut registers) {
-            *value = if form == Form::Milliseconds { u64::MAX } else { 0 };
+    /// Returns the registers for attempting this syscall without its timeout, which would run in real time.
+    pub(crate) fn without_timeout(&self) -> Registers {
+        let mut arguments = self.registers.arguments();
+        if let Some(TimeoutArgument { index, form, .. }) = timeout_argument(self) {
+            arguments[index] = if form == Form::Milliseconds { u64::MAX } else { 0 };
         }
         // If interrupted after its first message, `recvmmsg` would leave a pending error on the socket.
-        if self.number() == libc::SYS_recvmmsg {
-            registers.r10 |= libc::MSG_WAITFORONE as u64;
-            registers.r8 = 0;
+        if self.number() == numbers::SYS_recvmmsg {
+            let [_, _, _, flags, timeout, _] = &mut arguments;
+            *flags |= libc::MSG_WAITFORONE as u64;
+            *timeout = 0;
         }
-        if let Some(restart) = restart {
-            registers.rax = restart.cast_unsigned();
-        }
-        ptrace::set_registers(thread, &registers);
+        self.registers.with_call(self.number(), arguments)
     }
 
     /// Returns true if the syscall updates its timeout argument with the remaining time.
     pub(crate) fn reports_rest(&self) -> bool {
-        matches!(self.number(), libc::SYS_select | libc::SYS_pselect6 | libc::SYS_ppoll)
+        matches!(self.number(), numbers::SYS_select | numbers::SYS_pselect6 | numbers::SYS_ppoll)
     }
 
     /// Writes the remaining time to the timeout argument, for syscalls that do so.
@@ -121,11 +115,10 @@ impl Call {
         if let Request::Poll(poll) = self.request {
             return if clear_events(poll, memory) { 0 } else { -i64::from(libc::EFAULT) };
         }
-        let mut registers = self.registers;
-        let error = match timeout_register(&mut registers) {
+        let error = match timeout_argument(self) {
             Some(timeout) => timeout.error,
             // The remaining syscalls time out only through a socket timeout.
-            None if self.number() == libc::SYS_connect => libc::EINPROGRESS,
+            None if self.number() == numbers::SYS_connect => libc::EINPROGRESS,
             None => libc::EAGAIN,
         };
         -i64::from(error)
@@ -134,35 +127,26 @@ impl Call {
     /// Returns the syscall that resumes this transfer after `done` bytes or messages, or `None` if it is complete.
     pub(crate) fn rest(&self, memory: Memory, done: u64) -> Option<Self> {
         let (Request::Read(transfer) | Request::Write(transfer)) = self.request else { return None };
+        let [descriptor, _, length, ..] = self.registers.arguments();
         if let Data::Messages { first, count, .. } = transfer.data {
             if done >= count {
                 return None;
             }
-            let rsi = first.plus(MESSAGE_BYTES * done).0;
-            return Some(Self::new(user_regs_struct {
-                rsi,
-                rdx: self.registers.rdx - done,
-                ..self.registers
-            }));
+            let next = first.plus(MESSAGE_BYTES * done).0;
+            return Some(Self::new(self.with_first_arguments(&[descriptor, next, length - done])));
         }
         let number = match self.number() {
-            libc::SYS_write | libc::SYS_writev | libc::SYS_pwritev2 => libc::SYS_write,
-            libc::SYS_sendto | libc::SYS_sendmsg => libc::SYS_sendto,
-            libc::SYS_recvfrom | libc::SYS_recvmsg => libc::SYS_recvfrom,
+            numbers::SYS_write | numbers::SYS_writev | numbers::SYS_pwritev2 => numbers::SYS_write,
+            numbers::SYS_sendto | numbers::SYS_sendmsg => numbers::SYS_sendto,
+            numbers::SYS_recvfrom | numbers::SYS_recvmsg => numbers::SYS_recvfrom,
             _ => return None,
         };
         let mut skipped = done;
         for buffer in transfer.data.buffers(memory).ok()? {
             if skipped < buffer.length {
-                return Some(Self::new(user_regs_struct {
-                    orig_rax: number.cast_unsigned(),
-                    rsi: buffer.address.plus(skipped).0,
-                    rdx: buffer.length - skipped,
-                    r10: transfer.message_flags as u64,
-                    r8: 0,
-                    r9: 0,
-                    ..self.registers
-                }));
+                let (next, flags) = (buffer.address.plus(skipped).0, transfer.message_flags as u64);
+                let arguments = [descriptor, next, buffer.length - skipped, flags, 0, 0];
+                return Some(Self::new(self.registers.with_call(number, arguments)));
             }
             skipped -= buffer.length;
         }

@@ -3,6 +3,7 @@
 
 use libc::{c_int, c_long};
 
+use crate::linux::arch::numbers;
 use crate::linux::tracing::memory::Address;
 
 use super::requests::NamedFile;
@@ -83,34 +84,34 @@ pub(super) fn request(number: c_long, [a, b, c, d, e, _]: [u64; 6]) -> Option<Us
         UserRequest::SetLimit(SetLimit { resource, new: Address(new), old: Address(old) })
     };
     Some(match number {
-        libc::SYS_getuid => UserRequest::GetReal(User),
-        libc::SYS_getgid => UserRequest::GetReal(Group),
-        libc::SYS_geteuid | libc::SYS_setfsuid => UserRequest::GetEffective(User),
-        libc::SYS_getegid | libc::SYS_setfsgid => UserRequest::GetEffective(Group),
-        libc::SYS_getresuid => UserRequest::GetAll(User, [a, b, c].map(Address)),
-        libc::SYS_getresgid => UserRequest::GetAll(Group, [a, b, c].map(Address)),
-        libc::SYS_setuid => UserRequest::Set(User, IdChange::One(a as u32)),
-        libc::SYS_setgid => UserRequest::Set(Group, IdChange::One(a as u32)),
-        libc::SYS_setreuid => UserRequest::Set(User, two),
-        libc::SYS_setregid => UserRequest::Set(Group, two),
-        libc::SYS_setresuid => UserRequest::Set(User, three),
-        libc::SYS_setresgid => UserRequest::Set(Group, three),
-        libc::SYS_getgroups => UserRequest::GetGroups { room: a as u32, place: Address(b) },
-        libc::SYS_setgroups => UserRequest::SetGroups { count: a as u32, place: Address(b) },
-        libc::SYS_chown => change_owner(NamedFile::by_path(a, true), b, c),
-        libc::SYS_lchown => change_owner(NamedFile::by_path(a, false), b, c),
-        libc::SYS_fchown => change_owner(NamedFile::by_descriptor(a), b, c),
-        libc::SYS_fchownat => change_owner(NamedFile::at(a, b, e), c, d),
-        libc::SYS_socket
+        numbers::SYS_getuid => UserRequest::GetReal(User),
+        numbers::SYS_getgid => UserRequest::GetReal(Group),
+        numbers::SYS_geteuid | numbers::SYS_setfsuid => UserRequest::GetEffective(User),
+        numbers::SYS_getegid | numbers::SYS_setfsgid => UserRequest::GetEffective(Group),
+        numbers::SYS_getresuid => UserRequest::GetAll(User, [a, b, c].map(Address)),
+        numbers::SYS_getresgid => UserRequest::GetAll(Group, [a, b, c].map(Address)),
+        numbers::SYS_setuid => UserRequest::Set(User, IdChange::One(a as u32)),
+        numbers::SYS_setgid => UserRequest::Set(Group, IdChange::One(a as u32)),
+        numbers::SYS_setreuid => UserRequest::Set(User, two),
+        numbers::SYS_setregid => UserRequest::Set(Group, two),
+        numbers::SYS_setresuid => UserRequest::Set(User, three),
+        numbers::SYS_setresgid => UserRequest::Set(Group, three),
+        numbers::SYS_getgroups => UserRequest::GetGroups { room: a as u32, place: Address(b) },
+        numbers::SYS_setgroups => UserRequest::SetGroups { count: a as u32, place: Address(b) },
+        numbers::SYS_chown => change_owner(NamedFile::by_path(a, true), b, c),
+        numbers::SYS_lchown => change_owner(NamedFile::by_path(a, false), b, c),
+        numbers::SYS_fchown => change_owner(NamedFile::by_descriptor(a), b, c),
+        numbers::SYS_fchownat => change_owner(NamedFile::at(a, b, e), c, d),
+        numbers::SYS_socket
             if [a as c_int, b as c_int & SOCK_TYPE_MASK, c as c_int]
                 == [libc::AF_INET, libc::SOCK_RAW, libc::IPPROTO_ICMP] =>
         {
             UserRequest::OpenIcmp { kind: b as c_int }
         }
-        libc::SYS_chroot => UserRequest::ChangeRoot,
-        libc::SYS_setrlimit => set_limit(a, b, 0),
-        libc::SYS_prlimit64 if a as c_int == 0 && c != 0 => set_limit(b, c, d),
-        libc::SYS_getsockopt if (b as c_int, c as c_int) == (libc::SOL_SOCKET, libc::SO_PEERCRED) => {
+        numbers::SYS_chroot => UserRequest::ChangeRoot,
+        numbers::SYS_setrlimit => set_limit(a, b, 0),
+        numbers::SYS_prlimit64 if a as c_int == 0 && c != 0 => set_limit(b, c, d),
+        numbers::SYS_getsockopt if (b as c_int, c as c_int) == (libc::SOL_SOCKET, libc::SO_PEERCRED) => {
             UserRequest::GetPeer { place: Address(d), length: Address(e) }
         }
         _ => return None,

@@ -12,14 +12,13 @@ use libc::pid_t;
 use squall_durability::PAGE_BYTES;
 use squall_model::code_coverage::CoverageObstacle;
 
+use crate::linux::arch::debugging::{self, BREAKPOINT};
 use crate::linux::threads::spins::executable;
 use crate::linux::threads::stalls::Staller;
 use crate::linux::threads::thread::Thread;
 use crate::linux::tracing::mappings::Mappings;
 use crate::linux::tracing::memory::{Address, Memory};
-use crate::linux::tracing::ptrace;
 
-use super::blocks::BREAKPOINT;
 use super::code_map::CodeMap;
 use super::collector::{CoverageCollector, ReachedSites};
 use super::function_stalls::StallSites;
@@ -134,13 +133,13 @@ impl Breakpoints {
     /// Handles a `SIGTRAP`. Fails if a breakpoint cannot be removed.
     pub(crate) fn handle_trap(&mut self, thread: &Thread, now_ns: u64) -> io::Result<Trap> {
         let Some(code) = self.code_of(thread.process) else { return Ok(Trap::OfProgram) };
-        let address = ptrace::executed_breakpoint(thread.id);
+        let address = debugging::executed_breakpoint(thread.id);
         let Some(site) = address.and_then(|address| code.site_at(address)) else {
             return Ok(Trap::OfProgram);
         };
         let is_selected = code.stalls.hit(site, now_ns);
         code.reach(thread.memory(), site)?;
-        ptrace::rewind_breakpoint(thread.id);
+        debugging::rewind_breakpoint(thread.id);
         Ok(if is_selected { Trap::AtFunction(code.map.function_of(site).name.clone()) } else { Trap::Passed })
     }
 
@@ -208,19 +207,19 @@ impl Code {
         self.write(memory, &[site])
     }
 
-    /// Gives each of the sorted sites the byte that it should have now. Pages without any of them stay shared with the file.
+    /// Gives each of the sorted sites the bytes that it should have now. Pages without any of them stay shared with the file.
     fn write(&self, memory: Memory, sites: &[usize]) -> io::Result<()> {
         let address = |site: usize| self.map.sites[site].address.wrapping_add(self.shift);
         for run in sites.chunk_by(|one, next| address(*next) / PAGE_BYTES <= address(*one) / PAGE_BYTES + 1) {
             let (start, last) = (address(run[0]), address(run[run.len() - 1]));
-            // Other bytes may differ from the file too, as those of RDRAND do.
-            let mut bytes = memory.read(Address(start), last - start + 1)?;
+            // Other bytes may differ from the file too, as those of random number instructions do.
+            let mut bytes = memory.read(Address(start), last - start + BREAKPOINT.len() as u64)?;
             let log = self.reached.as_ref().map(|reached| reached.log());
             for &site in run {
                 let is_armed =
                     self.stalls.contains(site) || log.as_ref().is_some_and(|log| !log.is_reached[site]);
-                let byte = if is_armed { BREAKPOINT } else { self.map.sites[site].original };
-                bytes[(address(site) - start) as usize] = byte;
+                let code = if is_armed { BREAKPOINT } else { self.map.sites[site].original };
+                bytes[(address(site) - start) as usize..][..code.len()].copy_from_slice(&code);
             }
             drop(log);
             memory.write_code(Address(start), &bytes)?;

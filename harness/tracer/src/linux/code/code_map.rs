@@ -9,11 +9,12 @@ use std::sync::Arc;
 use object::{Object, ObjectSection, ObjectSymbol, ReadCache};
 use squall_model::code_coverage::CoverageObstacle;
 
+use crate::linux::arch::blocks;
+use crate::linux::arch::debugging::BREAKPOINT;
 use crate::linux::machine::random_instructions::checks_itself;
 use crate::linux::stacks::object_files::ObjectFile;
 use crate::linux::tracing::file_cache::FileCache;
 
-use super::blocks::{self, BREAKPOINT};
 use super::lines::{LineTable, SourceLine};
 use super::{dwarf_lines, go_lines};
 
@@ -62,13 +63,22 @@ pub(super) struct Function {
 }
 
 /// The first instruction of a function or a basic block.
-#[derive(Debug, Hash)]
+#[derive(Debug)]
 pub(super) struct Site {
     pub(super) address: u64,
-    /// The byte that a breakpoint replaces.
-    pub(super) original: u8,
+    /// The bytes that a breakpoint replaces.
+    pub(super) original: [u8; BREAKPOINT.len()],
     /// The source lines of the block, including those of inlined functions.
     pub(super) lines: BTreeSet<SourceLine>,
+}
+
+impl Hash for Site {
+    /// Stored coverage refers to this hash, which omits the length of `original`.
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.address.hash(hasher);
+        hasher.write(&self.original);
+        self.lines.hash(hasher);
+    }
 }
 
 impl CodeMap {
@@ -129,7 +139,9 @@ impl CodeMap {
     fn add_function(&mut self, addresses: Range<u64>, code: &[u8], table: Option<&LineTable>) {
         let (start, first_site) = (addresses.start, self.sites.len());
         let first_line = table.and_then(|table| table.lines(start..start + 1).next());
-        if table.is_some() && first_line.is_none() || code.first().is_none_or(|byte| *byte == BREAKPOINT) {
+        if table.is_some() && first_line.is_none()
+            || code.first_chunk().is_none_or(|bytes| *bytes == BREAKPOINT)
+        {
             return;
         }
         let Some(name) = self.object.function(start) else { return };
@@ -141,7 +153,9 @@ impl CodeMap {
             if block.start == start || !lines.is_empty() {
                 self.sites.push(Site {
                     address: block.start,
-                    original: code[(block.start - start) as usize],
+                    original: *code[(block.start - start) as usize..]
+                        .first_chunk()
+                        .expect("a block has an instruction"),
                     lines,
                 });
             }

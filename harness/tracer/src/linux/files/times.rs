@@ -137,7 +137,7 @@ pub(super) fn describe(
     const TIMES: usize = 9;
     const MODIFIED: usize = 11;
     // The byte offset of the UID and GID.
-    const OWNER: u64 = 28;
+    const OWNER: u64 = std::mem::offset_of!(libc::stat, st_uid) as u64;
 
     if runner.execute(thread)? == 0 {
         let mut file: [u64; TIMES + 6] = thread.memory().read_words(place)?;

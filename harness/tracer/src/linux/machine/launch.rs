@@ -12,6 +12,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use libc::{c_char, c_int, pid_t, sock_filter, sock_fprog};
 
+use crate::linux::arch;
 use crate::linux::calls::filter::filter;
 use crate::linux::descriptors::streams::Streams;
 use crate::linux::time::page::{DESCRIPTOR, TimePage};
@@ -92,6 +93,7 @@ pub(crate) fn launch(
     let program = command.program.to_string_lossy().into_owned();
     let untraceable = |what: &str, error: io::Error| LaunchError::Untraceable(format!("{what}: {error}"));
     let prepared = Prepared::new(command).map_err(|_| LaunchError::ZeroByte { program: program.clone() })?;
+    arch::check_host()?;
     allow_descriptors()?;
     let pipe = || io::pipe().map_err(|error| untraceable("it has no pipes left", error));
     let ((input, to_input), (from_output, output), (from_errors, errors)) = (pipe()?, pipe()?, pipe()?);

@@ -6,11 +6,11 @@ use std::sync::OnceLock;
 
 use libc::pid_t;
 
+use crate::linux::arch::{HIDDEN_FEATURES, Registers, VdsoFunction, page_code};
 use crate::linux::random::Random;
-use crate::linux::time::page::{TimePage, replacement};
+use crate::linux::time::page::TimePage;
 use crate::linux::tracing::mappings::Mappings;
 use crate::linux::tracing::memory::{Address, BadAddress, Memory};
-use crate::linux::tracing::ptrace;
 
 use super::host_reads::HostReads;
 use super::random_instructions::RandomInstructions;
@@ -43,27 +43,39 @@ pub(crate) fn prepare(
         reads.note(&file, &metadata);
         RandomInstructions::of(&file, &metadata).trap(memory, Address(mapping.addresses.start), &bytes)?;
     }
-    for (kind, value) in auxiliary_vector(process)? {
+    for AuxiliaryEntry { place, kind, value } in auxiliary_vector(process)? {
         match kind {
             libc::AT_SYSINFO_EHDR => {
-                for (offset, code) in replaced_functions(memory, value) {
-                    memory.write_code(value.plus(*offset), code)?;
+                let functions = vdso_functions(memory, value).iter();
+                for (offset, bytes) in functions.filter_map(|function| page_code::vdso_patch(function, value))
+                {
+                    memory.write_code(value.plus(offset), &bytes)?;
                 }
             }
             libc::AT_RANDOM => {
                 let bytes = [random.next().to_ne_bytes(), random.next().to_ne_bytes()].concat();
                 memory.write(value, &bytes)?;
             }
-            _ => {}
+            _ => {
+                if let Some((_, bits)) = HIDDEN_FEATURES.iter().find(|(entry, _)| *entry == kind) {
+                    memory.write_words(place, &[kind, value.0 & !bits])?;
+                }
+            }
         }
     }
     Ok(())
 }
 
+struct AuxiliaryEntry {
+    place: Address,
+    kind: u64,
+    value: Address,
+}
+
 /// Reads the auxiliary vector, which follows the arguments and the environment on the stack.
-fn auxiliary_vector(process: pid_t) -> Result<Vec<(u64, Address)>, BadAddress> {
+fn auxiliary_vector(process: pid_t) -> Result<Vec<AuxiliaryEntry>, BadAddress> {
     let memory = Memory::of(process);
-    let stack = Address(ptrace::registers(process).rsp);
+    let stack = Address(Registers::read(process).stack_pointer());
     let [arguments] = memory.read_words(stack)?;
     // `argc` comes first, followed by the null-terminated `argv` and `envp` arrays.
     let mut at = stack.plus(8 * (arguments + 2));
@@ -72,26 +84,23 @@ fn auxiliary_vector(process: pid_t) -> Result<Vec<(u64, Address)>, BadAddress> {
     }
     let mut entries = Vec::new();
     for index in 0..AUXILIARY_MAX {
-        match memory.read_words(at.plus(8 + 16 * index))? {
+        let place = at.plus(8 + 16 * index);
+        match memory.read_words(place)? {
             [libc::AT_NULL, _] => break,
-            [kind, value] => entries.push((kind, Address(value))),
+            [kind, value] => entries.push(AuxiliaryEntry { place, kind, value: Address(value) }),
         }
     }
     Ok(entries)
 }
 
-/// Returns the offset and replacement code of each vDSO function to patch. These are the same for all processes.
-fn replaced_functions(memory: Memory, vdso: Address) -> &'static [(u64, Vec<u8>)] {
-    static FUNCTIONS: OnceLock<Vec<(u64, Vec<u8>)>> = OnceLock::new();
-    FUNCTIONS.get_or_init(|| {
-        let image = memory.read_available(vdso, VDSO_BYTES_MAX);
-        let replaced = functions(&image).into_iter();
-        replaced.filter_map(|(name, offset)| Some((offset, replacement(&name)?))).collect()
-    })
+/// Returns the functions of the vDSO, which are the same for all processes.
+fn vdso_functions(memory: Memory, vdso: Address) -> &'static [VdsoFunction] {
+    static FUNCTIONS: OnceLock<Vec<VdsoFunction>> = OnceLock::new();
+    FUNCTIONS.get_or_init(|| functions(&memory.read_available(vdso, VDSO_BYTES_MAX)))
 }
 
-/// Returns the names and offsets of the functions that an ELF image exports.
-fn functions(image: &[u8]) -> Vec<(String, u64)> {
+/// Returns the functions that an ELF image exports.
+fn functions(image: &[u8]) -> Vec<VdsoFunction> {
     let bytes = |at: usize, length: usize| image.get(at..at + length).unwrap_or(&[0; 8][..length]);
     let word = |at| u64::from_le_bytes(bytes(at, 8).try_into().expect("eight bytes"));
     let half = |at| u32::from_le_bytes(bytes(at, 4).try_into().expect("four bytes"));
@@ -105,7 +114,11 @@ fn functions(image: &[u8]) -> Vec<(String, u64)> {
     let symbol = |symbol: usize| {
         let name = image.get(names + half(symbol) as usize..).unwrap_or_default();
         let name = name.split(|byte| *byte == 0).next().unwrap_or_default();
-        (String::from_utf8_lossy(name).into_owned(), word(symbol + 8))
+        VdsoFunction {
+            name: String::from_utf8_lossy(name).into_owned(),
+            code_offset: word(symbol + 8),
+            symbol_offset: symbol as u64 + 8,
+        }
     };
     let (first, length) = (place(symbols + 24), place(symbols + 32));
     (first..first + length).step_by(SYMBOL_BYTES).map(symbol).collect()

@@ -64,7 +64,7 @@ pub(crate) fn raise_loopback() -> bool {
     unsafe {
         let socket = libc::socket(libc::AF_INET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0);
         let mut interface: libc::ifreq = std::mem::zeroed();
-        interface.ifr_name[..2].copy_from_slice(&b"lo".map(u8::cast_signed));
+        interface.ifr_name[..2].copy_from_slice(&b"lo".map(|byte| byte as libc::c_char));
         interface.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
         socket >= 0
             && libc::ioctl(socket, libc::SIOCSIFFLAGS, &raw const interface) == 0

@@ -135,7 +135,9 @@ impl Program {
             let trapped =
                 instructions.trap(thread.memory(), Address(start), &(offset..offset.saturating_add(length)));
             trapped.map_err(|error| {
-                Handled::Unsupported(format!("RDRAND in code that cannot be changed ({error})"))
+                Handled::Unsupported(format!(
+                    "hardware random numbers in code that cannot be changed ({error})"
+                ))
             })?;
         }
         Ok(Handled::Continues)

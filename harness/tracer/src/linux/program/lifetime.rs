@@ -5,9 +5,10 @@
 
 use libc::pid_t;
 
+use crate::linux::arch::emulation;
 use crate::linux::calls::requests::Signal;
 use crate::linux::code::breakpoints::Trap;
-use crate::linux::machine::{loaded, random_instructions};
+use crate::linux::machine::loaded;
 use crate::linux::threads::spins::Spin;
 use crate::linux::threads::thread::{Handled, Handling, State, Thread};
 use crate::linux::threads::{futex, signals};
@@ -42,7 +43,7 @@ impl Program {
                 self.examine_streak(thread);
                 Handled::Continues
             }
-            Stop::Signal(libc::SIGILL) if random_instructions::answer(thread, self.sources.random()) => {
+            Stop::Signal(libc::SIGILL) if emulation::answer_random(thread.id, self.sources.random()) => {
                 Handled::Continues
             }
             Stop::Signal(libc::SIGTRAP) => self.handle_trap(thread),

@@ -136,7 +136,7 @@ impl Program {
                 Handled::Becomes(State::Stopped(stop)) => self.handle_stop(&mut thread, stop),
                 Handled::Becomes(state) => unreachable!("a thread cannot resume from {state:?}"),
                 Handled::Syncs(sync) => self.await_sync(&thread, sync),
-                Handled::Slept => self.take_out_of_kernel(&mut thread),
+                Handled::Slept(result) => self.take_out_of_kernel(&thread, result),
                 Handled::Stops(state) => {
                     thread.state = state;
                     return Some(thread);
@@ -223,10 +223,9 @@ impl Program {
 
     /// Handles a thread that was interrupted while blocked in the kernel. If the syscall can complete after all, the
     /// interruption leaves no trace.
-    fn take_out_of_kernel(&mut self, thread: &mut Thread) -> Handled {
-        thread.call = Call::read(thread.id);
+    fn take_out_of_kernel(&mut self, thread: &Thread, result: i64) -> Handled {
         let attempts = attempts!(self);
-        let Some(blocked) = Blocked::after_sleep(thread, attempts) else { return Handled::Continues };
+        let Some(blocked) = Blocked::after_sleep(thread, result, attempts) else { return Handled::Continues };
         if self.membership.is_some() {
             isolation::settle();
         }

@@ -1,49 +1,27 @@
 //! Injects system calls into a stopped tracee. A small stub in the time page executes them in batches, so most need no
 //! ptrace stop. Afterward, the tracee is stopped at syscall entry, like any waiting thread.
 
-use std::arch::global_asm;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use libc::{c_long, pid_t, user_regs_struct};
+use libc::{c_long, pid_t};
 
 use super::kernel::{about, bytes_of};
+use crate::linux::arch::{Registers, page_code};
 use crate::linux::calls::name_of;
 use crate::linux::time::page::{SPARE_CODE, SPARE_DATA};
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace::{self, Stop};
 
-/// The space reserved for the stub's code. The syscall list follows it.
-const CODE_BYTES: usize = 64;
-const LIST: u64 = SPARE_CODE.start + CODE_BYTES as u64;
+/// The address of the syscall list.
+const LIST: u64 = SPARE_CODE.start;
 /// The maximum number of syscalls per batch, excluding the terminating one.
 const CALLS_MAX: usize = (SPARE_CODE.end - LIST) as usize / size_of::<Entry>() - 1;
 const DATA_BYTES_MAX: usize = (SPARE_DATA.end - SPARE_DATA.start) as usize;
 
 /// A syscall number and its six arguments. The stub overwrites the number with the result.
 type Entry = [u64; 7];
-
-global_asm!(
-    ".globl squall_tracer_calls",
-    "squall_tracer_calls:",
-    "2: mov rax, [rbx]",
-    "mov rdi, [rbx+8]",
-    "mov rsi, [rbx+16]",
-    "mov rdx, [rbx+24]",
-    "mov r10, [rbx+32]",
-    "mov r8, [rbx+40]",
-    "mov r9, [rbx+48]",
-    "syscall",
-    "mov [rbx], rax",
-    "add rbx, 56",
-    "jmp 2b",
-    ".skip 64 - (. - squall_tracer_calls)",
-);
-
-unsafe extern "C" {
-    safe static squall_tracer_calls: [u8; CODE_BYTES];
-}
 
 /// A thread that executes injected syscalls. Its registers are clobbered and all signals are blocked. A program's
 /// threads share one batch buffer, so [flush](Self::flush) one thread before using another.
@@ -121,7 +99,7 @@ impl Remote {
         let numbers: Vec<u64> = self.calls.iter().map(|[number, ..]| *number).collect();
         match self.run()? {
             Stop::Call => {}
-            stop => return Err(io::Error::other(format!("a thread has stopped unexpectedly ({stop:?})"))),
+            stop => return Err(unexpected(stop)),
         }
         let list = Memory::of(self.id).read(Address(LIST), (numbers.len() * size_of::<Entry>()) as u64)?;
         let mut result = 0;
@@ -142,15 +120,12 @@ impl Remote {
         }
         let memory = Memory::of(self.id);
         memory.write(Address(SPARE_DATA.start), &data)?;
-        let code = [&squall_tracer_calls[..], &bytes_of(calls.as_flattened())].concat();
-        memory.write(Address(SPARE_CODE.start), &code)?;
-        let before = ptrace::registers(self.id);
-        let registers = user_regs_struct { rip: SPARE_CODE.start, rbx: LIST, orig_rax: u64::MAX, ..before };
-        ptrace::set_registers(self.id, &registers);
+        memory.write(Address(LIST), &bytes_of(calls.as_flattened()))?;
+        page_code::entering_stub(Registers::read(self.id), LIST).write(self.id);
         loop {
             ptrace::resume(self.id, 0);
             match ptrace::wait(self.id) {
-                Stop::Call if ptrace::registers(self.id).orig_rax != libc::SYS_sched_yield as u64 => {}
+                Stop::Call if Registers::read(self.id).number() != libc::SYS_sched_yield => {}
                 Stop::NewThread(id) | Stop::NewProcess(id) => {
                     ptrace::wait(id);
                     self.born = Some(id);
@@ -160,4 +135,8 @@ impl Remote {
             }
         }
     }
+}
+
+pub(super) fn unexpected(stop: Stop) -> io::Error {
+    io::Error::other(format!("a thread has stopped unexpectedly ({stop:?})"))
 }

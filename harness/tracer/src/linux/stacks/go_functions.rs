@@ -13,6 +13,8 @@ const UNIT: u64 = 7;
 /// The offsets of the address of the first Go function: in the table's header, and from Go 1.26 on in the module data.
 const TEXT_IN_HEADER: u64 = 3 * 8;
 const TEXT_IN_MODULE: u64 = 22 * 8;
+/// The offset of the header's byte that gives the unit of code lengths.
+const QUANTUM_IN_HEADER: u64 = 6;
 
 /// The section `.gopclntab`, and the offsets of its parts.
 #[derive(Debug, Default)]
@@ -118,7 +120,7 @@ impl<'a> GoTable<'a> {
         Some(rows.map(|(address, number)| (address, path(number).unwrap_or_default())).collect())
     }
 
-    /// Decodes pairs of varints: the zigzag-encoded change of a value, and the number of code bytes that have that value.
+    /// Decodes pairs of varints: the zigzag-encoded change of a value, and the length of the code that has that value.
     fn decode(&self, function: &GoFunction<'_>, field: u64) -> Option<Vec<(u64, i64)>> {
         let offset = self.element(function.fields, field)?;
         let mut rest = self.bytes.get(self.values.checked_add(offset)? as usize..)?;
@@ -134,7 +136,7 @@ impl<'a> GoTable<'a> {
             }
             value = value.checked_add((change >> 1) ^ -(change & 1))?;
             rows.push((address, value));
-            address = address.checked_add(varint()? as u64)?;
+            address = address.checked_add(varint()? as u64 * self.number(QUANTUM_IN_HEADER, 1)?)?;
         }
         Some(rows)
     }

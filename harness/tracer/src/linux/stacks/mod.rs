@@ -16,10 +16,10 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use framehop::Unwinder;
-use framehop::x86_64::{CacheX86_64, UnwindRegsX86_64, UnwinderX86_64};
+use framehop::Unwinder as _;
 use libc::pid_t;
 
+use crate::linux::arch::{UnwindCache, Unwinder};
 use crate::linux::random::mix;
 use crate::linux::threads::thread::Thread;
 use crate::linux::time::page::TimePage;
@@ -70,8 +70,8 @@ impl fmt::Debug for Stacks {
 /// A process's executable file mappings and their unwinder.
 struct Code {
     mappings: Vec<Arc<Mapping>>,
-    unwinder: UnwinderX86_64<Arc<[u8]>>,
-    cache: CacheX86_64,
+    unwinder: Unwinder<Arc<[u8]>>,
+    cache: UnwindCache,
     stacks: u64,
 }
 
@@ -146,9 +146,10 @@ impl Stacks {
                 .or_insert_with(|| thread.memory().read_available(Address(start), PIECE_BYTES));
             piece.get(at..).and_then(<[u8]>::first_chunk).map(|word| u64::from_ne_bytes(*word)).ok_or(())
         };
-        let start = TimePage::caller(&thread.call, thread.memory()).unwrap_or(thread.call.frame());
-        let registers = UnwindRegsX86_64::new(start.instruction, start.stack_pointer, start.frame_pointer);
-        let mut unwound = code.unwinder.iter_frames(start.instruction, registers, &mut code.cache, &mut read);
+        let start = TimePage::caller(&thread.call, thread.memory()).unwrap_or(*thread.call.registers());
+        let registers = start.for_unwinding();
+        let mut unwound =
+            code.unwinder.iter_frames(start.instruction(), registers, &mut code.cache, &mut read);
         let addresses = std::iter::from_fn(|| unwound.next().ok()?).map(|frame| frame.address_for_lookup());
         let frame = |address: u64| {
             let mapping = code.mappings.iter().find(|mapping| mapping.addresses.contains(&address))?;
@@ -180,11 +181,11 @@ impl Code {
     }
 
     fn new(mappings: Vec<Arc<Mapping>>) -> Self {
-        let mut unwinder = UnwinderX86_64::new();
+        let mut unwinder = Unwinder::new();
         for mapping in &mappings {
             unwinder.add_module(mapping.file.module(mapping.addresses.clone(), mapping.shift));
         }
-        Self { mappings, unwinder, cache: CacheX86_64::new(), stacks: 0 }
+        Self { mappings, unwinder, cache: UnwindCache::new(), stacks: 0 }
     }
 }
 

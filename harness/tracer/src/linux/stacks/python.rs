@@ -6,8 +6,8 @@
 use libc::pid_t;
 
 use crate::THREADS_MAX;
+use crate::linux::arch::registers::thread_pointer;
 use crate::linux::tracing::memory::{Address, Memory};
-use crate::linux::tracing::ptrace;
 
 use super::{FRAMES_MAX, NAMED_FRAMES};
 
@@ -98,6 +98,9 @@ const V3_13: Layout = Layout {
     ..V3_12
 };
 
+/// An upper bound on the size of the C library's thread descriptor.
+const PTHREAD_BYTES_MAX: u64 = 4_096;
+
 /// The Python frames of a thread.
 pub(crate) struct PythonStack {
     /// The frames outside the standard library, innermost first, such as `handle (server.py:16)`.
@@ -130,10 +133,11 @@ impl Interpreter {
 
     pub(super) fn stack_of(&self, thread: pid_t) -> Option<PythonStack> {
         let layout = &self.layout;
-        // Python identifies a thread by its `pthread_t`, which is the address of its thread-local storage.
-        let id = ptrace::registers(thread).fs_base;
+        // Python identifies a thread by its `pthread_t`, which points at its thread-local storage or just below.
+        let storage = thread_pointer(thread);
+        let is_own = |id: u64| storage.wrapping_sub(id) < PTHREAD_BYTES_MAX;
         let mut states = self.list(self.runtime, &layout.first_thread, NEXT_THREAD).take(THREADS_MAX);
-        let state = states.find(|state| self.word(*state, layout.thread_id) == Some(id))?;
+        let state = states.find(|state| self.word(*state, layout.thread_id).is_some_and(is_own))?;
         let frames = self.list(state, layout.first_frame, layout.caller).take(FRAMES_MAX);
         let frames: Vec<_> = frames.filter_map(|frame| self.frame(frame)).collect();
         // Python 3.13 calls constructors through a frame whose file is `__init__`.

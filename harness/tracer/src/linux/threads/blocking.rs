@@ -11,6 +11,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
 use libc::{c_int, pid_t};
 
+use crate::linux::arch::{ERESTART_RESTARTBLOCK, ERESTARTNOHAND, ERESTARTNOINTR, ERESTARTSYS, interruption};
 use crate::linux::calls::Call;
 use crate::linux::calls::record::CallRecord;
 use crate::linux::calls::requests::{Awaited, Request};
@@ -25,13 +26,6 @@ use crate::linux::tracing::status::Status;
 use super::progress::Progress;
 use super::scheduler::Scheduler;
 use super::thread::{Handled, Handling, State, Thread};
-
-/// The kernel's internal return values for an interrupted syscall. They determine whether it restarts after a signal
-/// handler.
-const ERESTARTSYS: i64 = -512;
-const ERESTARTNOINTR: i64 = -513;
-const ERESTARTNOHAND: i64 = -514;
-const ERESTART_RESTARTBLOCK: i64 = -516;
 
 /// The state of a blocked syscall.
 #[derive(Debug)]
@@ -269,8 +263,8 @@ impl Blocked {
 
     /// Creates the blocking state for a thread that was interrupted while sleeping in the kernel. Returns `None` if the
     /// kernel should finish the syscall.
-    pub(crate) fn after_sleep(thread: &Thread, attempts: &Attempts<'_>) -> Option<Self> {
-        let restart = restart_code(thread.call.result())?;
+    pub(crate) fn after_sleep(thread: &Thread, result: i64, attempts: &Attempts<'_>) -> Option<Self> {
+        let restart = restart_code(result)?;
         if thread.call.number() < 0 || is_splice(&thread.call) {
             return None;
         }
@@ -316,7 +310,8 @@ impl Blocked {
 /// intervenes.
 fn run_interrupted(id: pid_t, call: &Call, restart: Option<i64>) -> Result<i64, Stop> {
     assert_eq!(restart, restart.and_then(restart_code), "a parked syscall has a valid restart code");
-    call.prepare_attempt(id, restart);
+    let entry = call.without_timeout();
+    restart.map_or(entry, |code| interruption::restarting(entry, code)).write(id);
     if restart.is_some() {
         loop {
             ptrace::resume_to_boundary(id, 0);
@@ -329,16 +324,7 @@ fn run_interrupted(id: pid_t, call: &Call, restart: Option<i64>) -> Result<i64, 
             }
         }
     }
-    // Every stop, including a seccomp stop, clears the pending interrupt.
-    loop {
-        ptrace::interrupt(id);
-        ptrace::resume(id, 0);
-        match ptrace::wait(id) {
-            Stop::Call => {}
-            Stop::Interrupted => return Ok(ptrace::registers(id).rax.cast_signed()),
-            stop => return Err(stop),
-        }
-    }
+    interruption::run(id, &entry)
 }
 
 /// Returns the restart code for parking an interrupted syscall: one that neither exposes the interruption nor keeps a

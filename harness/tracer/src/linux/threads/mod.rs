@@ -18,6 +18,7 @@
 pub(crate) mod blocking;
 mod checkpoints;
 pub(crate) mod futex;
+mod host_speed;
 pub(crate) mod processes;
 pub(crate) mod progress;
 pub(crate) mod runner;

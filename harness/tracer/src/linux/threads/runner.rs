@@ -6,6 +6,8 @@
 
 use libc::c_int;
 
+use crate::linux::arch::{Registers, interruption};
+use crate::linux::calls::Call;
 use crate::linux::calls::record::CallRecord;
 use crate::linux::code::breakpoints::Breakpoints;
 use crate::linux::files::paths;
@@ -13,10 +15,11 @@ use crate::linux::time::calibration::Calibration;
 use crate::linux::time::clock::Clock;
 use crate::linux::time::timers::Timers;
 use crate::linux::tracing::ptrace::{self, Stop};
-use crate::linux::tracing::status::Status;
+use crate::linux::tracing::status::{SleepingCall, Status};
 use crate::linux::tracing::ticker::TICK_NS;
 use crate::{Cutoff, are_programs_interrupted};
 
+use super::host_speed;
 use super::processes::Processes;
 use super::scheduler::Scheduler;
 use super::spins::{self, Seen};
@@ -63,6 +66,7 @@ struct Watch {
     used_ns: Option<u64>,
     /// True if the tracer interrupted the thread because it was blocked in the kernel.
     has_slept: bool,
+    sleeping_call: Option<SleepingCall>,
     /// How many times the thread has been interrupted for a spin loop check. `is_examined` is true while such a check
     /// is pending.
     examinations: u32,
@@ -110,7 +114,7 @@ impl<'a> Runner<'a> {
         ptrace::resume_to_boundary(thread.id, 0);
         match self.await_stop(thread, true) {
             Handled::Becomes(State::Stopped(Stop::Boundary)) => {
-                let result = ptrace::registers(thread.id).rax.cast_signed();
+                let result = Registers::read(thread.id).result();
                 amend(result);
                 self.record.log_boundary(thread);
                 Ok(result)
@@ -125,7 +129,9 @@ impl<'a> Runner<'a> {
         let mut watch = Watch::default();
         loop {
             let goes_on = match ptrace::wait_until_tick(thread.id) {
-                Some(Stop::Interrupted | Stop::Boundary) if watch.has_slept => return Handled::Slept,
+                Some(stop @ (Stop::Interrupted | Stop::Boundary)) if watch.has_slept => {
+                    return slept(thread, stop, watch.sleeping_call);
+                }
                 Some(Stop::Boundary) if !is_executing => {
                     self.record.log_boundary(thread);
                     // Any ptrace stop cancels a pending interrupt.
@@ -191,6 +197,11 @@ impl<'a> Runner<'a> {
 
     /// Handles a breakpoint hit in a spin loop. `Err` ends the thread's time slice.
     fn pass_breakpoint(&mut self, thread: &mut Thread) -> Handling<()> {
+        let (id, process) = (thread.id, thread.process);
+        thread
+            .spin
+            .leave_breakpoint(id, &mut |address| self.breakpoints.uncover(process, id, address))
+            .map_err(stopped)?;
         if !thread.spin.count_hit(thread.id) {
             return Ok(());
         }
@@ -218,6 +229,7 @@ impl<'a> Runner<'a> {
         match state {
             Some('S') if !waits_for_lease(thread) => {
                 watch.has_slept = true;
+                watch.sleeping_call = SleepingCall::read(thread.id);
                 ptrace::interrupt(thread.id);
             }
             Some('D' | 'Z') => self.scheduler.release_dying(thread.process),
@@ -240,7 +252,7 @@ impl<'a> Runner<'a> {
         {
             return Err(Handled::CutOff(Cutoff::Loop(found)));
         }
-        let used_ns = now_ns.saturating_sub(*watch.used_ns.get_or_insert(now_ns));
+        let used_ns = now_ns.saturating_sub(*watch.used_ns.get_or_insert(now_ns)) / host_speed::slowdown();
         if used_ns + thread.interruptions * COMPUTING_NS_MAX > ENDLESS_NS {
             return Err(Handled::Stuck("it has computed for a minute without waiting".into()));
         }
@@ -253,6 +265,14 @@ impl<'a> Runner<'a> {
         }
         Ok(())
     }
+}
+
+/// Records the syscall in which a thread slept until the tracer interrupted it.
+fn slept(thread: &mut Thread, stop: Stop, call: Option<SleepingCall>) -> Handled {
+    interruption::after_sleep(thread.id, stop, call).map_or_else(stopped, |(registers, result)| {
+        thread.call = Call::new(registers);
+        Handled::Slept(result)
+    })
 }
 
 fn stopped(stop: Stop) -> Handled {

@@ -14,6 +14,7 @@ use std::collections::VecDeque;
 
 use libc::pid_t;
 
+use crate::linux::arch::Registers;
 use crate::linux::files::disk::PendingSync;
 use crate::linux::machine::launch;
 use crate::linux::time::clock::Clock;
@@ -250,8 +251,7 @@ impl Scheduler {
                 return true;
             }
             // Cancel the syscall at whose entry the thread is stopped.
-            let registers = libc::user_regs_struct { orig_rax: u64::MAX, ..ptrace::registers(thread.id) };
-            ptrace::set_registers(thread.id, &registers);
+            Registers::read(thread.id).without_call().write(thread.id);
             // SAFETY: the call takes no pointers. The thread is still traced, so its ID cannot have been reused.
             unsafe { libc::tgkill(thread.process, thread.id, libc::SIGSTOP) };
             ptrace::detach(thread.id);

@@ -16,14 +16,17 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use iced_x86::{Decoder, DecoderOptions, Mnemonic, OpKind};
 use libc::pid_t;
 
+use crate::linux::arch::debugging::{self, STEPS_TO_SETTLE};
+use crate::linux::arch::registers::vector_registers;
+use crate::linux::arch::{BREAKPOINTS_MAX, Registers};
 use crate::linux::random::mix;
-use crate::linux::tracing::memory::{Address, Memory};
-use crate::linux::tracing::ptrace::{self, BREAKPOINTS_MAX, REGISTERS, Stop};
+use crate::linux::tracing::memory::Memory;
+use crate::linux::tracing::ptrace::{self, Stop};
 
 use super::futex::Starvation;
+use super::host_speed;
 use crate::{LoopPlace, SpinLoop};
 
 /// The number of breakpoint hits without a system call after which a thread is paused.
@@ -43,13 +46,9 @@ const TRIAL_PAUSES_MAX: u32 = 8;
 /// instructions that are single-stepped to reach one.
 const ATOMICS_MAX: u32 = 6;
 const STEPS_TO_ATOMIC_MAX: usize = 2_048;
-const INSTRUCTION_BYTES_MAX: u64 = 15;
 
 /// The minimum number of iterations that an instruction trace must contain to identify a loop.
 const ROUNDS_MIN: usize = 3;
-
-/// The arithmetic status bits in EFLAGS. They reveal a loop counter that is kept in memory.
-const RESULT_FLAGS: u64 = 0x8d5;
 
 /// A thread's CPU state before it executes an instruction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +57,7 @@ struct CpuState {
     stack: u64,
     /// A hash of the general-purpose registers.
     registers: u64,
+    /// The condition flags, which reveal a loop counter that is kept in memory.
     flags: u64,
 }
 
@@ -104,16 +104,21 @@ struct SingleStepper<'a> {
 
 impl SingleStepper<'_> {
     fn examine(mut self, steps: usize) -> Result<Seen, Stop> {
-        let registers = ptrace::registers(self.thread);
-        if registers.orig_rax.cast_signed() >= 0 {
-            // The thread is in an untrapped syscall. The `syscall` instruction is two bytes long.
-            return Ok(Seen::Computing(Some(registers.rip.wrapping_sub(2))));
+        let registers = Registers::read(self.thread);
+        if registers.number() >= 0 {
+            // The thread is in an untrapped syscall.
+            return Ok(Seen::Computing(Some(debugging::breakpoint_near(registers.rewound().instruction()))));
         }
+        let before_ns = ptrace::cpu_time_ns(self.thread);
         let mut trace = vec![self.cpu_state()];
-        while let Some(&last) = trace.last().filter(|_| trace.len() < steps) {
-            let Some(next) = self.step(last)? else { return Ok(Seen::Computing(Some(last.instruction))) };
+        while let Some(&last) = trace.last().filter(|_| trace.len() < STEPS_TO_SETTLE + steps) {
+            let Some(next) = self.step(last)? else {
+                return Ok(Seen::Computing(Some(debugging::breakpoint_near(last.instruction))));
+            };
             trace.push(next);
         }
+        host_speed::note_steps(trace.len(), ptrace::cpu_time_ns(self.thread).saturating_sub(before_ns));
+        trace.drain(..STEPS_TO_SETTLE);
         let length = period(&trace);
         // With a counter in memory, the flags also repeat, but only after many iterations.
         let without_flags: Vec<_> =
@@ -129,9 +134,9 @@ impl SingleStepper<'_> {
     /// Returns false if the thread deviates or its vector registers change.
     fn go_to_first(&mut self, round: &[CpuState]) -> Result<bool, Stop> {
         let least = (0..round.len()).min_by_key(|index| round[*index]).expect("an iteration is not empty");
-        let vectors = ptrace::vector_registers(self.thread);
+        let vectors = vector_registers(self.thread);
         Ok(self.follow(round, round.len())?
-            && ptrace::vector_registers(self.thread) == vectors
+            && vector_registers(self.thread) == vectors
             && self.follow(round, least + 1)?)
     }
 
@@ -154,10 +159,7 @@ impl SingleStepper<'_> {
 
     fn is_atomic(&mut self, address: u64) -> bool {
         (self.uncover)(address);
-        let code = Memory::of(self.thread).read_available(Address(address), INSTRUCTION_BYTES_MAX);
-        let instruction = Decoder::new(64, &code, DecoderOptions::NONE).decode();
-        instruction.has_lock_prefix()
-            || instruction.mnemonic() == Mnemonic::Xchg && instruction.op0_kind() == OpKind::Memory
+        debugging::is_atomic(Memory::of(self.thread), address)
     }
 
     /// Single-steps `steps` instructions from the end of a loop iteration. Returns false if the states differ from
@@ -173,28 +175,24 @@ impl SingleStepper<'_> {
         Ok(true)
     }
 
-    /// Single-steps the next instruction. Returns `None` instead if it could observe the trap flag or would enter the
+    /// Single-steps the next instruction. Returns `None` instead if it could observe being stepped or would enter the
     /// kernel.
     fn step(&mut self, CpuState { instruction, .. }: CpuState) -> Result<Option<CpuState>, Stop> {
-        let code = || Memory::of(self.thread).read_available(Address(instruction), 2);
-        // syscall, pushf, int3, int
         let is_plain = || {
             (self.uncover)(instruction);
-            !matches!(code()[..], [0x0f, 0x05] | [0x9c | 0xcc | 0xcd, ..])
+            debugging::can_step(Memory::of(self.thread), instruction)
         };
         if !*self.can_step.entry(instruction).or_insert_with(is_plain) {
             return Ok(None);
         }
-        ptrace::try_step(self.thread)?;
+        debugging::step(self.thread, instruction)?;
         Ok(Some(self.cpu_state()))
     }
 
     fn cpu_state(&self) -> CpuState {
-        let mut all = ptrace::registers(self.thread);
-        let flags = all.eflags & RESULT_FLAGS;
-        let registers =
-            (0..REGISTERS).fold(0, |hash, number| mix(!hash ^ *ptrace::register(&mut all, number)));
-        CpuState { instruction: all.rip, stack: all.rsp, registers, flags }
+        let all = Registers::read(self.thread);
+        let registers = all.general().fold(0, |hash, value| mix(!hash ^ value));
+        CpuState { instruction: all.instruction(), stack: all.stack_pointer(), registers, flags: all.flags() }
     }
 }
 
@@ -280,13 +278,30 @@ impl Spin {
     }
 
     pub(super) fn arm(&self, thread: pid_t) -> bool {
-        ptrace::set_breakpoints(thread, &self.addresses().take(BREAKPOINTS_MAX).collect::<Vec<_>>()).is_ok()
+        debugging::set_breakpoints(thread, &self.addresses().take(BREAKPOINTS_MAX).collect::<Vec<_>>())
+            .is_ok()
     }
 
     /// Returns true if a thread that received `SIGTRAP` is stopped at one of its breakpoints.
     pub(super) fn is_at_breakpoint(&self, thread: pid_t) -> bool {
-        self.addresses().any(|address| address == ptrace::registers(thread).rip)
-            && ptrace::executed_breakpoint(thread).is_none()
+        self.addresses().any(|address| address == Registers::read(thread).instruction())
+            && debugging::executed_breakpoint(thread).is_none()
+    }
+
+    /// Lets a thread continue from the breakpoint that it has hit. Returns `Err` if another stop intervenes.
+    pub(super) fn leave_breakpoint(&self, thread: pid_t, uncover: Uncover<'_>) -> Result<(), Stop> {
+        if !debugging::HITS_BREAKPOINT_AGAIN {
+            return Ok(());
+        }
+        let address = Registers::read(thread).instruction();
+        uncover(address);
+        // This fails if the thread has been killed, which the step reports.
+        let _ = debugging::set_breakpoints(thread, &[]);
+        let stepped = debugging::step(thread, address);
+        self.arm(thread);
+        stepped?;
+        // A fault may have put a breakpoint instruction at the same address.
+        debugging::executed_breakpoint(thread).map_or(Ok(()), |_| Err(Stop::Signal(libc::SIGTRAP)))
     }
 
     pub(super) fn is_on_trial(&self) -> bool {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use libc::{c_int, pid_t};
 
 use crate::Cutoff;
+use crate::linux::arch::numbers;
 use crate::linux::calls::Call;
 use crate::linux::files::disk::PendingSync;
 use crate::linux::tracing::copies::DescriptorTable;
@@ -106,8 +107,8 @@ pub(crate) enum Handled {
     Stops(State),
     /// The thread started an fsync and must wait for it to complete.
     Syncs(PendingSync),
-    /// The thread blocked in the kernel, and the tracer interrupted it.
-    Slept,
+    /// The thread blocked in the kernel, and the tracer interrupted it. Its syscall has this result or restart code.
+    Slept(i64),
     /// The thread exited.
     Ends,
     /// The thread used this unsupported feature. The program is killed without a verdict.
@@ -198,7 +199,9 @@ impl Thread {
     pub(crate) fn holds_cpu(&self) -> bool {
         match &self.state {
             State::Waiting(wait) => matches!(wait.event, Event::Pause | Event::Stall | Event::Sync(_)),
-            State::Blocked(_) => !matches!(self.call.number(), libc::SYS_epoll_wait | libc::SYS_epoll_pwait),
+            State::Blocked(_) => {
+                !matches!(self.call.number(), numbers::SYS_epoll_wait | numbers::SYS_epoll_pwait)
+            }
             _ => matches!(self.state, State::AtCall | State::Returning(_) | State::InKernel(_)),
         }
     }

@@ -5,19 +5,19 @@
 //!
 //! 1. **A number in the registers or on the stack grows geometrically.** That is the repetition count, and the clock
 //!    advances in proportion to it. This depends only on the program's state, so it is deterministic.
-//! 2. **A small number counts up next to a `PAUSE` instruction.** That may be the exponent of a busy wait with
+//! 2. **A small number counts up next to a spin loop hint.** That may be the exponent of a busy wait with
 //!    exponential backoff. It may also be a plain counter, so the clock advances only by a small, fixed step.
 //! 3. **The CPU time between reads grows geometrically**, as in an interpreter that keeps the count on its heap. This
 //!    depends on real time, so the run is restarted. The reads of that streak then take longer and longer.
 //!
 //! Examining a streak is invisible to the program, and other streaks keep their timing.
 
+use crate::linux::arch::{Registers, debugging};
 use crate::linux::random::mix;
 use crate::linux::threads::spins::executable;
 use crate::linux::threads::thread::Thread;
 use crate::linux::tracing::mappings::Mappings;
 use crate::linux::tracing::memory::Address;
-use crate::linux::tracing::ptrace;
 use crate::{LoopPlace, SpinLoop};
 
 use super::clock::Clock;
@@ -35,11 +35,9 @@ const ADVANCE_NS_MAX: u64 = 1_000_000_000;
 /// The limit on the exponent of a backoff, and the duration of each of its clock reads.
 const EXPONENT_MAX: u32 = 31;
 const BACKOFF_NS: u64 = 200_000;
-/// How much of the stack is searched for return addresses, and how much code on each side of one for [`PAUSE`].
+/// How much of the stack is searched for return addresses, and how much code on each side of one for a spin loop hint.
 const CALLER_STACK_BYTES: u64 = 256;
 const CALLER_CODE_BYTES: u64 = 128;
-/// The instruction that marks a busy wait.
-const PAUSE: [u8; 2] = [0xf3, 0x90];
 /// For how many reads a streak stays under examination after a loop was seen in it. Calibrations are often repeated.
 const WATCHED_READS: u64 = 16;
 /// The CPU time between two reads at which growing gaps count as a calibration loop.
@@ -86,7 +84,7 @@ impl Calibration {
         let reads = clock.page().streak_reads();
         if reads == STREAK_READS_MIN {
             self.streaks += 1;
-            let id = mix(self.streaks) ^ ptrace::registers(thread.id).rsp;
+            let id = mix(self.streaks) ^ Registers::read(thread.id).stack_pointer();
             let is_expected = expected
                 .iter()
                 .any(|one| one.place == LoopPlace::ClockReads(id) && one.executable == executable(thread.id));
@@ -176,27 +174,28 @@ fn has_exponent(samples: &[Vec<u32>]) -> bool {
     (0..samples.first().map_or(0, Vec::len)).any(|index| counts_by(index, 1) || counts_by(index, 2))
 }
 
-/// Returns true if an address at the top of the stack points close to a [`PAUSE`] instruction.
+/// Returns true if a recent return address points close to the instruction that marks a busy wait.
 fn is_busy_waiting(thread: &Thread) -> bool {
-    let memory = thread.memory();
-    let stack = memory.read_available(Address(ptrace::registers(thread.id).rsp), CALLER_STACK_BYTES);
-    let is_near_pause = |address: &u64| {
+    let (memory, registers) = (thread.memory(), Registers::read(thread.id));
+    let stack = memory.read_available(Address(registers.stack_pointer()), CALLER_STACK_BYTES);
+    let is_near_hint = |address: &u64| {
         let start = Address(address.saturating_sub(CALLER_CODE_BYTES));
-        memory.read_available(start, 2 * CALLER_CODE_BYTES).windows(PAUSE.len()).any(|bytes| bytes == PAUSE)
+        debugging::has_spin_hint(&memory.read_available(start, 2 * CALLER_CODE_BYTES))
     };
     let is_code = |address: u64| {
         Mappings::read(thread.id)
             .iter()
             .any(|mapping| mapping.is_code && mapping.addresses.contains(&address))
     };
-    stack.as_chunks().0.iter().copied().map(u64::from_ne_bytes).filter(is_near_pause).any(is_code)
+    let on_stack = stack.as_chunks().0.iter().copied().map(u64::from_ne_bytes);
+    on_stack.chain(registers.link()).filter(is_near_hint).any(is_code)
 }
 
 /// Returns the 32-bit numbers in a thread's general-purpose registers and at the top of its stack.
 fn numbers(thread: &Thread) -> Vec<u32> {
-    let mut registers = ptrace::registers(thread.id);
-    let stack = thread.memory().read_available(Address(registers.rsp), STACK_BYTES);
-    let in_registers = (0..ptrace::REGISTERS).map(|number| *ptrace::register(&mut registers, number) as u32);
+    let registers = Registers::read(thread.id);
+    let stack = thread.memory().read_available(Address(registers.stack_pointer()), STACK_BYTES);
+    let in_registers = registers.general().map(|value| value as u32);
     in_registers.chain(stack.as_chunks().0.iter().copied().map(u32::from_ne_bytes)).collect()
 }
 

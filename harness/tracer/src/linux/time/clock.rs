@@ -4,10 +4,10 @@ use std::io;
 
 use libc::c_int;
 
+use crate::linux::arch::emulation;
 use crate::linux::calls::requests::{ClockReading, Timeout};
 use crate::linux::threads::thread::{Handling, Thread};
-use crate::linux::tracing::memory::{Address, BadAddress, Memory, TimeUnit};
-use crate::linux::tracing::ptrace;
+use crate::linux::tracing::memory::{BadAddress, Memory, TimeUnit};
 
 use super::page::{LIMIT_NS, TimePage};
 
@@ -15,8 +15,6 @@ use super::page::{LIMIT_NS, TimePage};
 const AHEAD_NS_MAX: u64 = 1_000_000;
 const _: () =
     assert!(LIMIT_NS > AHEAD_NS_MAX, "a thread that only reads clocks stops when it is too far ahead");
-/// Simulated TSC ticks per nanosecond, corresponding to 3 GHz.
-const TICKS_PER_NS: u64 = 3;
 
 /// A program's own time and the tracer's time, in nanoseconds since the start of the run.
 #[derive(Debug)]
@@ -106,7 +104,7 @@ impl Clock {
     /// Handles a syscall that reads a clock.
     pub(crate) fn read(&self, thread: &Thread, reading: ClockReading) -> Handling {
         let memory = thread.memory();
-        self.page.extend_streak(thread.call.frame().stack_pointer);
+        self.page.extend_streak(thread.call.registers().stack_pointer());
         let now_ns = self.page.read_ns();
         let wall_ns = self.page.show_ns(libc::CLOCK_REALTIME, now_ns);
         match reading {
@@ -128,26 +126,13 @@ impl Clock {
         Ok(thread.skip(0))
     }
 
-    /// Emulates `rdtsc` or `rdtscp` for a thread that received `SIGSEGV`. Returns false if the signal had another
+    /// Emulates a read of the CPU's counter for a thread that received `SIGSEGV`. Returns false if the signal had another
     /// cause.
     pub(crate) fn read_counter(&self, thread: &Thread) -> bool {
-        let mut registers = ptrace::registers(thread.id);
-        match thread.memory().read_available(Address(registers.rip), 3)[..] {
-            // rdtsc
-            [0x0f, 0x31, ..] => registers.rip += 2,
-            // rdtscp, which also returns the CPU number
-            [0x0f, 0x01, 0xf9] => {
-                registers.rip += 3;
-                registers.rcx = 0;
-            }
-            _ => return false,
-        }
-        self.page.extend_streak(registers.rsp);
-        let counter = self.page.read_ns().wrapping_mul(TICKS_PER_NS);
-        registers.rax = counter & u64::from(u32::MAX);
-        registers.rdx = counter >> 32;
-        ptrace::set_registers(thread.id, &registers);
-        true
+        emulation::answer_counter(thread.id, |registers| {
+            self.page.extend_streak(registers.stack_pointer());
+            self.page.read_ns()
+        })
     }
 }
 

@@ -7,26 +7,30 @@
 //! The page also counts *streaks*: consecutive reads of one clock at one stack depth, without a syscall in between. A long
 //! streak stops the thread, so that the tracer can check for a [calibration loop](super::calibration).
 
-use std::arch::global_asm;
 use std::io;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use libc::{c_int, pid_t, user_regs_struct};
+use libc::{c_int, pid_t};
 
 use crate::EPOCH_S;
-use crate::linux::calls::{Call, Frame};
+use crate::linux::arch::page_code::{self, ADDRESS};
+use crate::linux::arch::registers::SYSCALL;
+use crate::linux::arch::{PROCESS_SETTINGS, Registers};
+use crate::linux::calls::Call;
 use crate::linux::tracing::memory::{Address, Memory};
 use crate::linux::tracing::ptrace;
 
-/// The fixed address of the time page in every tracee. The clock code occupies the next page.
-const ADDRESS: u64 = 0x2000_0000_0000;
-const CODE: u64 = ADDRESS + 4_096;
+/// The address and size of the machine code, which is in the page after the clocks.
+pub(crate) const CODE: u64 = ADDRESS + 4_096;
+pub(crate) const CODE_BYTES: usize = 576;
+/// The address of the stub that executes injected syscalls. It follows the clock functions.
+pub(crate) const STUB: u64 = CODE + 512;
 const LENGTH: usize = 8_192;
 /// The unused parts of the data and code pages, which are available as scratch space.
 pub(crate) const SPARE_DATA: Range<u64> = ADDRESS + 64..CODE;
-pub(crate) const SPARE_CODE: Range<u64> = CODE + 512..ADDRESS + LENGTH as u64;
+pub(crate) const SPARE_CODE: Range<u64> = CODE + CODE_BYTES as u64..ADDRESS + LENGTH as u64;
 /// The file descriptor of the time page in every tracee.
 pub(crate) const DESCRIPTOR: c_int = 900;
 
@@ -35,128 +39,26 @@ const NS_PER_S: u64 = 1_000_000_000;
 pub(crate) const MONOTONIC_START_NS: i64 = 1_000 * NS_PER_S as i64;
 /// How far program time may run ahead of tracer time before clock reads start yielding to other threads.
 pub(super) const LIMIT_NS: u64 = 1_100_000;
-/// The simulated cost of one clock read. Must match the constant in the assembly below.
+/// The simulated cost of one clock read. Must match the constant in [`page_code`].
 pub(crate) const CLOCK_READ_NS: u64 = 200;
 
 /// The read of a streak at which the thread first stops. Shorter streaks are too common to examine.
-pub(super) const STREAK_READS_MIN: u64 = 8;
+pub(crate) const STREAK_READS_MIN: u64 = 8;
 /// The indexes of the words that hold a streak's identity, its length, and the length at which it next stops.
 const STREAK_KEY: usize = 4;
 const STREAK_READS: usize = 5;
 const STREAK_STOP: usize = 6;
 
-// The page holds seven words: the time since the start of the run, the initial wall clock, the initial monotonic clock,
-// the yield limit, and the streak. The three functions are at offsets 0, 0x100 and 0x180, and clobber no callee-saved
-// registers.
-global_asm!(
-    ".globl squall_tracer_clocks",
-    ".globl squall_tracer_clocks_end",
-    "squall_tracer_clocks:", // clock_gettime(edi: clock, rsi: time)
-    "mov ecx, edi",
-    "call 5f",
-    "movabs rax, 0x200000000000",
-    "mov ecx, 200",
-    "lock xadd [rax], rcx",
-    "add rcx, 200",
-    "cmp rcx, [rax+24]",
-    "jb 9f",
-    "push rdi",
-    "push rsi",
-    "push rcx",
-    "push rax",
-    "mov eax, 24", // sched_yield
-    "syscall",
-    "pop rax",
-    "pop rcx",
-    "pop rsi",
-    "pop rdi",
-    "9:",
-    "cmp edi, 0", // realtime
-    "je 2f",
-    "cmp edi, 5", // realtime, coarse
-    "je 2f",
-    "cmp edi, 11", // tai
-    "je 2f",
-    "cmp edi, 2", // CPU time of the process
-    "je 4f",
-    "cmp edi, 3", // CPU time of the thread
-    "je 4f",
-    "test edi, edi", // CPU time of another process
-    "js 4f",
-    "add rcx, [rax+16]",
-    "jmp 4f",
-    "2: add rcx, [rax+8]",
-    "4: mov rax, rcx",
-    "xor edx, edx",
-    "mov ecx, 1000000000",
-    "div rcx",
-    "mov [rsi], rax",
-    "mov [rsi+8], rdx",
-    "xor eax, eax",
-    "ret",
-    "5: movabs rax, 0x200000000000", // the equivalent of `extend_streak` (ecx: clock)
-    "xor rcx, rsp",
-    "cmp rcx, [rax+32]",
-    "je 6f",
-    "mov [rax+32], rcx",
-    "mov qword ptr [rax+40], 0",
-    "mov qword ptr [rax+48], {streak_reads_min}",
-    "6: inc qword ptr [rax+40]",
-    "mov rcx, [rax+40]",
-    "cmp rcx, [rax+48]",
-    "jne 8f",
-    "mov eax, 24", // sched_yield
-    "syscall",
-    "8: ret",
-    ".skip 0x100 - (. - squall_tracer_clocks)", // time(rdi: output pointer)
-    "movabs rax, 0x200000000000",
-    "mov ecx, 200",
-    "lock xadd [rax], rcx",
-    "add rcx, 200",
-    "add rcx, [rax+8]",
-    "mov rax, rcx",
-    "xor edx, edx",
-    "mov ecx, 1000000000",
-    "div rcx",
-    "test rdi, rdi",
-    "je 7f",
-    "mov [rdi], rax",
-    "7: ret",
-    ".skip 0x180 - (. - squall_tracer_clocks)", // gettimeofday(rdi: time, rsi: time zone)
-    "xor ecx, ecx",
-    "call 5b",
-    "movabs rax, 0x200000000000",
-    "mov ecx, 200",
-    "lock xadd [rax], rcx",
-    "add rcx, 200",
-    "add rcx, [rax+8]",
-    "mov rax, rcx",
-    "xor edx, edx",
-    "mov ecx, 1000000000",
-    "div rcx",
-    "test rdi, rdi",
-    "je 7f",
-    "mov [rdi], rax",
-    "mov rax, rdx",
-    "xor edx, edx",
-    "mov ecx, 1000",
-    "div rcx",
-    "mov [rdi+8], rax",
-    "7: xor eax, eax",
-    "ret",
-    "squall_tracer_clocks_end:",
-    streak_reads_min = const STREAK_READS_MIN,
-);
-
 unsafe extern "C" {
-    safe static squall_tracer_clocks: u8;
-    safe static squall_tracer_clocks_end: u8;
+    /// The machine code from [`page_code`].
+    safe static squall_tracer_page_code: [u8; CODE_BYTES];
 }
 
 /// The tracer's mapping of the shared time page.
 #[derive(Debug)]
 pub(crate) struct TimePage {
     descriptor: OwnedFd,
+    /// The time since the start of the run, the initial wall clock, the initial monotonic clock, the yield limit, and the streak.
     words: &'static [AtomicU64; 7],
     pub(super) wall_offset_ns: i64,
     /// The monotonic clock's value at the start of the run. Negative if the machine booted much later.
@@ -251,18 +153,12 @@ impl TimePage {
 
     /// Returns true if the thread stopped in a clock read that passed the yield limit.
     pub(crate) fn is_clock_read_stop(call: &Call) -> bool {
-        (CODE..ADDRESS + LENGTH as u64).contains(&call.frame().instruction)
+        (CODE..ADDRESS + LENGTH as u64).contains(&call.registers().instruction())
     }
 
-    /// Returns the caller's frame if the thread is stopped in a clock read, and `None` otherwise.
-    pub(crate) fn caller(call: &Call, memory: Memory) -> Option<Frame> {
-        if !Self::is_clock_read_stop(call) {
-            return None;
-        }
-        // The code has pushed four registers.
-        let place = Address(call.frame().stack_pointer).plus(32);
-        let [instruction] = memory.read_words(place).ok()?;
-        Some(Frame { instruction, stack_pointer: place.plus(8).0, ..call.frame() })
+    /// Returns the caller's registers if the thread is stopped in a clock read, and `None` otherwise.
+    pub(crate) fn caller(call: &Call, memory: Memory) -> Option<Registers> {
+        Self::is_clock_read_stop(call).then(|| page_code::clock_caller(call.registers(), memory))?
     }
 
     pub(crate) fn set_wall_offset_ns(&mut self, offset_ns: i64) {
@@ -304,22 +200,22 @@ impl TimePage {
         // The tracee is about to return from `execve`. Inject the setup syscalls before it runs.
         ptrace::resume_to_boundary(process, 0);
         ptrace::wait(process);
-        let before = ptrace::registers(process);
+        let before = Registers::read(process);
         let memory = Memory::of(process);
-        let text = memory.read(Address(before.rip), 2)?;
-        memory.write_code(Address(before.rip), &[0x0f, 0x05])?; // syscall
+        let text = memory.read(Address(before.instruction()), SYSCALL.len() as u64)?;
+        memory.write_code(Address(before.instruction()), &SYSCALL)?;
         let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
         let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
         let page = [ADDRESS, LENGTH as u64, protection, flags, DESCRIPTOR as u64, 0];
         if call(process, &before, libc::SYS_mmap, page) != ADDRESS {
             return Err(io::Error::other("it cannot map the simulated clock page"));
         }
-        // The TSC is also a clock, so make `rdtsc` raise a signal.
-        let counter = [libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64, 0, 0, 0, 0];
-        call(process, &before, libc::SYS_prctl, counter);
-        memory.write_code(Address(before.rip), &text)?;
-        ptrace::set_registers(process, &user_regs_struct { orig_rax: u64::MAX, ..before });
-        memory.write_code(Address(CODE), clock_functions())
+        for &[option, value] in PROCESS_SETTINGS {
+            call(process, &before, libc::SYS_prctl, [option, value, 0, 0, 0, 0]);
+        }
+        memory.write_code(Address(before.instruction()), &text)?;
+        before.without_call().write(process);
+        memory.write_code(Address(CODE), &squall_tracer_page_code)
     }
 }
 
@@ -330,38 +226,9 @@ impl Drop for TimePage {
     }
 }
 
-/// Injects a system call into a stopped thread and returns the result. The thread must be at a `syscall` instruction.
-fn call(thread: pid_t, before: &user_regs_struct, number: libc::c_long, arguments: [u64; 6]) -> u64 {
-    let [rdi, rsi, rdx, r10, r8, r9] = arguments;
-    let rax = number.cast_unsigned();
-    let registers = user_regs_struct { rax, rdi, rsi, rdx, r10, r8, r9, orig_rax: u64::MAX, ..*before };
-    ptrace::set_registers(thread, &registers);
+/// Injects a system call into a stopped thread and returns the result. The thread must be at a syscall instruction.
+fn call(thread: pid_t, before: &Registers, number: libc::c_long, arguments: [u64; 6]) -> u64 {
+    before.before_call(number, arguments).write(thread);
     ptrace::step(thread);
-    ptrace::registers(thread).rax
-}
-
-fn clock_functions() -> &'static [u8] {
-    let (first, end) = (&raw const squall_tracer_clocks, &raw const squall_tracer_clocks_end);
-    // SAFETY: the two symbols enclose the code above.
-    let code = unsafe { std::slice::from_raw_parts(first, end.offset_from_unsigned(first)) };
-    assert!(CODE + code.len() as u64 <= SPARE_CODE.start, "the code fits its page");
-    code
-}
-
-/// Returns the replacement code for a vDSO function, or `None` if it needs no patch.
-pub(crate) fn replacement(function: &str) -> Option<Vec<u8>> {
-    let jump = |offset: u64| {
-        let address = (CODE + offset).to_ne_bytes();
-        [&[0x48, 0xb8], address.as_slice(), &[0xff, 0xe0]].concat() // mov rax, address; jmp rax
-    };
-    match function.trim_start_matches("__vdso_") {
-        "clock_gettime" => Some(jump(0)),
-        "time" => Some(jump(0x100)),
-        "gettimeofday" => Some(jump(0x180)),
-        // Report CPU 0 and NUMA node 0: for rdi and rsi, "test; jz over; and dword [ptr], 0". Then "xor eax, eax; ret".
-        "getcpu" => Some(b"\x48\x85\xff\x74\x03\x83\x27\0\x48\x85\xf6\x74\x03\x83\x26\0\x31\xc0\xc3".into()),
-        // Return `ENOSYS`, so that programs fall back to the system call.
-        "getrandom" => Some(vec![0x48, 0xc7, 0xc0, 0xda, 0xff, 0xff, 0xff, 0xc3]), // mov rax, -38; ret
-        _ => None,
-    }
+    Registers::read(thread).result().cast_unsigned()
 }

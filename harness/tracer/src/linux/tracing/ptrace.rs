@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::io;
 use std::time::Duration;
 
-use libc::{c_int, c_ulong, c_void, pid_t, user_regs_struct};
+use libc::{c_int, c_ulong, c_void, pid_t};
 
 /// The ptrace options for every tracee. Tracees are killed when the tracer exits.
 const OPTIONS: c_int = libc::PTRACE_O_TRACESECCOMP
@@ -19,6 +19,9 @@ const OPTIONS: c_int = libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACEEXIT
     | libc::PTRACE_O_TRACESYSGOOD
     | libc::PTRACE_O_EXITKILL;
+
+/// The signal number and `si_code` of a syscall-entry or syscall-exit stop.
+pub(crate) const BOUNDARY_SIGNAL: c_int = libc::SIGTRAP | 0x80;
 
 /// Why a traced thread stopped or exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +79,12 @@ pub(crate) fn cpu_time_ns(thread: pid_t) -> u64 {
 /// # Safety
 ///
 /// If the operation accesses `address` or `data` in this process, it must point to valid memory of the expected size.
-unsafe fn request(operation: libc::c_uint, thread: pid_t, address: usize, data: usize) -> io::Result<()> {
+pub(crate) unsafe fn request(
+    operation: libc::c_uint,
+    thread: pid_t,
+    address: usize,
+    data: usize,
+) -> io::Result<()> {
     REQUESTS.set(REQUESTS.get() + 1);
     // SAFETY: the caller passes the memory that the operation expects.
     let result = unsafe { libc::ptrace(operation, thread, address as *mut c_void, data as *mut c_void) };
@@ -129,6 +137,19 @@ pub(crate) fn interrupt(thread: pid_t) {
     let _ = control(thread, Control::Interrupt);
 }
 
+/// Resumes a thread with an interrupt pending, using `resume`. Returns its next stop that is not a seccomp stop.
+pub(crate) fn run_with_interrupt(thread: pid_t, resume: fn(pid_t, c_int)) -> Stop {
+    // Every stop, including a seccomp stop, clears the pending interrupt.
+    loop {
+        interrupt(thread);
+        resume(thread, 0);
+        match wait(thread) {
+            Stop::Call => {}
+            stop => return stop,
+        }
+    }
+}
+
 /// Detaches from a stopped thread.
 pub(crate) fn detach(thread: pid_t) {
     let _ = control(thread, Control::Detach);
@@ -162,44 +183,6 @@ pub(crate) fn block_signals(thread: pid_t, signals: u64) {
         unsafe { request(libc::PTRACE_SETSIGMASK, thread, size_of::<u64>(), &raw const signals as usize) };
 }
 
-/// The number of hardware breakpoints on x86-64.
-pub(crate) const BREAKPOINTS_MAX: usize = 4;
-
-/// Replaces a stopped thread's hardware breakpoints. Each raises `SIGTRAP` before its instruction executes.
-pub(crate) fn set_breakpoints(thread: pid_t, addresses: &[u64]) -> io::Result<()> {
-    /// The debug control register, DR7, which has two enable bits for each of DR0 to DR3.
-    const DR7: usize = 7;
-    assert!(addresses.len() <= BREAKPOINTS_MAX, "too many hardware breakpoints");
-    let set = |register: usize, value: u64| {
-        let place = std::mem::offset_of!(libc::user, u_debugreg) + 8 * register;
-        // SAFETY: both arguments are plain integers.
-        unsafe { request(libc::PTRACE_POKEUSER, thread, place, value as usize) }
-    };
-    addresses.iter().enumerate().try_for_each(|(register, address)| set(register, *address))?;
-    set(DR7, (0..addresses.len()).map(|register| 1 << (2 * register)).sum())
-}
-
-/// Returns a stopped thread's XMM registers, or zeros if the thread is gone.
-pub(crate) fn vector_registers(thread: pid_t) -> [u32; 64] {
-    // SAFETY: the struct contains only integers, so all zeros is valid.
-    let mut registers: libc::user_fpregs_struct = unsafe { std::mem::zeroed() };
-    // SAFETY: the kernel writes one `user_fpregs_struct`.
-    let _ = unsafe { request(libc::PTRACE_GETFPREGS, thread, 0, &raw mut registers as usize) };
-    registers.xmm_space
-}
-
-/// The number of general-purpose registers.
-pub(crate) const REGISTERS: u8 = 16;
-
-/// Returns the general-purpose register with the given x86-64 encoding.
-pub(crate) fn register(registers: &mut user_regs_struct, number: u8) -> &mut u64 {
-    let user_regs_struct {
-        rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15, ..
-    } = registers;
-    let all = [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15];
-    all.into_iter().nth(number.into()).expect("a valid register number")
-}
-
 /// Sends a signal to a process. The process must not have been reaped, because its PID could have been reused.
 pub(crate) fn send_signal(process: pid_t, signal: c_int) {
     assert!(process > 0, "PID {process} would signal a whole process group");
@@ -222,28 +205,11 @@ fn is_at_event(thread: pid_t, event: c_int) -> io::Result<bool> {
 }
 
 /// Returns the `si_code` of a thread's current stop.
-fn signal_code(thread: pid_t) -> io::Result<c_int> {
+pub(crate) fn signal_code(thread: pid_t) -> io::Result<c_int> {
     let mut information: [c_int; 32] = [0; 32];
     // SAFETY: the array is 128 bytes long, the size of a `siginfo_t`.
     unsafe { request(libc::PTRACE_GETSIGINFO, thread, 0, information.as_mut_ptr() as usize) }?;
     Ok(information[2])
-}
-
-/// Returns the address of the breakpoint instruction that has raised a thread's `SIGTRAP`, or `None` if the signal has
-/// another cause.
-pub(crate) fn executed_breakpoint(thread: pid_t) -> Option<u64> {
-    (signal_code(thread).ok()? == libc::SI_KERNEL).then(|| registers(thread).rip.wrapping_sub(1))
-}
-
-/// Moves a thread back to the breakpoint instruction that it has just executed.
-pub(crate) fn rewind_breakpoint(thread: pid_t) {
-    /// Keeps a hardware breakpoint at the same address from firing a second time.
-    const RESUME_FLAG: u64 = 1 << 16;
-    let old = registers(thread);
-    set_registers(
-        thread,
-        &user_regs_struct { rip: old.rip.wrapping_sub(1), eflags: old.eflags | RESUME_FLAG, ..old },
-    );
 }
 
 /// A raw `siginfo_t`. The first byte is the signal number.
@@ -263,26 +229,26 @@ pub(crate) fn pending_signals(thread: pid_t, of_process: bool) -> Vec<SigInfo> {
     (0..u64::MAX).map(peek).take_while(|details| details[0] != 0).collect()
 }
 
-/// Returns a stopped thread's extended register state (the XSAVE area).
-pub(crate) fn extended_state(thread: pid_t) -> io::Result<Vec<u8>> {
+/// Returns a stopped thread's register set of the given ELF note type.
+pub(crate) fn register_set(thread: pid_t, kind: usize) -> io::Result<Vec<u8>> {
     const BYTES_MAX: usize = 32 << 10;
-    exchange_extended_state(libc::PTRACE_GETREGSET, thread, vec![0; BYTES_MAX])
+    let mut bytes = vec![0; BYTES_MAX];
+    let length = read_register_set(thread, kind, &mut bytes)?;
+    Ok(bytes[..length].to_vec())
 }
 
-pub(crate) fn set_extended_state(thread: pid_t, state: &[u8]) -> io::Result<()> {
-    exchange_extended_state(libc::PTRACE_SETREGSET, thread, state.to_vec()).map(drop)
+/// Reads the start of a register set into `bytes`, and returns the number of bytes read.
+pub(crate) fn read_register_set(thread: pid_t, kind: usize, bytes: &mut [u8]) -> io::Result<usize> {
+    let mut room = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
+    // SAFETY: the kernel writes at most the buffer's length, and stores the actual length in the `iovec`.
+    unsafe { request(libc::PTRACE_GETREGSET, thread, kind, &raw mut room as usize) }?;
+    Ok(room.iov_len)
 }
 
-fn exchange_extended_state(
-    operation: libc::c_uint,
-    thread: pid_t,
-    mut state: Vec<u8>,
-) -> io::Result<Vec<u8>> {
-    const NT_X86_XSTATE: usize = 0x202;
-    let mut room = libc::iovec { iov_base: state.as_mut_ptr().cast(), iov_len: state.len() };
-    // SAFETY: the kernel accesses at most the buffer's length, and stores the actual length in the `iovec`.
-    unsafe { request(operation, thread, NT_X86_XSTATE, &raw mut room as usize) }?;
-    Ok(state[..room.iov_len].to_vec())
+pub(crate) fn write_register_set(thread: pid_t, kind: usize, bytes: &[u8]) -> io::Result<()> {
+    let mut source = libc::iovec { iov_base: bytes.as_ptr().cast_mut().cast(), iov_len: bytes.len() };
+    // SAFETY: the kernel only reads the buffer, and stores the actual length in the `iovec`.
+    unsafe { request(libc::PTRACE_SETREGSET, thread, kind, &raw mut source as usize) }
 }
 
 /// Returns true if the thread is stopped at syscall entry rather than syscall exit.
@@ -299,29 +265,6 @@ pub(crate) fn event_message(thread: pid_t) -> c_int {
     // SAFETY: the kernel writes one `c_ulong`.
     let _ = unsafe { request(libc::PTRACE_GETEVENTMSG, thread, 0, &raw mut message as usize) };
     c_int::try_from(message).unwrap_or_default()
-}
-
-/// Returns a stopped thread's registers, or zeros if the thread is gone.
-pub(crate) fn registers(thread: pid_t) -> user_regs_struct {
-    // SAFETY: the struct contains only integers, so all zeros is valid.
-    let mut registers: user_regs_struct = unsafe { std::mem::zeroed() };
-    // SAFETY: the kernel writes one `user_regs_struct`.
-    let _ = unsafe { request(libc::PTRACE_GETREGS, thread, 0, &raw mut registers as usize) };
-    registers
-}
-
-/// Sets the registers of a stopped thread.
-pub(crate) fn set_registers(thread: pid_t, registers: &user_regs_struct) {
-    // SAFETY: the kernel reads one `user_regs_struct`.
-    let _ = unsafe { request(libc::PTRACE_SETREGS, thread, 0, std::ptr::from_ref(registers) as usize) };
-}
-
-/// Skips a thread's system call and makes it return `result`. The thread must be stopped at syscall entry.
-pub(crate) fn skip_call(thread: pid_t, registers: &user_regs_struct, result: i64) {
-    set_registers(
-        thread,
-        &user_regs_struct { orig_rax: u64::MAX, rax: result.cast_unsigned(), ..*registers },
-    );
 }
 
 /// Waits until a thread stops or exits.
@@ -352,7 +295,7 @@ fn decode(thread: pid_t, status: c_int) -> Stop {
     }
     let message = || event_message(thread);
     match status >> 16 {
-        0 if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::Boundary,
+        0 if libc::WSTOPSIG(status) == BOUNDARY_SIGNAL => Stop::Boundary,
         libc::PTRACE_EVENT_STOP if libc::WSTOPSIG(status) == libc::SIGTRAP => Stop::Interrupted,
         libc::PTRACE_EVENT_STOP => Stop::Suspended,
         0 => Stop::Signal(libc::WSTOPSIG(status)),

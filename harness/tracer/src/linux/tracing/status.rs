@@ -72,3 +72,28 @@ impl Status {
 const fn bit(signal: c_int) -> u64 {
     1 << ((signal - 1) & 63)
 }
+
+/// The syscall in which a running thread is blocked, from `/proc/PID/syscall`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SleepingCall {
+    pub(crate) number: libc::c_long,
+    pub(crate) arguments: [u64; 6],
+    /// The address of the instruction after the syscall.
+    #[cfg_attr(target_arch = "x86_64", expect(dead_code, reason = "the registers keep this address"))]
+    pub(crate) return_address: u64,
+}
+
+impl SleepingCall {
+    /// Returns `None` if the thread is not blocked in a syscall.
+    pub(crate) fn read(thread: pid_t) -> Option<Self> {
+        let text = std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
+        let (number, rest) = text.trim_end().split_once(" 0x")?;
+        let words: Vec<u64> =
+            rest.split(" 0x").map_while(|word| u64::from_str_radix(word, 16).ok()).collect();
+        Some(Self {
+            number: number.parse().ok()?,
+            arguments: *words.first_chunk()?,
+            return_address: *words.last()?,
+        })
+    }
+}

@@ -15,8 +15,10 @@ use crate::linux::snapshot::remote::Remote;
 
 /// The size of an `epoll_event` struct.
 const EVENT_BYTES: usize = size_of::<libc::epoll_event>();
-/// The maximum number of events fetched per `epoll_wait`.
-const EVENTS_MAX: usize = 256;
+/// The offset of its user data. Only some architectures pack the struct.
+const DATA_OFFSET: usize = std::mem::offset_of!(libc::epoll_event, u64);
+/// The maximum number of events fetched per `epoll_wait`. They must fit the buffer of an injected syscall.
+const EVENTS_MAX: usize = 3_072 / EVENT_BYTES;
 
 #[derive(Clone, Copy)]
 pub(super) struct Entry {
@@ -55,7 +57,8 @@ pub(super) fn may_remember_order(entries: &[Entry]) -> bool {
 /// process.
 pub(super) fn has_events(remote: &mut Remote, number: c_int) -> io::Result<bool> {
     let asked = remote.place_words(&[number as u64 | (libc::POLLIN as u64) << 32]);
-    Ok(remote.call(libc::SYS_poll, &[asked, 1, 0])? > 0)
+    let timeout = remote.place_words(&[0, 0]);
+    Ok(remote.call(libc::SYS_ppoll, &[asked, 1, timeout])? > 0)
 }
 
 /// Records which entries are ready.
@@ -68,10 +71,10 @@ pub(super) fn find_ready(remote: &mut Remote, number: c_int, entries: &mut [Entr
         return refuse("pending epoll events whose entries are indistinguishable");
     }
     let words: [u64; EVENTS_MAX * EVENT_BYTES / 8] =
-        remote.ask(libc::SYS_epoll_wait, |place| [number as u64, place, EVENTS_MAX as u64, 0])?;
+        remote.ask(libc::SYS_epoll_pwait, |place| [number as u64, place, EVENTS_MAX as u64, 0])?;
     let bytes = bytes_of(&words);
-    let events = bytes.chunks(EVENT_BYTES).map(|event| event.split_at(size_of::<c_int>()));
-    for (ready_index, (_, data)) in events.take_while(|(kinds, _)| *kinds != [0; 4]).enumerate() {
+    let events = bytes.chunks(EVENT_BYTES).map(|event| event.split_at(DATA_OFFSET));
+    for (ready_index, (_, data)) in events.take_while(|(kinds, _)| *kinds != [0; DATA_OFFSET]).enumerate() {
         let entry = entries
             .iter_mut()
             .find(|entry| entry.data.to_ne_bytes() == data)
@@ -121,7 +124,9 @@ impl Entry {
     }
 
     fn apply(&self, remote: &mut Remote, epoll: c_int, operation: c_int) -> io::Result<()> {
-        let event = remote.place(&[&self.events.to_ne_bytes()[..], &self.data.to_ne_bytes()].concat());
+        let padding = [0; DATA_OFFSET - size_of::<c_int>()];
+        let event =
+            remote.place(&[&self.events.to_ne_bytes()[..], &padding, &self.data.to_ne_bytes()].concat());
         remote.queue(libc::SYS_epoll_ctl, &[epoll as u64, operation as u64, self.descriptor as u64, event])
     }
 }

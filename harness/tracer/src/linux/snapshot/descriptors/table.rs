@@ -96,7 +96,7 @@ impl Table {
         let ends = remote.place_words(&[0]);
         remote.call(libc::SYS_socketpair, &[libc::AF_UNIX as u64, libc::SOCK_DGRAM as u64, 0, ends])?;
         let socket = DescriptorTable::of(remote.id).copy(0).ok_or_else(io::Error::last_os_error)?;
-        remote.queue(libc::SYS_dup2, &[1, number])?;
+        remote.queue(libc::SYS_dup3, &[1, number])?;
         remote.queue(libc::SYS_close, &[1])?;
         Ok(FdChannel { socket, number })
     }

@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use libc::pid_t;
 
+use crate::linux::arch::numbers;
 use crate::linux::snapshot::kernel::{field, read_text};
 use crate::linux::snapshot::refuse;
 use crate::linux::snapshot::remote::Remote;
@@ -43,16 +44,16 @@ impl Settings {
         {
             let action = match changed >> (signal - 1) & 1 {
                 0 => [0; 4],
-                _ => remote.ask(libc::SYS_rt_sigaction, |place| [signal, 0, place, SIGNALS / 8])?,
+                _ => remote.ask(numbers::SYS_rt_sigaction, |place| [signal, 0, place, SIGNALS / 8])?,
             };
             actions.push((signal, action));
         }
-        let limits = (0..LIMITS).map(|limit| remote.ask(libc::SYS_getrlimit, |place| [limit, place]));
+        let limits = (0..LIMITS).map(|limit| remote.ask(numbers::SYS_getrlimit, |place| [limit, place]));
         let limits = limits.collect::<io::Result<_>>()?;
         let [child_subreaper] =
-            remote.ask(libc::SYS_prctl, |place| [libc::PR_GET_CHILD_SUBREAPER as u64, place])?;
+            remote.ask(numbers::SYS_prctl, |place| [libc::PR_GET_CHILD_SUBREAPER as u64, place])?;
         // Before Linux 6.3, registrations cannot be queried, so register everything the kernel supports.
-        let mut barriers = |command| remote.call(libc::SYS_membarrier, &[command]);
+        let mut barriers = |command| remote.call(numbers::SYS_membarrier, &[command]);
         Ok(Self {
             barriers: barriers(MEMBARRIER_CMD_GET_REGISTRATIONS).or_else(|_| barriers(0)).unwrap_or(0),
             directory: fs::read_link(format!("/proc/{}/cwd", remote.id))?,
@@ -67,24 +68,24 @@ impl Settings {
     /// Applies the settings to a restored process. `number` is its PID in the sandbox.
     pub(super) fn restore(&self, remote: &mut Remote, number: pid_t) -> io::Result<()> {
         let directory = remote.place_path(&self.directory);
-        remote.queue(libc::SYS_chdir, &[directory])?;
-        remote.queue(libc::SYS_umask, &[self.umask])?;
-        remote.queue(libc::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, self.child_subreaper])?;
+        remote.queue(numbers::SYS_chdir, &[directory])?;
+        remote.queue(numbers::SYS_umask, &[self.umask])?;
+        remote.queue(numbers::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, self.child_subreaper])?;
         for (limit, values) in (0..).zip(&self.limits) {
             let place = remote.place_words(values);
-            remote.queue(libc::SYS_setrlimit, &[limit, place])?;
+            remote.queue(numbers::SYS_setrlimit, &[limit, place])?;
         }
         for command in REGISTRATIONS.into_iter().filter(|command| self.barriers & command != 0) {
-            remote.queue(libc::SYS_membarrier, &[command])?;
+            remote.queue(numbers::SYS_membarrier, &[command])?;
         }
         // The first action discards the `SIGCHLD` raised by recreating zombies.
         for (signal, action) in [(libc::SIGCHLD as u64, [0; 4])].iter().chain(&self.actions) {
             let place = remote.place_words(action);
-            remote.queue(libc::SYS_rt_sigaction, &[*signal, place, 0, SIGNALS / 8])?;
+            remote.queue(numbers::SYS_rt_sigaction, &[*signal, place, 0, SIGNALS / 8])?;
         }
         for details in &self.pending {
             let place = remote.place(details);
-            remote.queue(libc::SYS_rt_sigqueueinfo, &[number as u64, details[0].into(), place])?;
+            remote.queue(numbers::SYS_rt_sigqueueinfo, &[number as u64, details[0].into(), place])?;
         }
         Ok(())
     }

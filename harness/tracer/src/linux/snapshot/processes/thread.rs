@@ -2,18 +2,22 @@
 
 use std::io;
 
-use libc::{pid_t, user_regs_struct};
+use libc::pid_t;
 
+use crate::linux::arch::registers::ExtendedState;
+use crate::linux::arch::{Registers, interruption};
 use crate::linux::snapshot::kernel::{field, read_text};
-use crate::linux::snapshot::remote::Remote;
-use crate::linux::tracing::ptrace::{self, SigInfo, Stop};
+use crate::linux::snapshot::remote::{Remote, unexpected};
+use crate::linux::tracing::ptrace::{self, SigInfo};
 
 const IOPRIO_WHO_PROCESS: u64 = 1;
 const IOPRIO_CLASS_SHIFT: u32 = 13;
 
 /// A stopped thread's registers and signal masks. This is the only state that injecting syscalls clobbers.
+#[derive(Clone)]
 pub(super) struct StopState {
-    registers: user_regs_struct,
+    registers: Registers,
+    extended: ExtendedState,
     blocked: u64,
     /// The temporary signal mask that applies until the thread resumes, as after `ppoll`. `None` if the thread is
     /// stopped at syscall entry.
@@ -24,7 +28,8 @@ impl StopState {
     pub(super) fn read(id: pid_t) -> io::Result<Self> {
         let for_now = || field(&read_text(format!("/proc/{id}/status"))?, "SigBlk:", 16);
         Ok(Self {
-            registers: ptrace::registers(id),
+            registers: interruption::save(id).map_err(unexpected)?,
+            extended: ExtendedState::read(id)?,
             blocked: ptrace::blocked_signals(id),
             blocked_for_now: (!ptrace::is_at_filter(id)).then(for_now).transpose()?,
         })
@@ -39,18 +44,12 @@ impl StopState {
         ptrace::block_signals(id, self.blocked);
         if self.blocked_for_now.is_some() {
             // An interrupted `rt_sigsuspend` leaves the kernel holding both the temporary and the saved mask.
-            let (orig_rax, rsi) = (libc::SYS_rt_sigsuspend as u64, size_of::<u64>() as u64);
-            ptrace::set_registers(
-                id,
-                &user_regs_struct { orig_rax, rdi: mask, rsi, ..ptrace::registers(id) },
-            );
-            ptrace::interrupt(id);
-            ptrace::resume(id, 0);
-            if ptrace::wait(id) != Stop::Interrupted {
-                return Err(io::Error::other("a thread did not stop again"));
-            }
+            let arguments = [mask, size_of::<u64>() as u64, 0, 0, 0, 0];
+            let entry = Registers::read(id).with_call(libc::SYS_rt_sigsuspend, arguments);
+            interruption::prepare_restore(id, entry, &self.registers).map_err(unexpected)?;
         }
-        ptrace::set_registers(id, &self.registers);
+        self.registers.write(id);
+        self.extended.write(id)?;
         rest.and(result)
     }
 }
@@ -61,7 +60,6 @@ pub(super) struct ThreadImage {
     /// The thread ID inside the sandbox.
     pub(super) number: pid_t,
     halt: StopState,
-    vector_registers: Vec<u8>,
     name: [u64; 2],
     niceness: i64,
     scheduling_policy: u64,
@@ -90,8 +88,7 @@ impl ThreadImage {
             Ok(Self {
                 id,
                 number: remote.call(libc::SYS_gettid, &[])? as pid_t,
-                halt: StopState { ..halt },
-                vector_registers: ptrace::extended_state(id)?,
+                halt: halt.clone(),
                 name,
                 // The raw syscall returns 20 minus the nice value, so that no result looks like an error.
                 niceness: 20 - remote.call(libc::SYS_getpriority, &[0, 0])? as i64,
@@ -130,7 +127,6 @@ impl ThreadImage {
                     [process as u64, self.number as u64, details[0].into(), remote.place(details)];
                 remote.queue(libc::SYS_rt_tgsigqueueinfo, &arguments)
             })
-        })?;
-        ptrace::set_extended_state(id, &self.vector_registers)
+        })
     }
 }

@@ -5,12 +5,9 @@ use std::ops::Range;
 
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind};
 
-/// The one-byte breakpoint instruction, `int3`.
-pub(super) const BREAKPOINT: u8 = 0xcc;
-
 /// Returns the basic blocks of the function whose `code` is at `start`. The first one begins at `start`, and the others
 /// omit their padding. Returns `None` if the code may contain data, which a breakpoint would corrupt.
-pub(super) fn split(code: &[u8], start: u64) -> Option<Vec<Range<u64>>> {
+pub(crate) fn split(code: &[u8], start: u64) -> Option<Vec<Range<u64>>> {
     let addresses = start..start + code.len() as u64;
     let instructions: Vec<Instruction> =
         Decoder::with_ip(64, code, start, DecoderOptions::NONE).into_iter().collect();
