@@ -1,4 +1,5 @@
 # Runs .ci/run for every change. Every night, or on request, runs each step of .ci/long as a separate job.
+# In both cases, one more job tests the aarch64 port on an ARM runner.
 name: checks
 on:
   push:
@@ -28,13 +29,16 @@ jobs:
           esac
           echo "commands=$commands" >>"$GITHUB_OUTPUT"
   check:
-    name: ${{ matrix.command }}
+    name: ${{ matrix.command }} on ${{ matrix.runner }}
     needs: select
-    runs-on: ubuntu-24.04
+    runs-on: ${{ matrix.runner }}
     strategy:
       fail-fast: false
       matrix:
         command: ${{ fromJSON(needs.select.outputs.commands) }}
+        runner: [ubuntu-24.04]
+        include:
+          - {runner: ubuntu-24.04-arm, command: .ci/long aarch64}
     # The scripts install Debian 12's servers as root. The Rust version is fixed because each release of clippy adds lints.
     container:
       image: rust:1.95-bookworm
