@@ -11,8 +11,9 @@ PS4='+ [$SECONDS s] '
 squall doctor
 
 # Two separate runs of one etcd seed are valid, and have the same digest.
+echo "at 100ms: crash n1 losing unsynced for 200ms" >crash.plan
 for run in first second; do
-    squall run "$examples/servers/etcd.toml" --seed 1 --duration 3s --clients 2 --json >"$run.json"
+    squall run "$examples/servers/etcd.toml" --plan crash.plan --seed 1 --duration 4s --clients 2 --json >"$run.json"
     python3 -c 'import json, sys; print(json.load(sys.stdin)["digest"])' <"$run.json" | tee "$run.digest"
 done
 cmp first.digest second.digest
