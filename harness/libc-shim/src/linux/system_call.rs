@@ -73,8 +73,8 @@ unsafe extern "C" fn answer(
     e: c_long,
     f: c_long,
 ) -> c_long {
-    // SAFETY: the arguments are the caller's.
     #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
+    // SAFETY: the arguments are the caller's.
     if let Some(result) = unsafe { super::confined::answer(number, [a, b, c, d, e, f]) } {
         return result;
     }
