@@ -3,9 +3,10 @@
 
 use std::fmt::Debug;
 use std::io::{self, Read, Seek, Write};
+use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use squall::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt, Interest};
@@ -14,11 +15,24 @@ use super::{servers, shown};
 
 /// The recorded results of a program's I/O calls.
 #[derive(Default)]
-struct Seen(Vec<String>);
+struct Seen {
+    results: Vec<String>,
+    is_native: bool,
+}
 
 impl Seen {
     fn note<T: Debug>(&mut self, name: &str, result: io::Result<T>) {
-        self.0.push(format!("{name} = {:?}", result.map_err(|error| error.kind())));
+        self.results.push(format!("{name} = {:?}", result.map_err(|error| error.kind())));
+    }
+}
+
+/// Waits until a dropped listener stops accepting connections. A process that another test is starting holds a copy of every
+/// descriptor until its `exec`, which keeps the socket open.
+fn wait_until_closed(address: SocketAddr) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while std::net::TcpStream::connect(address).is_ok() {
+        assert!(Instant::now() < deadline, "another process keeps listening on {address}");
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 
@@ -58,6 +72,9 @@ macro_rules! common_calls {
             seen.note("all of it", server.read_to_end(&mut Vec::new()).await);
             let closed = listener.local_addr()?;
             drop(listener);
+            if seen.is_native {
+                wait_until_closed(closed);
+            }
             seen.note("refused", net::TcpStream::connect(closed).await.map(drop));
             let udp = net::UdpSocket::bind("127.0.0.1:0").await?;
             seen.note("too long", udp.send_to(&[0; 100_000], udp.local_addr()?).await);
@@ -125,19 +142,20 @@ fn compare(
     real: impl AsyncFn(&Path, &mut Seen) -> io::Result<()>,
     simulated: impl AsyncFn(&Path, &mut Seen) -> io::Result<()> + Clone + Send + Sync + 'static,
 ) {
-    let (directory, mut expected) = (tempfile::tempdir().expect("a directory"), Seen::default());
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut expected = Seen { is_native: true, ..Seen::default() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(real(directory.path(), &mut expected)).expect("the real system has these calls");
     let trial = servers(1, async move |context: NodeContext| {
         let mut seen = Seen::default();
         simulated(Path::new("/data"), &mut seen).await?;
         Ok(seen
-            .0
+            .results
             .iter()
             .filter_map(|line| line.split_once(" = "))
             .for_each(|(name, value)| context.show(name, value)))
     });
-    assert_eq!(shown(&trial.run()), expected.0);
+    assert_eq!(shown(&trial.run()), expected.results);
 }
 
 #[test]
