@@ -84,9 +84,11 @@ def seconds_to_find(squall: str, bug: Bug, first_seed: int, limit_s: float) -> f
     """Returns the CPU seconds of a soak that finds the bug, or infinity for a miss."""
     # Unlike getrusage, perf also counts processes that are still running or that their parent never waits for.
     perf = ["perf", "stat", "--event", "task-clock", "--interval-print", "500", "--field-separator", ";"]
+    # On a shared stderr, Squall's messages can end up in the middle of perf's lines.
+    redirect = ["sh", "-c", 'exec "$@" 2>messages.txt', "sh"]
     soak = [squall, "soak", "--fail-fast", "--jobs", "1", "--seeds", f"{first_seed}..{first_seed + SEEDS_PER_RANGE}"]
     cpu_s, messages = 0.0, ""
-    with start(perf + soak, bug.cluster, bug.name) as (process, output):
+    with start(perf + redirect + soak, bug.cluster, bug.name) as (process, output):
         for line in process.stderr or []:
             if ";task-clock" not in line:
                 messages += line
@@ -94,6 +96,8 @@ def seconds_to_find(squall: str, bug: Bug, first_seed: int, limit_s: float) -> f
                 cpu_s += float(line.partition(";msec;")[0].rpartition(";")[2]) / 1000
             if cpu_s > limit_s:
                 return math.inf
+        with suppress(FileNotFoundError):
+            messages += output.with_name("messages.txt").read_text()
         verdicts = read_verdicts(output, messages)
     if "invalid" in verdicts.values():
         return cpu_s
