@@ -1,11 +1,13 @@
-//! Tests Linux's guarantees between processes. Each case in `machines/guarantees.py` must observe the same behavior
+//! Tests Linux's guarantees between processes. Each case in `machines/linux_parity.py` must observe the same behavior
 //! natively and in simulation.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+
+use socket2::{Domain, Socket, Type};
 
 use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
@@ -29,11 +31,19 @@ impl Drop for Native {
     }
 }
 
+/// Finds a free port without listening on it. A process that another test is starting keeps a copy of the socket until
+/// its exec, and a copy that listens would block the port.
+fn free_port() -> u16 {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
+    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).expect("a port");
+    socket.set_reuse_address(true).expect("a supported option");
+    socket.local_addr().ok().and_then(|address| address.as_socket()).expect("an IP address").port()
+}
+
 /// Runs a case's observer and peer natively, and returns their output. A peer that reports readiness is killed and
 /// restarted.
 fn natively(guarantee: &str, directory: &Path) -> String {
-    let port =
-        TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port").port();
+    let port = free_port();
     let side = |role| {
         let mut python = Command::new("python3");
         python.args([
