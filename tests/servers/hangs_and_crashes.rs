@@ -47,6 +47,25 @@ fn an_exit_after_a_crash_shows_the_outages_of_other_servers() {
 }
 
 #[test]
+fn a_hang_shows_a_fault_that_hit_before_the_server_had_time_to_recover() {
+    for (recovery_s, first_fault, is_shown) in [
+        (20, "crash n1 for 100ms", true),
+        (2, "crash n1 for 100ms", false),
+        (2, "delay 6s on requests for 6s", true),
+    ] {
+        let keys = format!("workload = 'register'\nrecovery_timeout_s = {recovery_s}");
+        let Some(server) = Replicas::with_client(1, "sh once.sh", &keys, CLIENT) else { return };
+        let script = format!("mkdir started && exec {SAMPLES}/behaviors.py correct\nsleep 1000");
+        std::fs::write(server.0.path().join("once.sh"), script).expect("a file");
+        let plan = format!("at 1s: {first_fault}\nat 6s: crash n1 for 77ms");
+        std::fs::write(server.0.path().join("faults"), plan).expect("a file");
+        let (_, text) = server.squall("run --plan faults --clients 4 --duration 8s --shrink 0s");
+        assert!(text.contains("is the last write that succeeds"), "{text}");
+        assert_eq!(text.contains("is down for 77 ms"), is_shown, "{text}");
+    }
+}
+
+#[test]
 fn python_shows_its_stacks() {
     let run = |mode| failure("", "server.py", &format!("python3 -S server.py {mode}"));
     assert_crash(run("crash"), "ValueError: lost entry, in compact (server.py:13) < store (server.py:21)");

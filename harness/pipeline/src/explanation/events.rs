@@ -77,7 +77,7 @@ pub(crate) const LAST_WRITE: &str = "last write";
 
 /// Returns all events of a run in chronological order. Messages are included only if the run was traced.
 pub fn run_events(config: &RunSettings, outcome: &RunResult) -> Vec<RunEvent> {
-    let run = RecordedRun::new(outcome, u64::from(config.clients));
+    let run = RecordedRun::new(outcome, config);
     // The sort is stable, so events within a millisecond keep the order in which they are added here.
     let begun = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
     let mut events: Vec<RunEvent> = begun

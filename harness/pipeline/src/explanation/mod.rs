@@ -136,7 +136,7 @@ pub(crate) fn find_explanation_against(
     if outcome.trace.is_empty() && outcome.node_events.iter().all(|event| !event.what.is_loss()) {
         return None;
     }
-    let run = RecordedRun::new(outcome, u64::from(config.clients));
+    let run = RecordedRun::new(outcome, config);
     let missed = MissedWrite::from_violation(violation);
     let mut explanation = if violation.is_from(CheckKind::Scenario) {
         scenario::explain_scenario(&run)
@@ -230,7 +230,7 @@ pub(crate) fn attempts(config: &RunSettings, outcome: &RunResult) -> Vec<Attempt
     if outcome.trace.is_empty() {
         return Vec::new();
     }
-    let operations = RecordedRun::new(outcome, u64::from(config.clients)).operations.into_iter();
+    let operations = RecordedRun::new(outcome, config).operations.into_iter();
     operations
         .map(|one| Attempts { asked: one.asked, answered: one.answer.map(|answer| answer.server) })
         .collect()
@@ -239,7 +239,7 @@ pub(crate) fn attempts(config: &RunSettings, outcome: &RunResult) -> Vec<Attempt
 /// Returns the ids of the operations involved in the first violation, with the offending operation last.
 pub(crate) fn main_operations(config: &RunSettings, outcome: &RunResult) -> Vec<usize> {
     let Some(violation) = outcome.first_violation() else { return Vec::new() };
-    let run = RecordedRun::new(outcome, u64::from(config.clients));
+    let run = RecordedRun::new(outcome, config);
     let mut ids = shown_operations(&run, violation);
     if ids.is_empty() {
         let requests = match run.breach().filter(|_| violation.is_from(CheckKind::Monitor)) {
@@ -255,7 +255,7 @@ pub(crate) fn main_operations(config: &RunSettings, outcome: &RunResult) -> Vec<
 pub(crate) fn operations_of_assertion(config: &RunSettings, outcome: &RunResult) -> Vec<usize> {
     let violation = outcome.first_violation().filter(|violation| violation.is_from(CheckKind::Application));
     let mentioned = violation.and_then(|violation| {
-        let run = RecordedRun::new(outcome, u64::from(config.clients));
+        let run = RecordedRun::new(outcome, config);
         Some(writes::FailedAssertion::new(&run, violation)?.operations_with_ids())
     });
     mentioned.unwrap_or_default()

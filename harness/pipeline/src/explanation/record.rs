@@ -7,8 +7,7 @@ use serde_json::Value;
 use squall_model::ids::TransactionId;
 
 use squall_engine::facts::{TraceEvent, TraceStep};
-use squall_engine::trial::RunResult;
-use squall_engine::trial::{Actor, HistoryLine, RunPhase};
+use squall_engine::trial::{Actor, HistoryLine, RunPhase, RunResult, RunSettings};
 
 use super::words::{Access, accesses, call, result, written};
 
@@ -74,6 +73,8 @@ type SentReplies<'a> = BTreeMap<(&'a str, &'a str, TransactionId), Vec<(usize, &
 pub(super) struct RecordedRun<'a> {
     pub(super) outcome: &'a RunResult,
     pub(super) clients: u64,
+    /// How long the system may take to recover after the last fault.
+    pub(super) recovery_us: u64,
     pub(super) operations: Vec<RecordedOperation>,
     /// Maps each request to the operation that first sent it.
     owners: BTreeMap<TransactionId, usize>,
@@ -86,11 +87,13 @@ pub(super) struct RecordedRun<'a> {
 }
 
 impl<'a> RecordedRun<'a> {
-    pub(super) fn new(outcome: &'a RunResult, clients: u64) -> Self {
+    pub(super) fn new(outcome: &'a RunResult, config: &RunSettings) -> Self {
+        let (clients, recovery_us) = (u64::from(config.clients), config.recovery_ms.saturating_mul(1_000));
         let operations = operations(&outcome.lines, clients.max(1));
         let (owners, executions, answered) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         let breach = outcome.trace.iter().position(|entry| entry.what == TraceStep::Breach);
-        let mut run = Self { outcome, clients, operations, owners, executions, answered, breach };
+        let mut run =
+            Self { outcome, clients, recovery_us, operations, owners, executions, answered, breach };
         run.add_requests();
         run.add_answers();
         for entry in outcome.trace.iter().filter(|entry| is_execution(entry)) {

@@ -99,6 +99,19 @@ const OUTAGE_LOSS_PPM: u32 = 400_000;
 /// The average extra message delay at which elections fail, in milliseconds.
 const OUTAGE_DELAY_MS: u64 = 150;
 
+impl LinkFault {
+    /// Returns true if the fault is severe enough to stop healthy servers while it lasts.
+    #[doc(hidden)]
+    pub fn can_cause_outage(&self) -> bool {
+        match self {
+            Self::Loss { ppm, .. } | Self::Corruption { ppm, .. } => *ppm >= OUTAGE_LOSS_PPM,
+            Self::Delay { min_ms, max_ms, .. } => (min_ms + max_ms) / 2 >= OUTAGE_DELAY_MS,
+            Self::Filter { .. } | Self::Swizzle { .. } => true,
+            Self::Reordering { .. } | Self::Duplication { .. } => false,
+        }
+    }
+}
+
 impl FaultDefinition for LinkFault {
     fn kinds(&self) -> Vec<FaultKind> {
         let kind = |name, servers_min, summary, draw| FaultKind::new(self, name, servers_min, summary, draw);
@@ -196,8 +209,8 @@ impl FaultDefinition for LinkFault {
             let is_of_leader = matches!(links, Links::From(Target::Leader) | Links::To(Target::Leader));
             if links.is_of_one_server() && !is_of_leader { u64::from(topology.servers.min(3)) } else { 1 }
         };
-        let impact = |is_outage: bool, links: &Links, cost_ms: u64| {
-            if !is_outage {
+        let impact = |links: &Links, cost_ms: u64| {
+            if !self.can_cause_outage() {
                 ServiceImpact::slows(cost_ms)
             } else if links.is_of_one_server() {
                 ServiceImpact { outage: Outage::Servers(1), cost_ms }
@@ -209,12 +222,12 @@ impl FaultDefinition for LinkFault {
             Self::Loss { links, ppm, .. } | Self::Corruption { links, ppm, .. } => {
                 // An operation takes several messages, and each lost message is retransmitted.
                 let slowed_ppm = (u64::from(*ppm) * 3 / share(links)).min(u64::from(PPM_ALWAYS));
-                impact(*ppm >= OUTAGE_LOSS_PPM, links, for_ms * slowed_ppm / u64::from(PPM_ALWAYS))
+                impact(links, for_ms * slowed_ppm / u64::from(PPM_ALWAYS))
             }
-            Self::Filter { links, .. } => impact(true, links, for_ms / share(links)),
+            Self::Filter { links, .. } => impact(links, for_ms / share(links)),
             Self::Delay { links, min_ms, max_ms, .. } => {
                 let cost_ms = cost_of_slowness_ms((min_ms + max_ms) * 2 / share(links), for_ms);
-                impact((min_ms + max_ms) / 2 >= OUTAGE_DELAY_MS, links, cost_ms)
+                impact(links, cost_ms)
             }
             Self::Reordering { .. } => ServiceImpact::slows(for_ms / 10),
             Self::Duplication { .. } => ServiceImpact::NONE,

@@ -28,8 +28,9 @@ const ERRORS_MAX: usize = 2;
 /// failure may only be a follower's refusal.
 const ATTEMPTS_MIN: usize = 3;
 const ONSET_US: u64 = 500_000;
-/// How long a healthy cluster may stay unavailable after a fault. A fault within that time may be the decisive one.
-const RECOVERY_US: u64 = 3_000_000;
+/// After a fault, a healthy cluster may stay unavailable for half of its recovery timeout, and at least this long. A
+/// fault within that time may be the decisive one.
+const RECOVERY_US_MIN: u64 = 3_000_000;
 /// The maximum number of faults to show from before the last success, and from after it.
 const EARLIER_FAULTS_MAX: usize = 2;
 const LATER_FAULTS_MAX: usize = 3;
@@ -139,13 +140,14 @@ impl<'a> Outage<'a> {
     /// Returns the faults that may have caused the outage. Those that hit a cluster that was already stuck are omitted.
     fn faults<'r>(&self, run: &RecordedRun<'r>) -> Vec<&'r FaultEpisode> {
         let (mut earlier, mut later, mut until_us) = (Vec::new(), Vec::new(), self.certain_us);
+        let recovery_us = (run.recovery_us / 2).max(RECOVERY_US_MIN);
         for fault in injected(run) {
             if fault.start_us > until_us {
                 break;
             }
             let end_us = fault.end_us.unwrap_or(run.outcome.simulated_us);
-            if is_disruptive(fault) && end_us >= self.from_us {
-                until_us = until_us.max(end_us.saturating_add(RECOVERY_US));
+            if (is_disruptive(fault) || blocks_messages(fault)) && end_us >= self.from_us {
+                until_us = until_us.max(end_us.saturating_add(recovery_us));
             }
             if fault.start_us < self.from_us {
                 earlier.push(fault);
@@ -193,6 +195,11 @@ fn is_disruptive(fault: &FaultEpisode) -> bool {
         Fault::Link(_) | Fault::Clock(_) | Fault::Process(ProcessFault::Slow { .. }) => false,
         _ => true,
     }
+}
+
+/// Returns true for a link fault that is severe enough to stop a healthy cluster while it lasts.
+fn blocks_messages(fault: &FaultEpisode) -> bool {
+    matches!(&fault.fault, Some(FaultSpec::Common(Fault::Link(link))) if link.can_cause_outage())
 }
 
 /// Quotes the most frequent errors that clients got from `from_us` on.

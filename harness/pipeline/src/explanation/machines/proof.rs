@@ -122,7 +122,7 @@ fn with_failure<T>(
     if !can_undo || !outcome.is_repeatable || outcome.verdict() != Verdict::Invalid {
         return None;
     }
-    let run = RecordedRun::new(outcome, plan.config.clients.into());
+    let run = RecordedRun::new(outcome, &plan.config);
     act(&Failure::new(&run, outcome.first_violation()?))
 }
 

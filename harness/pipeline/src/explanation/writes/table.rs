@@ -37,7 +37,7 @@ struct PathEvent {
 /// Returns the path of the write that a run's first violation is about, without repeated events.
 pub(crate) fn write_path(config: &RunSettings, outcome: &RunResult) -> Option<WritePath> {
     let violation = outcome.first_violation()?;
-    let run = RecordedRun::new(outcome, config.clients.into());
+    let run = RecordedRun::new(outcome, config);
     let trace = WriteTrace::new(&run, violation)?;
     let write = trace.disputed.write;
     let node_path = |node: &String| {
