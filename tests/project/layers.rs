@@ -93,7 +93,10 @@ const LAYERS: &[(&str, &[&str])] = &[
             "search",
         ],
     ),
-    ("harness/tracer", &["container", "command limits machine_faults writers", "linux other_platforms"]),
+    (
+        "harness/tracer",
+        &["container", "command interruptions limits machine_faults writers", "linux other_platforms"],
+    ),
     (
         "harness/programs",
         &[

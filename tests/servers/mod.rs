@@ -27,6 +27,8 @@ mod roles;
 mod runtimes;
 mod search;
 mod seeds;
+#[cfg(target_os = "linux")]
+mod signals;
 mod snapshots;
 #[cfg(unix)]
 mod test_commands;

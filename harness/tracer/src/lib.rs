@@ -38,6 +38,7 @@
 
 mod command;
 mod container;
+mod interruptions;
 mod limits;
 mod machine_faults;
 mod writers;
@@ -56,6 +57,8 @@ pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
 pub use container::{Account, ContainerFiles, Mount, SharedVolume};
+#[doc(hidden)]
+pub use interruptions::retry_on_signal;
 #[doc(hidden)]
 pub use limits::{
     Cutoff, DISK_BYTES, LoopPlace, Preemption, SpinLoop, THREADS_MAX, are_programs_interrupted,

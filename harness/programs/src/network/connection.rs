@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::{Domain, SockRef, Socket, Type};
-use squall_tracer::widen;
+use squall_tracer::{retry_on_signal, widen};
 
 use crate::network::wire::WireStream;
 
@@ -84,7 +84,8 @@ impl Connection {
         socket.bind(&SocketAddr::new(loopback, from).into())?;
         // Without a timeout, `connect` would block for minutes if the program's accept queue is full.
         socket.set_write_timeout(Some(CONNECT_MAX))?;
-        socket.connect(&to.into())?;
+        // `Socket::connect_timeout` would read the simulated clock once per signal, and each read advances it.
+        retry_on_signal(|| socket.connect(&to.into()))?;
         Self::new(socket.into())
     }
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use libc::c_int;
 
-use crate::LaunchError;
 use crate::linux::tracing::cpu;
 use crate::linux::tracing::ptrace::REQUESTS;
+use crate::{LaunchError, retry_on_signal};
 
 use super::{addresses, netlink};
 
@@ -137,7 +137,7 @@ pub fn settle() {
         if let Ok(probe) = probe
             && probe.send(&[0]).is_ok()
         {
-            while probe.recv(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {}
+            let _ = retry_on_signal(|| probe.recv(&mut [0]));
         }
     });
 }

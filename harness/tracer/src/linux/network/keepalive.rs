@@ -17,7 +17,7 @@ use super::marks::Mark;
 
 /// How often, and at what real-time interval, the tracer checks whether the kernel has timed a connection out.
 const CHECKS_MAX: u32 = 500;
-const CHECK_INTERVAL_MS: c_int = 20;
+const CHECK_INTERVAL: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 
 /// Handles a syscall that sets or gets `SO_KEEPALIVE`. Setting has no effect unless the machine has its own network.
 pub(crate) fn handle(thread: &Thread, request: SocketOption, has_own_network: bool) -> Handling {
@@ -59,10 +59,20 @@ pub(super) fn time_out(socket: &File) {
     for _ in 0..CHECKS_MAX {
         // Once the idle time has passed, setting it fires the timer.
         set_option(socket, IPPROTO_TCP, libc::TCP_KEEPIDLE, 1);
-        let mut failure = libc::pollfd { fd: socket.as_raw_fd(), events: 0, revents: 0 };
-        // SAFETY: there is one entry.
-        if unsafe { libc::poll(&raw mut failure, 1, CHECK_INTERVAL_MS) } > 0 {
+        if fails_within_interval(socket) {
             return;
         }
+    }
+}
+
+/// Waits up to [`CHECK_INTERVAL`] for a socket to fail. Signals are deferred, because they would shorten the wait.
+fn fails_within_interval(socket: &File) -> bool {
+    let (mut failure, interval) =
+        (libc::pollfd { fd: socket.as_raw_fd(), events: 0, revents: 0 }, CHECK_INTERVAL);
+    // SAFETY: all zeros is a valid signal set, there is one entry, and all arguments outlive the calls.
+    unsafe {
+        let mut all_signals: libc::sigset_t = std::mem::zeroed();
+        libc::sigfillset(&raw mut all_signals);
+        libc::ppoll(&raw mut failure, 1, &raw const interval, &raw const all_signals) > 0
     }
 }

@@ -13,6 +13,7 @@ use libc::{c_int, pid_t};
 use super::kernel::{about, number};
 use crate::linux::Sandbox;
 use crate::linux::machine::launch;
+use crate::retry_on_signal;
 
 /// The first of a few PIDs used for helper processes. Sandboxes rarely reach it, and it is valid on every kernel.
 pub(super) const SPARE: pid_t = 32_760;
@@ -48,7 +49,8 @@ impl PidAllocator {
 
     fn ask(&self, request: &str) -> io::Result<pid_t> {
         let mut answer = [0; 16];
-        let length = (&self.line).write_all(request.as_bytes()).and_then(|()| (&self.line).read(&mut answer));
+        let sent = (&self.line).write_all(request.as_bytes());
+        let length = sent.and_then(|()| retry_on_signal(|| (&self.line).read(&mut answer)));
         let last = length.and_then(|length| number(str::from_utf8(answer[..length].trim_ascii()).ok(), 10));
         let refusal = "the kernel does not let Squall choose process IDs (clone3 and ns_last_pid)";
         last.map(|last| last as pid_t).map_err(|_| io::Error::other(refusal))
