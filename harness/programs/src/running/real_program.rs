@@ -10,7 +10,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
-use squall_tracer::{Command, End, LaunchError};
+use squall_tracer::{Command, End, LaunchError, retry_on_signal};
 
 /// The shell script that forwards signals to a program and kills it when Squall exits.
 const GUARD: &str = include_str!("guard.sh");
@@ -77,7 +77,7 @@ impl Stream {
         let read = Arc::clone(&bytes);
         let reader = thread::spawn(move || {
             let mut buffer = vec![0; READ_BYTES];
-            while let Ok(count @ 1..) = pipe.read(&mut buffer) {
+            while let Ok(count @ 1..) = retry_on_signal(|| pipe.read(&mut buffer)) {
                 read.lock().unwrap_or_else(PoisonError::into_inner).extend(&buffer[..count]);
             }
         });
