@@ -1,6 +1,6 @@
-//! Tests that signals which Squall itself receives do not change a run.
+//! Tests that signals which Squall itself receives or ignores do not change a run.
 //!
-//! In a user's test binary, they come from other tests' child processes, from profilers and from job control. Here,
+//! In a user's test binary, signals come from other tests' child processes, from profilers and from job control. Here,
 //! `machines/signal_flood.c` sends thousands per second.
 
 use std::fs;
@@ -9,7 +9,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::common::command::{self, stderr};
-use crate::common::needs::can_take_snapshots;
+use crate::common::needs::{can_simulate_servers, can_take_snapshots};
 use crate::common::replicas::{Replicas, SAMPLES};
 
 /// Runs `squall` twice, the second time with signals. Returns the result file `name` of each run.
@@ -34,12 +34,18 @@ fn without_and_with_signals(servers: &Replicas, arguments: &str, name: &str) -> 
     })
 }
 
-#[test]
-fn signals_do_not_refuse_connections_on_a_shared_network() {
-    let Some(servers) = Replicas::compacting("correct", "") else { return };
+/// Writes the cluster file of the example register server, whose nodes share a network, with the TOML in `keys`.
+fn register_servers(keys: &str) -> Option<Replicas> {
     let cluster = include_str!("../../examples/servers/register.toml")
         .replace("../../target/debug/examples", &command::examples().to_string_lossy());
-    fs::write(servers.0.path().join("cluster.toml"), cluster).expect("a file");
+    let directory = command::directory();
+    fs::write(directory.path().join("cluster.toml"), format!("{keys}\n{cluster}")).expect("a file");
+    can_simulate_servers().then_some(Replicas(directory))
+}
+
+#[test]
+fn signals_do_not_refuse_connections_on_a_shared_network() {
+    let Some(servers) = register_servers("") else { return };
     let [calm, flooded] =
         without_and_with_signals(&servers, "run --seed 0 --nemesis none --duration 1s", "history.jsonl");
     assert!(calm.lines().count() > 100, "{calm}");
@@ -68,4 +74,27 @@ fn signals_do_not_prevent_keepalive_timeouts() {
         without_and_with_signals(&server, "run --seed 0 --plan faults --duration 7s --ops 3", "log.txt");
     assert_eq!(calm.matches("timed out").count(), 2, "{calm}");
     assert_eq!(flooded, calm);
+}
+
+#[test]
+fn signals_do_not_close_the_output_of_programs_in_real_time() {
+    let sidecar = r#"sidecars = ['sh -c "sleep 0.1; echo still open; sleep 600"']"#;
+    let Some(servers) = register_servers(sidecar) else { return };
+    for log in without_and_with_signals(&servers, "run --real-time --nemesis none --duration 2s", "log.txt") {
+        assert!(log.contains("still open"), "{log}");
+    }
+}
+
+/// `nohup` ignores `SIGHUP`, and a script's background job ignores `SIGINT` and `SIGQUIT`.
+#[test]
+fn servers_do_not_inherit_ignored_signals() {
+    let sidecar = r#"sidecars = ['sh -c "grep SigIgn /proc/self/status; sleep 600"']"#;
+    let Some(servers) = register_servers(sidecar) else { return };
+    let squall = command::squall(servers.0.path(), "run --nemesis none --duration 1s cluster.toml");
+    let ignoring = ["sh", "-c", r#"trap '' HUP INT QUIT USR1 64; exec "$@""#, "sh"];
+    let output = command::wrapped(&ignoring, &squall).output().expect("it runs");
+    assert!(output.status.success(), "{}", stderr(&output));
+    let log = servers.file("log.txt");
+    let masks: Vec<_> = log.lines().filter(|line| line.contains("SigIgn")).collect();
+    assert!(masks.len() == 3 && masks.iter().all(|line| line.ends_with(&"0".repeat(16))), "{log}");
 }

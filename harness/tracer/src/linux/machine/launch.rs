@@ -268,6 +268,34 @@ pub(crate) fn clone_process(choices: &[c_int]) -> io::Result<(pid_t, c_int)> {
     Err(io::Error::last_os_error())
 }
 
+/// Gives every signal its default action and unblocks it. Does not allocate.
+///
+/// Both settings survive `execve`, so a run would otherwise depend on how Squall was started, such as by `nohup`.
+fn reset_signals() {
+    const SIGNALS: c_int = 64;
+    // The kernel's `sigaction` for `SIG_DFL` is all zeros. libc would reject the signals that it reserves for threads.
+    let (default_action, no_signals) = ([0_u64; 4], 0_u64);
+    // SAFETY: the calls only read these values, which have the sizes that the kernel expects.
+    unsafe {
+        for signal in 1..=SIGNALS {
+            libc::syscall(
+                libc::SYS_rt_sigaction,
+                signal,
+                &raw const default_action,
+                0_usize,
+                size_of::<u64>(),
+            );
+        }
+        libc::syscall(
+            libc::SYS_rt_sigprocmask,
+            libc::SIG_SETMASK,
+            &raw const no_signals,
+            0_usize,
+            size_of::<u64>(),
+        );
+    }
+}
+
 /// Codes for the setup steps that a new process can report as failed. Sandbox entry steps are reported by index.
 const DIRECTORY: usize = 1_001;
 const SECCOMP: usize = 1_002;
@@ -320,17 +348,13 @@ impl Child<'_> {
                 self.continue_in_child();
             }
             self.continue_in_child();
-            libc::signal(libc::SIGCHLD, libc::SIG_DFL);
-            let mut signals: libc::sigset_t = std::mem::zeroed();
-            libc::sigemptyset(&raw mut signals);
-            libc::sigprocmask(libc::SIG_SETMASK, &raw const signals, std::ptr::null_mut());
-            libc::signal(libc::SIGPIPE, libc::SIG_DFL);
             // A sandbox has no controlling terminal.
             if self.entry.is_some() {
                 libc::setsid();
             } else {
                 libc::setpgid(0, 0);
             }
+            reset_signals();
             if libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) < 0 {
                 self.fail(ADDRESSES);
             }
