@@ -12,6 +12,18 @@ static inline long read_counter(void) { return __builtin_ia32_rdtsc(); }
 
 static inline long fetch_and_add(volatile long *word, long amount) { return __sync_fetch_and_add(word, amount); }
 
+// Saves and restores the flags register in one of three ways. Slow instructions make an interrupt likely to arrive
+// in between. The stack pointer first skips the red zone.
+#define SAVE_FLAGS(save, restore) \
+    __asm__ volatile("lea -128(%%rsp), %%rsp;" save "; pause; pause; pause;" restore "; lea 128(%%rsp), %%rsp" : : : "rax", "cc")
+static inline void save_and_restore_flags(int way) {
+    if (way == 0) SAVE_FLAGS("pushfq", "popfq");
+    if (way == 1) SAVE_FLAGS("pushfw", "popfw");
+    if (way == 2)
+        SAVE_FLAGS("mov %%ss, %%eax; push %%rax; lea 8(%%rsp), %%rax; push %%rax; pushfq;"
+                   "mov %%cs, %%eax; push %%rax; lea 1f(%%rip), %%rax; push %%rax", "iretq; 1:");
+}
+
 // Returns 1 if a blocking syscall preserves the registers that the tracer changes.
 static inline int keeps_registers_while_polling(void) {
     long result = SYS_poll, timeout = 5;
@@ -46,6 +58,12 @@ static inline long fetch_and_add(volatile long *word, long amount) {
     __asm__ volatile("1: ldaxr %0, %3; add %1, %0, %4; stlxr %w2, %1, %3; cbnz %w2, 1b"
                      : "=&r"(old), "=&r"(sum), "=&r"(has_failed), "+Q"(*word) : "r"(amount));
     return old;
+}
+
+// There is only one way to save and restore the flags register.
+static inline void save_and_restore_flags(int way) {
+    long flags;
+    __asm__ volatile("mrs %0, nzcv; yield; msr nzcv, %0" : "=r"(flags) : : "cc");
 }
 
 // Returns 1 if a blocking syscall preserves the registers that the tracer or ptrace changes.

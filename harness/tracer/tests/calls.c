@@ -325,6 +325,16 @@ static void counting_loops(void) {
     }
 }
 
+// Computes for long enough to be checked for a spin loop, while another thread exists.
+static void flag_loops(int way) {
+    pthread_t thread;
+    for (int burst = 0; burst < 5; burst++) {
+        pthread_create(&thread, 0, rise, "late");
+        for (long round = 0; round < 500000; round++) save_and_restore_flags(way);
+        pthread_join(thread, 0);
+    }
+}
+
 #define CASE(name) {#name, name}
 static const struct { const char *name; void (*run)(void); } CASES[] = {
     CASE(long_writes), CASE(long_output), CASE(splices), CASE(socket_timeouts), CASE(whole_reads), CASE(polls), CASE(selects), CASE(locks), CASE(fifos),
@@ -338,6 +348,7 @@ int main(int count, char **words) {
     if (count > 1 && !strcmp(words[1], "ptrace")) return ptrace(PTRACE_TRACEME, 0, 0, 0);
     if (count > 1 && !strcmp(words[1], "stop")) return raise(SIGSTOP);
     if (count > 1 && !strcmp(words[1], "counting")) return counting_loops(), 0;
+    if (count > 2 && !strcmp(words[1], "flags")) return flag_loops(atoi(words[2])), 0;
     if (count > 1 && !strcmp(words[1], "random")) return print_random_numbers(), 0;
     for (size_t index = 0; index < sizeof CASES / sizeof *CASES; index++) {
         if (count == 1) puts(CASES[index].name);

@@ -91,6 +91,15 @@ fn a_loop_that_counts_makes_the_same_rounds_once_it_is_expected() {
 }
 
 #[test]
+fn a_computation_that_restores_its_flags_survives_the_check_for_a_spin_loop() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some(calls) = compile(directory.path()) else { return };
+    let ends =
+        ["0", "1", "2"].map(|way| simulate(&Command::new(&calls).arg("flags").arg(way)).end().cloned());
+    assert_eq!(ends, [const { Some(End::Exited(0)) }; 3]);
+}
+
+#[test]
 fn random_numbers_of_the_cpu_follow_from_the_seed() {
     let directory = tempfile::tempdir().expect("a directory");
     let Some(calls) = compile(directory.path()) else { return };

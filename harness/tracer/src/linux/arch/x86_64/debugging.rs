@@ -2,7 +2,7 @@
 
 use std::io;
 
-use iced_x86::{Decoder, DecoderOptions, Mnemonic, OpKind};
+use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind};
 use libc::pid_t;
 
 use super::registers::Registers;
@@ -56,10 +56,16 @@ pub(crate) fn rewind_breakpoint(thread: pid_t) {
     registers.write(thread);
 }
 
-/// Returns false if an instruction could observe the trap flag or would enter the kernel.
+/// Returns false if an instruction reads or writes the trap flag, or would enter the kernel.
+///
+/// After a single step that writes the flag, Linux treats the flag as the program's own. It then leaves the flag set when
+/// the thread resumes, and the program dies from `SIGTRAP`.
 pub(crate) fn can_step(memory: Memory, address: u64) -> bool {
-    // syscall, pushf, int3, int
-    !matches!(memory.read_available(Address(address), 2)[..], [0x0f, 0x05] | [0x9c | 0xcc | 0xcd, ..])
+    use Mnemonic::{Int, Int1, Int3, Iret, Iretd, Iretq, Popf, Popfq, Pushf, Pushfq, Syscall, Sysenter};
+    let mnemonic = decode(memory, address).mnemonic();
+    let uses_trap_flag = matches!(mnemonic, Pushf | Pushfq | Popf | Popfq | Iret | Iretd | Iretq);
+    let enters_kernel = matches!(mnemonic, Syscall | Sysenter | Int | Int1 | Int3);
+    !uses_trap_flag && !enters_kernel
 }
 
 /// Single-steps the instruction at which a thread is stopped. Returns `Err` if a different stop occurs instead.
@@ -69,10 +75,14 @@ pub(crate) fn step(thread: pid_t, _address: u64) -> Result<(), Stop> {
 
 /// Returns true if an instruction is an atomic read-modify-write operation.
 pub(crate) fn is_atomic(memory: Memory, address: u64) -> bool {
-    let code = memory.read_available(Address(address), INSTRUCTION_BYTES_MAX);
-    let instruction = Decoder::new(64, &code, DecoderOptions::NONE).decode();
+    let instruction = decode(memory, address);
     instruction.has_lock_prefix()
         || instruction.mnemonic() == Mnemonic::Xchg && instruction.op0_kind() == OpKind::Memory
+}
+
+fn decode(memory: Memory, address: u64) -> Instruction {
+    let code = memory.read_available(Address(address), INSTRUCTION_BYTES_MAX);
+    Decoder::new(64, &code, DecoderOptions::NONE).decode()
 }
 
 /// Returns true if `code` appears to contain the instruction that marks a busy wait.
