@@ -9,7 +9,7 @@
 //!
 //! Certificates refer to the expanded history and use its operation IDs.
 
-use super::{Action, QueueAction, QueueRet};
+use super::{Action, ActionKind, QueueRet};
 use crate::check::Check;
 use crate::hash::HashMap;
 use crate::history::{Completion, History, OpId, Operation};
@@ -57,7 +57,7 @@ pub(super) fn verify<A: Action, S: Spec<Op = KeyedAction<A>, Ret = QueueRet>>(
 }
 
 fn has_drains<A: Action>(history: &QueueHistory<A>) -> bool {
-    history.operations().iter().any(|operation| operation.op.action.change() == Some(&QueueAction::Drain))
+    history.operations().iter().any(|operation| operation.op.action.kind() == ActionKind::Drain)
 }
 
 /// Expands drains into removals. Also returns the original ID of each operation in the expanded history.
@@ -66,21 +66,21 @@ fn expand<A: Action>(history: &QueueHistory<A>) -> (QueueHistory<A>, Vec<OpId>) 
     let (mut expanded, mut origins) = (Vec::with_capacity(history.len()), Vec::with_capacity(history.len()));
     for (id, operation) in history.iter() {
         let removal = |completion| Operation {
-            op: KeyedAction { key: operation.op.key.clone(), action: QueueAction::Remove.into() },
+            op: KeyedAction { key: operation.op.key.clone(), action: A::REMOVE },
             completion,
             ..operation.clone()
         };
-        match (operation.op.action.change(), &operation.completion) {
-            (Some(QueueAction::Drain), Completion::Ok(QueueRet::Drained(elements))) => {
+        match (operation.op.action.kind(), &operation.completion) {
+            (ActionKind::Drain, Completion::Ok(QueueRet::Drained(elements))) => {
                 let returns = elements.iter().cloned().map(QueueRet::Taken).chain([QueueRet::Empty]);
                 expanded.extend(returns.map(|ret| removal(Completion::Ok(ret))));
             }
-            (Some(QueueAction::Drain), Completion::Info) => {
+            (ActionKind::Drain, Completion::Info) => {
                 // The first indeterminate drain may have removed all remaining elements. Later ones need no removals.
                 let count = remaining.remove(operation.op.key.as_ref()).unwrap_or(0);
                 expanded.extend((0..count).map(|_| removal(Completion::Info)));
             }
-            (Some(QueueAction::Drain), _) => expanded.push(removal(Completion::Fail)),
+            (ActionKind::Drain, _) => expanded.push(removal(Completion::Fail)),
             _ => expanded.push(operation.clone()),
         }
         origins.resize(expanded.len(), id);
@@ -94,11 +94,11 @@ fn remaining_elements<A: Action>(history: &QueueHistory<A>) -> HashMap<&str, usi
     for operation in history.operations() {
         let key = operation.op.key.as_ref();
         let mut remove = |value| *copies.entry((key, value)).or_insert(0i64) -= 1;
-        match (operation.op.action.change(), operation.ret()) {
-            (Some(QueueAction::Insert { value }), _) if operation.completion != Completion::Fail => {
+        match (operation.op.action.kind(), operation.ret()) {
+            (ActionKind::Insert(value), _) if operation.completion != Completion::Fail => {
                 *copies.entry((key, value)).or_insert(0) += 1;
             }
-            (Some(_), Some(QueueRet::Taken(value))) => remove(value),
+            (ActionKind::Remove | ActionKind::Drain, Some(QueueRet::Taken(value))) => remove(value),
             (_, Some(QueueRet::Drained(values))) => values.iter().for_each(remove),
             _ => {}
         }

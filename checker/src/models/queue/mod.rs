@@ -40,23 +40,38 @@ pub enum QueueAction {
     Drain,
 }
 
-/// An action type that includes every [`QueueAction`], and possibly a peek.
-trait Action: Clone + From<QueueAction> {
-    /// Returns the change to the collection, or `None` for a peek.
-    fn change(&self) -> Option<&QueueAction>;
+/// The actions of a model of collections, which shares its pruning rules and drains with the others.
+trait Action: Clone {
+    /// The removal of one element.
+    const REMOVE: Self;
+
+    /// Returns what the action does.
+    fn kind(&self) -> ActionKind<'_>;
 
     /// Returns the element if the action is an insertion.
     fn inserted(&self) -> Option<&Value> {
-        match self.change()? {
-            QueueAction::Insert { value } => Some(value),
-            QueueAction::Remove | QueueAction::Drain => None,
-        }
+        if let ActionKind::Insert(value) = self.kind() { Some(value) } else { None }
     }
 }
 
+/// What an action does to a collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ActionKind<'a> {
+    Insert(&'a Value),
+    Remove,
+    Drain,
+    Peek,
+}
+
 impl Action for QueueAction {
-    fn change(&self) -> Option<&QueueAction> {
-        Some(self)
+    const REMOVE: Self = Self::Remove;
+
+    fn kind(&self) -> ActionKind<'_> {
+        match self {
+            Self::Insert { value } => ActionKind::Insert(value),
+            Self::Remove => ActionKind::Remove,
+            Self::Drain => ActionKind::Drain,
+        }
     }
 }
 
@@ -122,17 +137,29 @@ impl Queue {
         Self { discipline: Discipline::Unordered }
     }
 
+    /// Like [`Spec::describe`], but for the actions of any collection.
+    fn describe_any<A: Action>(self, op: &KeyedAction<A>, ret: Option<&QueueRet>) -> String {
+        let words = self.discipline.vocabulary();
+        let words = match op.action.kind() {
+            ActionKind::Insert(value) => format!("{} {value}", op.words(words.insert)),
+            ActionKind::Remove => op.words(words.remove),
+            ActionKind::Drain => op.words("drain"),
+            ActionKind::Peek => op.words("peek"),
+        };
+        with_result(words, ret)
+    }
+
     /// Like [`Spec::advance`], but for an action without a key.
-    fn apply(self, state: &mut QueueState, action: &QueueAction, ret: Option<&QueueRet>) -> bool {
+    fn apply(self, state: &mut QueueState, action: ActionKind<'_>, ret: Option<&QueueRet>) -> bool {
         match (action, ret) {
-            (QueueAction::Insert { value }, None | Some(QueueRet::Done)) => state.insert(value),
-            (QueueAction::Remove, None) => state.remove_unknown(self.discipline),
-            (QueueAction::Remove, Some(QueueRet::Taken(value))) => {
+            (ActionKind::Insert(value), None | Some(QueueRet::Done)) => state.insert(value),
+            (ActionKind::Remove, None) => state.remove_unknown(self.discipline),
+            (ActionKind::Remove, Some(QueueRet::Taken(value))) => {
                 return state.remove(value, self.discipline);
             }
-            (QueueAction::Remove, Some(QueueRet::Empty)) => return state.try_empty(),
-            (QueueAction::Drain, None) => *state = self.init(),
-            (QueueAction::Drain, Some(QueueRet::Drained(drained))) => {
+            (ActionKind::Remove, Some(QueueRet::Empty)) => return state.try_empty(),
+            (ActionKind::Drain, None) => *state = self.init(),
+            (ActionKind::Drain, Some(QueueRet::Drained(drained))) => {
                 let mut rest = state.clone();
                 let is_legal =
                     drained.iter().all(|value| rest.remove(value, self.discipline)) && rest.try_empty();
@@ -260,7 +287,7 @@ impl Spec for Queue {
     }
 
     fn advance(&self, state: &mut QueueState, op: &QueueOp, ret: Option<&QueueRet>) -> bool {
-        self.apply(state, &op.action, ret)
+        self.apply(state, op.action.kind(), ret)
     }
 
     fn partition<'a>(&self, op: &'a QueueOp) -> Option<Cow<'a, str>> {
@@ -268,13 +295,7 @@ impl Spec for Queue {
     }
 
     fn describe(&self, op: &QueueOp, ret: Option<&QueueRet>) -> String {
-        let words = self.discipline.vocabulary();
-        let words = match &op.action {
-            QueueAction::Insert { value } => format!("{} {value}", op.words(words.insert)),
-            QueueAction::Remove => op.words(words.remove),
-            QueueAction::Drain => op.words("drain"),
-        };
-        with_result(words, ret)
+        self.describe_any(op, ret)
     }
 
     fn describe_state(&self, state: &QueueState) -> String {

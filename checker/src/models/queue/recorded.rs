@@ -113,16 +113,24 @@ impl RecordedSpec for Ordered {
     fn read(raw: &RawOperation) -> Result<(OrderedOp, Completion<QueueRet>), InvalidOperation> {
         let (action, completion) = match raw.function.as_ref() {
             "peek" => (OrderedAction::Peek, raw.completed(|| next_element(raw))?),
-            "poll" => (QueueAction::Remove.into(), raw.completed(|| next_element(raw))?),
+            "poll" => (OrderedAction::Remove, raw.completed(|| next_element(raw))?),
             "insert" => {
                 let completion = match acknowledgement(raw)? {
                     Completion::Ok(()) => Completion::Ok(QueueRet::Done),
                     Completion::Fail => Completion::Fail,
                     Completion::Info => Completion::Info,
                 };
-                (QueueAction::Insert { value: inserted_element(raw)? }.into(), completion)
+                (OrderedAction::Insert(inserted_element(raw)?), completion)
             }
-            _ => Queue::read(raw).map(|(op, completion)| (op.action.into(), completion))?,
+            _ => {
+                let (op, completion) = Queue::read(raw)?;
+                let action = match op.action {
+                    QueueAction::Insert { value } => OrderedAction::Insert(value),
+                    QueueAction::Remove => OrderedAction::Remove,
+                    QueueAction::Drain => OrderedAction::Drain,
+                };
+                (action, completion)
+            }
         };
         Ok((KeyedAction::new(raw.key.clone().unwrap_or_default(), action), completion))
     }

@@ -1,6 +1,6 @@
 //! Search pruning rules for queues, stacks and bags, with soundness arguments.
 
-use super::{Action, Discipline, Queue, QueueAction, QueueOp, QueueOperation, QueueRet, QueueState};
+use super::{Action, ActionKind, Discipline, Queue, QueueOp, QueueOperation, QueueRet, QueueState};
 use crate::certificate::Reduction;
 use crate::hash::HashSet;
 use crate::history::{Completion, OpId, Operation, Reduced};
@@ -50,9 +50,9 @@ impl Pruning<Self> for Queue {
 pub(super) fn unobserved<A: Action>(operations: &[&Operation<KeyedAction<A>, QueueRet>]) -> Vec<bool> {
     let (mut removed, mut peeked) = (HashSet::<&Value>::default(), HashSet::<&Value>::default());
     for operation in operations {
-        match operation.op.action.change() {
-            Some(_) => removed.extend(returned(operation)),
-            None => peeked.extend(returned(operation)),
+        match operation.op.action.kind() {
+            ActionKind::Peek => peeked.extend(returned(operation)),
+            _ => removed.extend(returned(operation)),
         }
     }
     let mut inserted: HashSet<&Value> = HashSet::default();
@@ -73,8 +73,8 @@ pub(super) fn unobserved<A: Action>(operations: &[&Operation<KeyedAction<A>, Que
     }
     if all_removed {
         for (operation, unobserved) in operations.iter().zip(&mut unobserved) {
-            *unobserved |= operation.op.action.change() == Some(&QueueAction::Remove)
-                && operation.completion == Completion::Info;
+            *unobserved |=
+                operation.op.action.kind() == ActionKind::Remove && operation.completion == Completion::Info;
         }
     }
     unobserved

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use super::super::refutation::NONE;
-use super::super::{Action, QueueAction, QueueRet};
+use super::super::{Action, ActionKind, QueueRet};
 use super::OrderedOperation;
 use super::refutation::{Blocked, Bound, Lifetime, OrderedRefutation, Window};
 use crate::hash::IndexMap;
@@ -114,14 +114,14 @@ impl<'h> Elements<'h> {
         }
         let (mut found_empty, mut unmatched_removals) = (Vec::new(), Vec::new());
         for (index, operation) in effective() {
-            match (operation.op.action.change(), operation.ret()) {
-                (Some(QueueAction::Drain), _) => return Err(MonitorFailure::Unclear),
-                (Some(QueueAction::Remove), None) => unmatched_removals.push(window(index)),
+            match (operation.op.action.kind(), operation.ret()) {
+                (ActionKind::Drain, _) => return Err(MonitorFailure::Unclear),
+                (ActionKind::Remove, None) => unmatched_removals.push(window(index)),
                 (_, Some(QueueRet::Empty)) => found_empty.push(window(index)),
-                (change, Some(QueueRet::Taken(value))) => {
+                (kind, Some(QueueRet::Taken(value))) => {
                     let element =
                         by_value.get_mut(value).ok_or(OrderedRefutation::Phantom { observer: index })?;
-                    element.observe(window(index), change.is_some())?;
+                    element.observe(window(index), kind != ActionKind::Peek)?;
                 }
                 _ => {}
             }

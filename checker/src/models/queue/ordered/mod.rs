@@ -1,6 +1,6 @@
 //! Ordered collections with peeks: queues, stacks and priority queues.
 //!
-//! The released [`QueueAction`] and [`Discipline`] cannot gain variants, so this model wraps [`Queue`] and shares its
+//! Peeks and priorities need a monitor of their own, which is slower than those of [`Queue`]. The two models share their
 //! states, pruning rules and drains.
 
 mod elements;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Discipline, Queue, QueueAction, QueueRet, QueueState, reductions, with_result};
+use super::{Action, ActionKind, Discipline, Queue, QueueRet, QueueState, reductions};
 use crate::certificate::Reduction;
 use crate::history::{OpId, Operation, Reduced};
 use crate::models::KeyedAction;
@@ -33,22 +33,22 @@ pub(crate) enum Ordered {
 /// An action on an ordered collection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum OrderedAction {
-    Change(QueueAction),
+    Insert(Value),
+    Remove,
+    Drain,
     /// Return what a removal would return, without removing it.
     Peek,
 }
 
-impl From<QueueAction> for OrderedAction {
-    fn from(action: QueueAction) -> Self {
-        Self::Change(action)
-    }
-}
-
 impl Action for OrderedAction {
-    fn change(&self) -> Option<&QueueAction> {
+    const REMOVE: Self = Self::Remove;
+
+    fn kind(&self) -> ActionKind<'_> {
         match self {
-            Self::Change(action) => Some(action),
-            Self::Peek => None,
+            Self::Insert(value) => ActionKind::Insert(value),
+            Self::Remove => ActionKind::Remove,
+            Self::Drain => ActionKind::Drain,
+            Self::Peek => ActionKind::Peek,
         }
     }
 }
@@ -136,19 +136,19 @@ impl Spec for Ordered {
         if !self.may_return(state, ret) {
             return false;
         }
-        match (op.action.change(), state) {
-            (None, _) => {}
-            (Some(action), OrderedState::ByAge(state)) => return self.queue().apply(state, action, ret),
-            (Some(QueueAction::Insert { value }), OrderedState::ByPriority(elements)) => {
+        match (op.action.kind(), state) {
+            (ActionKind::Peek, _) => {}
+            (action, OrderedState::ByAge(state)) => return self.queue().apply(state, action, ret),
+            (ActionKind::Insert(value), OrderedState::ByPriority(elements)) => {
                 let priority = self.priority(value).expect("the reader accepts only numbers");
                 *elements.entry((priority, value.clone())).or_default() += 1;
             }
-            (Some(QueueAction::Remove), OrderedState::ByPriority(elements)) => {
+            (ActionKind::Remove, OrderedState::ByPriority(elements)) => {
                 if let Some((first, copies @ 2..)) = elements.pop_first() {
                     elements.insert(first, copies - 1);
                 }
             }
-            (Some(QueueAction::Drain), OrderedState::ByPriority(_)) => unreachable!("the model has no drain"),
+            (ActionKind::Drain, OrderedState::ByPriority(_)) => unreachable!("the model has no drain"),
         }
         true
     }
@@ -158,10 +158,7 @@ impl Spec for Ordered {
     }
 
     fn describe(&self, op: &OrderedOp, ret: Option<&QueueRet>) -> String {
-        match op.action.change() {
-            Some(action) => self.queue().describe(&KeyedAction::new(op.key.clone(), action.clone()), ret),
-            None => with_result(op.words("peek"), ret),
-        }
+        self.queue().describe_any(op, ret)
     }
 
     fn describe_state(&self, state: &OrderedState) -> String {

@@ -4,7 +4,7 @@
 
 use super::super::reductions::values;
 use super::super::refutation::NONE;
-use super::super::{Action, QueueAction};
+use super::super::{Action, ActionKind};
 use super::elements::Elements;
 use super::refutation::OrderedRefutation;
 use super::{Ordered, OrderedAction, OrderedOp, OrderedOperation, QueueRet, placement, ranking};
@@ -98,7 +98,7 @@ impl Ordered {
     /// Replays `order`, and returns the elements that had to be discarded to make its operations legal.
     fn in_the_way(self, operations: &[&OrderedOperation], order: &[u32]) -> Vec<Value> {
         let (mut state, mut discarded) = (self.init(), Vec::new());
-        let removal = OrderedOp::from(OrderedAction::Change(QueueAction::Remove));
+        let removal = OrderedOp::from(OrderedAction::Remove);
         for operation in order.iter().map(|index| operations[*index as usize]) {
             while !self.advance(&mut state, &operation.op, operation.ret())
                 && let Some(next) = self.next(&state)
@@ -124,14 +124,12 @@ impl Ordered {
         let mut removals = 0..inserted.filter(|value| named.contains(value)).count();
         let mut kept = Vec::new();
         for (index, &operation) in (0u32..).zip(operations) {
-            let stays = match operation.op.action.change() {
+            let stays = match operation.op.action.kind() {
                 _ if self.is_read_only(&operation.op, operation.ret()) => {
                     witness.binary_search(&index).is_ok()
                 }
-                Some(QueueAction::Drain) => return None,
-                Some(QueueAction::Remove) if operation.completion == Completion::Info => {
-                    removals.next().is_some()
-                }
+                ActionKind::Drain => return None,
+                ActionKind::Remove if operation.completion == Completion::Info => removals.next().is_some(),
                 _ => values(operation).iter().any(|value| named.contains(value)),
             };
             kept.extend(stays.then_some(operation));

@@ -2,9 +2,9 @@
 //!
 //! Operations are identified by their index in the history.
 
-use super::super::Action;
 use super::super::reductions::values;
 use super::super::refutation::NONE;
+use super::super::{Action, ActionKind};
 use super::Ordered;
 use crate::models::refutation::{Explainer, Explanation};
 use crate::phrases::brief;
@@ -190,9 +190,11 @@ impl Explainer<'_, '_, Ordered> {
 
     fn already_removed(&self, insert: u32, remove: u32, observer: u32) -> Explanation {
         let (value, removes, observes) = (self.value(insert), self.by(remove), self.by(observer));
-        let (kind, message) = match self.operation(observer).1.op.action.change() {
-            Some(_) => (ViolationKind::Duplicated, format!("{removes} and {observes} both took {value}")),
-            None => (ViolationKind::Stale, format!("{observes} began after {removes} had finished")),
+        let (kind, message) = match self.operation(observer).1.op.action.kind() {
+            ActionKind::Peek => {
+                (ViolationKind::Stale, format!("{observes} began after {removes} had finished"))
+            }
+            _ => (ViolationKind::Duplicated, format!("{removes} and {observes} both took {value}")),
         };
         let steps = vec![
             format!("{} is the only operation that inserted {value}", self.by(insert)),

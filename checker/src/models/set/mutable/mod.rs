@@ -1,5 +1,5 @@
-//! The model of a set with removals and membership tests. It wraps the grow-only [`Set`], whose released actions cannot
-//! gain variants.
+//! The model of a set with removals and membership tests. Its monitor checks each element on its own, whereas that
+//! of the grow-only [`Set`] relies on reads that only grow.
 
 mod monitor;
 
