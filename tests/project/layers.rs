@@ -128,7 +128,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "health_run",
         ],
     ),
-    ("harness/engine", &["nemesis", "facts", "sim", "system", "trial", "built_in sans_io"]),
+    ("harness/engine", &["systems", "nemesis", "facts", "sim", "system", "trial", "built_in sans_io"]),
     (
         "harness/pipeline",
         &[

@@ -294,7 +294,7 @@ fn only_compatibility_code_knows_the_encodings_of_releases() {
 fn other_modules_only_reexport_compatibility_code() {
     let exceptions = [
         // These read old files.
-        "assertion_notes",
+        "seed_lines::StoredSeed",
         "old_recording",
         // The released `config()` methods return a reference, so their types must own the value.
         "experiment::ReleasedConfig",

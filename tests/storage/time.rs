@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::{Value, json};
 use squall::experiment::{Experiment, ExperimentConfig, ExperimentError, Runner, TestedSystem};
 use squall::soak::{Campaign, Panicked, Seeds, SoakSettings, soak_seeds_until};
-use squall_engine::nemesis::Selection;
+use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{RunContext, RunResult, RunSpec, SeedSettings};
 
 use crate::common::command::{directory, done, stderr};
@@ -142,7 +142,7 @@ fn a_failure_is_kept_if_its_confirmation_is_cut_short() {
     let (config, options) = (inner.settings().clone(), inner.options());
     let usual = SeedSettings {
         config,
-        nemesis: Selection::None,
+        nemesis: FaultSelection::NONE,
         steps_per_client: None,
         swarm: false,
         open: Default::default(),
@@ -162,10 +162,8 @@ fn a_failure_is_kept_if_its_confirmation_is_cut_short() {
     });
     let abandoned = abandoned.expect("no panic");
     let [failure] = &abandoned.failures[..] else { panic!("{:?}", abandoned.shortfall) };
-    assert_eq!(abandoned.shortfall.unconfirmed_seeds, [failure.record.line.run.seed]);
-    assert!(
-        failure.failure.is_some() && failure.record.line.remarks[0].contains("confirmation was cut short")
-    );
+    assert_eq!(abandoned.shortfall.unconfirmed_seeds, [failure.record.run.seed]);
+    assert!(failure.failure.is_some() && failure.record.notes[0].contains("confirmation was cut short"));
 }
 
 #[test]

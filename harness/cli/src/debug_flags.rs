@@ -8,7 +8,7 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 use squall_engine::trial::DebuggerStop;
 
-use squall_engine::trial::{RunContext, SystemMode};
+use squall_engine::trial::RunContext;
 use squall_pipeline::replay::LoadedPlan;
 
 use super::console::print_line;
@@ -40,13 +40,13 @@ impl DebugFlags {
         let (Some(name), Some(at)) = (self.debug.clone(), self.at) else { return Ok(None) };
         let (mode, nodes) = (&stored.plan.config.mode, u64::from(stored.plan.config.nodes));
         ensure!(
-            mode.nodes().has_programs,
+            mode.description().has_programs,
             "--debug is for programs, and this run is of mode {mode}; start the whole replay in a debugger instead"
         );
         let number = name.strip_prefix('n').and_then(|number| number.parse().ok());
         // Maelstrom's `n0` maps to the highest node number in the simulation.
-        let number =
-            number.map(|number| if number == 0 && *mode == SystemMode::Maelstrom { nodes } else { number });
+        let number = number
+            .map(|number| if number == 0 && mode.description().speaks_maelstrom { nodes } else { number });
         let number = number.filter(|number| (1..=nodes).contains(number));
         let names = &stored.plan.config.names;
         let number = names.number(&name).map(u64::from).or(number);

@@ -9,7 +9,7 @@ use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::duration;
 use squall_pipeline::shrink::ShrinkLimit;
-use squall_pipeline::soak::{KnownCauses, Seeds, SoakResult, SoakSummary, cpus};
+use squall_pipeline::soak::{KnownCauses, Seeds, SoakResult, cpus};
 use squall_pipeline::store::Store;
 
 use super::console::{Console, print_error};
@@ -43,9 +43,9 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
     let is_found = find_bug(&console, &store)?;
     console.say("");
     console.heading("2. Run the same cluster inside turmoil without the bug, under all faults");
-    let SoakSummary { verdict, seeds, mode, operations, faults, .. } = &result.summary;
+    let SoakResult { verdict, seeds, mode, operations, faults, .. } = &result;
     let faults: u64 = faults.values().map(|counts| counts.injected).sum();
-    let simulated = duration(result.summary.simulated_ms);
+    let simulated = duration(result.simulated_ms);
     console.verdict(
         *verdict,
         &format!(

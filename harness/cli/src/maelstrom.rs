@@ -130,7 +130,7 @@ fn exercises() -> String {
 /// Prints the nodes' log output, if the user requested it.
 pub(super) fn print_log(console: &Console, plan: &RunSpec, outcome: &RunResult) {
     // Verbose output already includes the full log.
-    if !plan.config.mode.traits().is_graded || console.is_verbose() {
+    if !plan.config.system().speaks_maelstrom || console.is_verbose() {
         return;
     }
     for event in outcome.node_events.iter().filter(|event| event.what.is_log()) {

@@ -98,23 +98,23 @@ impl MergeCommand {
         }
         let mut soak = merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
         let known = self.known.unwrap_or_default();
-        known.mark(&mut soak.summary.groups);
-        if self.require_assertions && !SystemMode::from_name(&soak.summary.mode).nodes().has_programs {
+        known.mark(&mut soak.groups);
+        if self.require_assertions && !SystemMode::from_name(&soak.mode).description().has_programs {
             warn_ignored("--require-assertions");
         }
         if self.require_assertions {
             soak.require_assertions();
         }
-        soak.shortfall = records.shortfall(&config, soak.summary.seeds);
-        soak.cpu_time = records.cpu_time(soak.summary.cpu_ms);
-        let coverage = SoakCoverage::merge(&sources, soak.summary.seeds)?;
-        soak.code_coverage = coverage.summary(soak.summary.seeds);
+        soak.shortfall = records.shortfall(&config, soak.seeds);
+        soak.cpu_time = records.cpu_time(soak.cpu_ms);
+        let coverage = SoakCoverage::merge(&sources, soak.seeds)?;
+        soak.code_coverage = coverage.summary(soak.seeds);
         if self.require_complete {
             soak.require_complete();
         }
         directory.finish(&pages(system.invocation(), &soak, &coverage)?)?;
         print_summary(&console, system.invocation(), &soak);
-        known.warnings(&soak.summary.groups).iter().for_each(|warning| console.say(warning));
+        known.warnings(&soak.groups).iter().for_each(|warning| console.say(warning));
         if merged.repeated > 0 {
             console.say(format!(
                 "  {} for seeds that were in several directories",

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use squall_engine::trial::{RunSettings, SystemMode};
+use squall_engine::trial::RunSettings;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::model_program::ModelCommand;
 use squall_pipeline::programs::{Programs, acquire_privileges, tested_system};
@@ -95,12 +95,12 @@ impl ProgramFlag {
         let config = replay::read_files(path)?.1.config;
         self.check_fits(&config, path)?;
         let path = path.display();
-        if config.mode == SystemMode::Maelstrom && self.program.is_empty() {
+        if config.system().speaks_maelstrom && self.program.is_empty() {
             anyhow::bail!(
                 "{path} tested your own program, and a stored run does not say how to start it: add -- and the program with its arguments"
             );
         }
-        if config.mode == SystemMode::Servers && self.cluster_file().is_none() {
+        if config.system().has_machines && self.cluster_file().is_none() {
             anyhow::bail!(
                 "{path} tested your own servers, and a stored run does not say how to start them: add their cluster file, such as cluster.toml"
             );
@@ -131,8 +131,8 @@ impl ProgramFlag {
     /// Checks that the given program or cluster file matches the kind of system that the stored run tested.
     pub(super) fn check_fits(&self, config: &RunSettings, path: &Path) -> anyhow::Result<()> {
         let (mode, path) = (&config.mode, path.display());
-        if (*mode != SystemMode::Maelstrom && self.is_given())
-            || (*mode != SystemMode::Servers && self.cluster_file().is_some())
+        if (!mode.description().speaks_maelstrom && self.is_given())
+            || (!mode.description().has_machines && self.cluster_file().is_some())
         {
             anyhow::bail!(
                 "{path} is a run of mode {mode}, which starts no such program; remove the program from the command"

@@ -4,7 +4,7 @@ use squall_checker::{Verdict, Violation};
 
 use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::run_summary::{pluralize, shell_quote};
-use squall_engine::trial::{RunResult, RunSpec, SystemMode};
+use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::explanation::{fault_in_words, run_log};
 use squall_pipeline::pipeline::{FinishedRun, KeptRun, ShrunkRun};
 
@@ -49,7 +49,7 @@ pub(super) fn print_run(
         for note in outcome.findings.notes_and_unmet_assertions() {
             console.say(format!("  {note}"));
         }
-    } else if outcome.verdict() == Verdict::Invalid && plan.config.mode == SystemMode::Servers {
+    } else if outcome.verdict() == Verdict::Invalid && plan.config.system().has_machines {
         // A note may show that the cluster file, rather than a server, is at fault.
         for note in outcome.findings.notes() {
             console.say(format!("  note:      {note}"));

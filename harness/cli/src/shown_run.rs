@@ -40,9 +40,7 @@ impl ShownRun {
         else {
             return Self::run_again(default, program, path);
         };
-        if !Recording::is_in(&directory)
-            && (program.names_programs() || !plan.config.mode.nodes().has_programs)
-        {
+        if !Recording::is_in(&directory) && (program.names_programs() || !plan.config.system().has_programs) {
             match Self::run_again(default, program, path) {
                 Ok(run) if run.comparison == Comparison::Same => return Ok(run),
                 Ok(_) => print_line(&format!(
@@ -50,7 +48,7 @@ impl ShownRun {
                     path.display()
                 )),
                 // A user's Rust system can be run only from its own test binary.
-                Err(_) if plan.config.mode.traits().is_of_a_test => {}
+                Err(_) if plan.config.system().is_of_a_test => {}
                 Err(error) => return Err(error),
             }
         }

@@ -1,4 +1,4 @@
-//! The crash consistency model of simulated disks: which changes survive a power loss.
+//! The crash consistency model of simulated disks: which changes survive a power loss, and which faults are active.
 //!
 //! A [`Journal`] tracks the location and order of changes. A [`Store`] holds file contents and directory entries in two
 //! versions: the one that applications see and the durable one. The store reports each change to the journal, which
@@ -30,6 +30,40 @@ pub const WHOLE: Range<u64> = 0..u64::MAX;
 /// The journal's capacity, beyond which it commits its oldest changes. Also limits the append boundaries tracked per
 /// file.
 const CHANGES_MAX: usize = 10_000;
+
+/// The disk faults that are currently active.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[doc(hidden)]
+pub struct DiskConditions {
+    /// Extra latency added to every fsync, in nanoseconds.
+    pub sync_delay_ns: u64,
+    /// Which fsyncs fail with `EIO`. Their dirty pages are never written.
+    pub failing_syncs: Option<FailingSyncs>,
+    /// If true, every fsync reports success but makes nothing durable.
+    pub syncs_lie: bool,
+    /// Whether and how the disk is full. Syscalls that need more space fail with `ENOSPC`.
+    pub fullness: Option<Fullness>,
+}
+
+/// Which fsyncs a fault causes to fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
+pub enum FailingSyncs {
+    /// Every fsync fails.
+    All,
+    /// Only the first fsync fails. The number identifies the fault.
+    One(u64),
+}
+
+/// How much space a full disk has left, apart from space preallocated with `fallocate`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
+pub enum Fullness {
+    /// No file can grow.
+    NoByte,
+    /// A file can still fill its last block, as on ext4, so short writes are possible.
+    NoBlock,
+}
 
 /// The crash consistency guarantees of a file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -15,6 +15,8 @@ pub mod nemesis;
 pub mod sans_io;
 pub mod sim;
 pub mod system;
+#[doc(hidden)]
+pub mod systems;
 pub mod trial;
 
 #[cfg(feature = "built-in")]

@@ -9,9 +9,10 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
+use squall_durability::DiskConditions;
 use tokio::runtime::Builder;
 
-use crate::disk::{DiskConfig, DiskFaults, Loss};
+use crate::disk::{DiskConfig, Loss};
 use crate::kernel::{self, Draw};
 use crate::links::Links;
 use crate::process::launch_here;
@@ -203,7 +204,8 @@ impl Hosts {
     }
 
     /// Sets the active faults on a host's disk.
-    pub fn set_disk_faults(&mut self, host: usize, faults: DiskFaults) {
+    #[doc(hidden)]
+    pub fn set_disk_conditions(&mut self, host: usize, faults: DiskConditions) {
         in_kernel(|kernel| kernel.disk_of(host).faults = faults);
     }
 

@@ -40,6 +40,7 @@
 //! A thread runs one simulation at a time. This crate does not choose faults: [`links::Links`] decides how each message
 //! is delivered.
 
+mod compat;
 #[doc(hidden)]
 pub mod disk;
 pub mod fs;

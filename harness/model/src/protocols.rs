@@ -34,41 +34,6 @@ names! {
 #[doc(hidden)]
 pub const DEFAULT_MODE: Mode = Mode::Paxos;
 
-/// The properties of a protocol that decide where faults are injected and which are tolerated.
-#[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
-pub struct ProtocolTraits {
-    /// True if several servers store the data.
-    pub is_replicated: bool,
-    /// True if the data is only in memory, and only the first server, which assigns the roles, has a disk.
-    pub has_diskless_replicas: bool,
-    /// True if the keys are divided among groups of three replicas, which an administrator reconfigures.
-    pub has_groups: bool,
-    /// The kind of message in which the leader sends an operation to the other replicas.
-    pub proposal: &'static str,
-}
-
-impl Mode {
-    /// Returns the properties of this protocol.
-    #[doc(hidden)]
-    pub fn traits(self) -> ProtocolTraits {
-        let usual = ProtocolTraits {
-            is_replicated: true,
-            has_diskless_replicas: false,
-            has_groups: false,
-            proposal: "accept",
-        };
-        match self {
-            Self::Single => ProtocolTraits { is_replicated: false, ..usual },
-            Self::Paxos => usual,
-            Self::PrimaryBackup => {
-                ProtocolTraits { has_diskless_replicas: true, proposal: "forward", ..usual }
-            }
-            Self::Sharded => ProtocolTraits { has_groups: true, ..usual },
-        }
-    }
-}
-
 /// How reads are served.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -127,5 +127,5 @@ fn stable_latencies(lines: &[HistoryLine]) -> Vec<(u64, u64)> {
 
 /// Returns the Maelstrom grading metrics, or `None` if this is not a Maelstrom run or it has no operations.
 pub fn figures(config: &RunSettings, outcome: &RunResult) -> Option<Figures> {
-    config.mode.traits().is_graded.then(|| Figures::from_result(outcome))?
+    config.system().speaks_maelstrom.then(|| Figures::from_result(outcome))?
 }

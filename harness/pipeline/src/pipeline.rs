@@ -218,7 +218,7 @@ impl ShrunkRun {
         if system.is_interrupted() {
             return Ok(None);
         }
-        let has_test = system.traits().is_in_squall;
+        let has_test = system.description().is_in_squall;
         let diagnosis = Diagnosis {
             explanation,
             shrunk_from: Some(PlanSize::from_run(&plan.config, original)),

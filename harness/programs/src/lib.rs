@@ -20,8 +20,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use squall_engine::sans_io::{Boot, SansIo, sans_io};
+use squall_engine::systems;
 use squall_engine::trial::{
-    RunContext, RunOptions, RunResult, RunSpec, RuntimeOptions, Simulator, SystemMode, SystemUnderTest,
+    RunContext, RunOptions, RunResult, RunSpec, RuntimeOptions, Simulator, SystemUnderTest,
 };
 use squall_tracer::{Command, CoverageCollector, check_own_addresses, self_check};
 use squall_workloads::application::Application;
@@ -106,7 +107,7 @@ impl MaelstromSystem {
 
 impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
     fn mode(&self) -> String {
-        SystemMode::Maelstrom.into()
+        systems::MAELSTROM.name.into()
     }
 
     fn nodes(&self) -> u32 {
@@ -130,7 +131,7 @@ impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
     }
 
     fn default_simulator(&self) -> Simulator {
-        Simulator::EventLoop
+        systems::MAELSTROM.simulator
     }
 }
 
@@ -446,7 +447,7 @@ macro_rules! test_servers {
     ($($workload:ty: $run:ident),*) => {$(
         impl SystemUnderTest<$workload> for ServerSystem {
             fn mode(&self) -> String {
-                SystemMode::Servers.into()
+                systems::SERVERS.name.into()
             }
 
             fn nodes(&self) -> u32 {
@@ -469,7 +470,7 @@ macro_rules! test_servers {
             }
 
             fn default_simulator(&self) -> Simulator {
-                Simulator::EventLoop
+                systems::SERVERS.simulator
             }
         }
     )*};

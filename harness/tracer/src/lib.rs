@@ -65,10 +65,7 @@ pub use limits::{
     interrupt_programs, traced_cpu_time,
 };
 #[doc(hidden)]
-pub use machine_faults::{
-    DiskConditions, FailingSyncs, FileCorruption, Fullness, MachineActivity, Span, SpanKind, StallChoice,
-    Stalls,
-};
+pub use machine_faults::{FileCorruption, MachineActivity, Span, SpanKind, StallChoice, Stalls};
 #[doc(hidden)]
 pub use platform::{
     CoverageCollector, DATA_DIRECTORY, HostFiles, MachineConfig, NetworkInterface, Routes, Sandbox, Snapshot,
@@ -76,7 +73,7 @@ pub use platform::{
 };
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_cpu_time, widen};
 #[doc(hidden)]
-pub use squall_durability::{Rules as DiskRules, Tearing};
+pub use squall_durability::{DiskConditions, FailingSyncs, Fullness, Rules as DiskRules, Tearing};
 #[doc(hidden)]
 pub use squall_model::machine::{
     Awaited, CrashPoint, DiskError, FileOperation, LoggedCall, Loss, Spared, StallPlace, Wait, WaitReason,

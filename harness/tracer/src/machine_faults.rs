@@ -1,35 +1,4 @@
-//! Disk and scheduling faults for a sandbox, and the activity that it reports.
-
-/// The disk faults that are currently active.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct DiskConditions {
-    /// Extra latency added to every fsync, in nanoseconds.
-    pub sync_delay_ns: u64,
-    /// Which fsyncs fail with `EIO`. Their dirty pages are never written.
-    pub failing_syncs: Option<FailingSyncs>,
-    /// If true, every fsync reports success but makes nothing durable.
-    pub syncs_lie: bool,
-    /// Whether and how the disk is full. Syscalls that need more space fail with `ENOSPC`.
-    pub fullness: Option<Fullness>,
-}
-
-/// Which fsyncs a fault causes to fail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum FailingSyncs {
-    /// Every fsync fails.
-    All,
-    /// Only the first fsync fails. The number identifies the fault.
-    One(u64),
-}
-
-/// How much space a full disk has left, apart from space preallocated with `fallocate`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Fullness {
-    /// No file can grow.
-    NoByte,
-    /// A file can still fill its last block, as on ext4, so short writes are possible.
-    NoBlock,
-}
+//! Disk corruption and scheduling faults for a sandbox, and the activity that it reports.
 
 /// Corruption of data that was already fsynced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -87,7 +56,7 @@ pub enum SpanKind {
 /// What has happened on a machine since its activity was last collected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MachineActivity {
-    /// True if a [disk fault](DiskConditions) affected a syscall.
+    /// True if a [disk fault](crate::DiskConditions) affected a syscall.
     pub is_disk_fault_hit: bool,
     /// A description of the first error that a disk fault caused.
     pub disk_error: Option<String>,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{anyhow, ensure};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use squall_engine::nemesis::Selection;
+use squall_engine::nemesis::FaultSelection;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::programs::{ClusterFile, ProgramError};
 use squall_pipeline::soak::Campaign;
@@ -150,7 +150,7 @@ impl SoakOptions {
         let program = ProgramFlag::from_arg_matches(&self.matches)?;
         let requested = ExperimentFlags::from_arg_matches(&self.matches)?.requested();
         ensure!(
-            program.names_programs() || default.traits().is_in_squall,
+            program.names_programs() || default.description().is_in_squall,
             "a job runs the squall binary, which does not contain this Rust test; shard it with `soak --shard I/N`"
         );
         let cluster = self.cluster_file().map(ClusterFile::read).transpose()?;
@@ -169,7 +169,7 @@ impl SoakOptions {
                     Some(ProgramError::Machine(reason)) => reason.to_string(),
                     _ => return Err(error),
                 };
-                requested.nemesis.as_deref().map(str::parse::<Selection>).transpose()?;
+                requested.nemesis.as_deref().map(str::parse::<FaultSelection>).transpose()?;
                 print_line(&format!(
                     "warning: the soak cannot start on this machine, so its options are only partly checked: {reason}"
                 ));

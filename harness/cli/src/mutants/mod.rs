@@ -87,7 +87,7 @@ pub(crate) struct MutantsCommand {
 impl MutantsCommand {
     /// Returns the bug searches selected by the flags.
     fn hunts(&self, system: &TestedSystem, requested: &ExperimentConfig) -> anyhow::Result<Vec<Hunt>> {
-        if !system.traits().is_in_squall {
+        if !system.description().is_in_squall {
             let mut hunts = user_bug_searches(&system.experiment(requested)?);
             anyhow::ensure!(!hunts.is_empty(), "this trial has no planted bugs; list them with .mutants(…)");
             hunts
@@ -279,7 +279,7 @@ fn print_shrinking(console: &Console, system: &TestedSystem, results: &MutantRes
     let cpu_ms = percentiles(|shrunk| shrunk.cpu_us / 1_000);
     let minimal = all.iter().filter(|shrunk| shrunk.is_minimal).count();
     let holds = all.iter().filter(|shrunk| shrunk.holds_under_turmoil).count();
-    let second = system.traits().reference_simulator;
+    let second = system.description().reference_simulator;
     let holds = second
         .map_or_else(String::new, |second| format!(", {holds} of {} also fail under {second}", all.len()));
     console.say(format!(

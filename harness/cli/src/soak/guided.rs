@@ -217,7 +217,7 @@ fn finish(
         corpus: search.corpus(),
         states: search.states(),
         // The coverage table lists only events of the built-in protocols.
-        covered: job.system.traits().is_in_squall.then(|| search.covered()),
+        covered: job.system.description().is_in_squall.then(|| search.covered()),
         failures: &tally.failures,
         can_resume,
         changed_files: output.journal.borrow_mut().find_changed_files()?,

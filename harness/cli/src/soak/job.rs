@@ -90,7 +90,7 @@ impl SoakJob<'_> {
         let (directory, mut journal) = self.open(store, &config, &origin, &mut |text| {
             let record: SeedRecord =
                 serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
-            let seed = record.line.run.seed;
+            let seed = record.run.seed;
             let position = self.seeds.position(seed);
             let position = position.ok_or_else(|| format!("seed {seed:#x} does not belong to this soak"))?;
             let is_new = finished.insert(position);
@@ -121,14 +121,14 @@ impl SoakJob<'_> {
         (soak.cpu_time, soak.changed_files) = (journal.borrow().cpu_time(), changed_files);
         (soak.shortfall, soak.can_resume) = (shortfall, can_resume);
         let coverage = recorder.coverage();
-        soak.code_coverage = coverage.summary(soak.summary.seeds);
+        soak.code_coverage = coverage.summary(soak.seeds);
         self.judge(&mut soak);
-        if soak.summary.seeds == 0 && signals::caught().is_some() {
+        if soak.seeds == 0 && signals::caught().is_some() {
             print_line("the signal came before the end of the first seed");
         } else {
             print_summary(self.console, self.system.invocation(), &soak);
         }
-        self.known.warnings(&soak.summary.groups).iter().for_each(|warning| self.console.say(warning));
+        self.known.warnings(&soak.groups).iter().for_each(|warning| self.console.say(warning));
         let caught = self.finish(
             output,
             pages(self.system.invocation(), &soak, &coverage)?,
@@ -157,12 +157,12 @@ impl SoakJob<'_> {
         let mut progress =
             ProgressMeter::new(self.console, "seeds", if self.seeds.is_endless() { 0 } else { left(tally) });
         let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
-            self.note_verdict(report.record.line.run.verdict);
+            self.note_verdict(report.record.run.verdict);
             let failure = store_failure(self.system, &mut report, &output.directory)?;
             let text = serde_json::to_string(&report.record).expect("a line is plain data");
             output.add_line(&text)?;
             recorder.add_seed()?;
-            progress.suspend(|| print_seed(self.console, &report.record.line, failure.as_ref()));
+            progress.suspend(|| print_seed(self.console, &report.record, failure.as_ref()));
             if self.json {
                 self.console.json_line(&text)?;
             }
@@ -192,7 +192,7 @@ impl SoakJob<'_> {
 
     /// Applies the flags that affect the verdict and the exit code.
     fn judge(&self, soak: &mut SoakResult) {
-        self.known.mark(&mut soak.summary.groups);
+        self.known.mark(&mut soak.groups);
         if self.requires_assertions {
             soak.require_assertions();
         }
@@ -298,7 +298,7 @@ fn store_failure(
     directory: &SoakDirectory,
 ) -> anyhow::Result<Option<FinishedRun>> {
     let Some(failure) = report.failure.take() else { return Ok(None) };
-    let ((plan, outcome), line) = (*failure, &mut report.record.line.run);
+    let ((plan, outcome), line) = (*failure, &mut report.record.run);
     let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
     let stored = run.store(RunPlace::Soak(directory, &format!("{}-{:#x}", line.mode, line.seed)));
     let (_, record) = stored.inspect_err(|_| print_line(&run.summary(None))).map_err(UnstoredFailure)?;

@@ -256,7 +256,7 @@ impl SoakCommand {
         }
         let (soak, caught) = job.run(&store)?;
         publish(system.invocation(), &soak)?;
-        self.open.show(&soak.summary.results);
+        self.open.show(&soak.results);
         if self.output.json {
             console.json(&soak)?;
         }
@@ -267,14 +267,11 @@ impl SoakCommand {
 /// Returns a soak's exit code. Violations take precedence, then nondeterminism, then all other results. Violations with
 /// known causes are ignored.
 pub(crate) fn exit_code(soak: &SoakResult) -> Exit {
-    let summary = &soak.summary;
-    let are_all_known = !summary.groups.is_empty() && summary.groups.iter().all(|group| group.is_known);
-    match summary.verdict {
+    let are_all_known = !soak.groups.is_empty() && soak.groups.iter().all(|group| group.is_known);
+    match soak.verdict {
         Verdict::Invalid if !are_all_known || soak.fails_for_assertions => Exit::Invalid,
-        _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
-        Verdict::Invalid if summary.verdicts.unknown > 0 || soak.fails_as_incomplete => {
-            Verdict::Unknown.into()
-        }
+        _ if !soak.not_deterministic.is_empty() => Exit::NotDeterministic,
+        Verdict::Invalid if soak.verdicts.unknown > 0 || soak.fails_as_incomplete => Verdict::Unknown.into(),
         Verdict::Invalid => Exit::Valid,
         other => other.into(),
     }

@@ -15,7 +15,7 @@ use squall_pipeline::report::soak::{
     annotations_for, duration, index_for, junit_for, step_summary_for, two_digits,
 };
 use squall_pipeline::soak::{
-    CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, Shortfall, SoakResult, SoakSummary,
+    CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedRecord, Shortfall, SoakResult,
     changed_files_warning,
 };
 use squall_pipeline::store::{SoakPages, append_file};
@@ -28,7 +28,7 @@ const GROUPS_MAX: usize = 10;
 const HOLES_MAX: usize = 6;
 
 /// Prints a seed's result. Valid seeds are printed only in verbose mode.
-pub(super) fn print_seed(console: &Console, line: &SeedLine, failure: Option<&FinishedRun>) {
+pub(super) fn print_seed(console: &Console, line: &SeedRecord, failure: Option<&FinishedRun>) {
     let run = &line.run;
     let seed = run.seed;
     if let Some(failure) = failure {
@@ -39,7 +39,7 @@ pub(super) fn print_seed(console: &Console, line: &SeedLine, failure: Option<&Fi
         let (verdict, replay) = (run.verdict, &run.replay);
         let reason = match run.violations.first() {
             Some(violation) => format!("{}: {}", violation.check, violation.message),
-            None => line.remarks.join("; "),
+            None => line.notes.join("; "),
         };
         console.verdict(verdict, &format!("{verdict}: seed {seed:#x}: {reason}\n  replay:    {replay}"));
     }
@@ -62,7 +62,7 @@ pub(crate) fn pages(
 /// Prints annotations and writes the step summary if the command runs in GitHub Actions.
 pub(crate) fn publish(invocation: &Invocation, soak: &SoakResult) -> anyhow::Result<()> {
     if std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true") {
-        annotations_for(invocation, &soak.summary).lines().for_each(print_workflow_command);
+        annotations_for(invocation, soak).lines().for_each(print_workflow_command);
     }
     if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()) {
         append_file(Path::new(&path), &step_summary_for(invocation, soak))?;
@@ -72,19 +72,18 @@ pub(crate) fn publish(invocation: &Invocation, soak: &SoakResult) -> anyhow::Res
 
 /// Prints the summary of a soak.
 pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &SoakResult) {
-    let summary = &soak.summary;
-    let SoakSummary { verdict, mode, workload, verdicts, .. } = summary;
-    let seeds = pluralize(summary.seeds, "seed");
-    let headline = match summary.seeds {
+    let SoakResult { verdict, mode, workload, verdicts, .. } = soak;
+    let seeds = pluralize(soak.seeds, "seed");
+    let headline = match soak.seeds {
         0 => "no seed has finished".into(),
         _ => format!("{seeds} of {mode} {workload}: {verdicts}"),
     };
     console.verdict(*verdict, &format!("{verdict}: {headline}"));
-    let lines = summary_lines(soak).into_iter().chain(configuration_lines(summary));
+    let lines = summary_lines(soak).into_iter().chain(configuration_lines(soak));
     for (name, text) in lines.chain(failure_lines(invocation, soak)) {
         console.say(format!("  {name:<12} {text}"));
     }
-    for (family, line) in &summary.recovery {
+    for (family, line) in &soak.recovery {
         let (first, full) = (line.first_ms, line.full_ms);
         console.detail(format!(
             "  {:<12} after {family} faults: median {} ms to the first operation, {} ms to full service; at most {} ms and \
@@ -92,16 +91,16 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
             "recovery", first.p50, full.p50, first.max, full.max
         ));
     }
-    for table in &summary.coverage {
+    for table in &soak.coverage {
         console.say(format!("  {:<12} {}", "coverage", coverage_text(table)));
         console.detail(table.text());
     }
     for (name, text) in soak.code_coverage.iter().flat_map(CoverageSummary::lines) {
         console.say(format!("  {name:<12} {text}"));
     }
-    console.say(format!("  {:<12} {}/index.html", "results", summary.results));
+    console.say(format!("  {:<12} {}/index.html", "results", soak.results));
     print_caveats(&soak.shortfall, &soak.changed_files);
-    let stored = summary.failures.iter().filter(|failure| failure.results.is_some()).count() as u64;
+    let stored = soak.failures.iter().filter(|failure| failure.results.is_some()).count() as u64;
     if verdicts.invalid > stored {
         print_line(&format!(
             "  {} stored in full; the limit is {FAILURES_PER_CAUSE_MAX} per cause and {FAILURES_MAX} in total. Run the \
@@ -123,19 +122,20 @@ pub(super) fn print_caveats(shortfall: &Shortfall, changed_files: &BTreeSet<Stri
 }
 
 /// Returns the summary lines common to all soaks, as (label, text) pairs.
-fn summary_lines(SoakResult { summary, cpu_time, .. }: &SoakResult) -> Vec<(&'static str, String)> {
-    let operations = summary.operations;
-    let (first, all) = (summary.recovery_first_ms, summary.recovery_all_ms);
+fn summary_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
+    let cpu_time = &soak.cpu_time;
+    let operations = soak.operations;
+    let (first, all) = (soak.recovery_first_ms, soak.recovery_all_ms);
     let fault = |(family, counts): (&String, &squall_engine::trial::record::FaultCounts)| {
         format!("{} {family} ({} effective)", counts.injected, counts.effective)
     };
-    let faults: Vec<String> = summary.faults.iter().map(fault).collect();
+    let faults: Vec<String> = soak.faults.iter().map(fault).collect();
     let mut lines = vec![
         (
             "operations",
             format!(
                 "{} ok, {} fail, {} info; {} ok per seed (median)",
-                operations.ok, operations.fail, operations.info, summary.completed_operations_per_seed_median
+                operations.ok, operations.fail, operations.info, soak.completed_operations_per_seed_median
             ),
         ),
         ("faults", if faults.is_empty() { "none".into() } else { faults.join(", ") }),
@@ -150,8 +150,8 @@ fn summary_lines(SoakResult { summary, cpu_time, .. }: &SoakResult) -> Vec<(&'st
             "time",
             format!(
                 "{} simulated in {}, with {} of CPU time",
-                duration(summary.simulated_ms),
-                duration(summary.elapsed_ms),
+                duration(soak.simulated_ms),
+                duration(soak.elapsed_ms),
                 duration(cpu_time.total_ms)
             ),
         ),
@@ -160,40 +160,40 @@ fn summary_lines(SoakResult { summary, cpu_time, .. }: &SoakResult) -> Vec<(&'st
             "speed",
             format!(
                 "{:.0} seeds and {:.0} operations per minute of the seeds' own CPU time",
-                summary.seeds_per_cpu_minute, summary.operations_per_cpu_minute
+                soak.seeds_per_cpu_minute, soak.operations_per_cpu_minute
             ),
         ),
     ];
-    if let Some(bound) = summary.failure_probability_max {
+    if let Some(bound) = soak.failure_probability_max {
         let percent = two_digits(100.0 * bound);
         lines.push((
             "confidence",
             format!("a seed fails with a probability under {percent} % (95 % confidence)"),
         ));
     }
-    lines.extend(summary.common_remarks.iter().map(|note| ("in all seeds", note.clone())));
-    if !summary.not_deterministic.is_empty() {
-        let seeds: Vec<String> = summary.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect();
+    lines.extend(soak.common_notes.iter().map(|note| ("in all seeds", note.clone())));
+    if !soak.not_deterministic.is_empty() {
+        let seeds: Vec<String> = soak.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect();
         let text = format!("the same plan produced different runs for these seeds: {}", seeds.join(", "));
         lines.push(("determinism", text));
     }
-    if summary.outside_model > 0 {
-        let seeds = pluralize(summary.outside_model, "seed");
+    if soak.outside_model > 0 {
+        let seeds = pluralize(soak.outside_model, "seed");
         lines.push(("fault model", format!("{seeds} had faults that the mode is not guaranteed to survive")));
     }
     lines
 }
 
 /// Returns one line of verdict counts per combination of mode and workload, if the soak ran more than one.
-fn configuration_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
-    if summary.configurations.len() < 2 {
+fn configuration_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
+    if soak.configurations.len() < 2 {
         return Vec::new();
     }
     let line = |line: &squall_pipeline::soak::ConfigurationLine| {
         let name = format!("{} {}", line.mode, line.workload);
         ("", format!("{name:<28} {}", line.verdicts))
     };
-    summary.configurations.iter().map(line).collect()
+    soak.configurations.iter().map(line).collect()
 }
 
 /// Formats the number of (event, fault family) pairs covered, followed by the first few uncovered pairs.
@@ -216,7 +216,6 @@ fn coverage_text(table: &CoverageTable) -> String {
 /// Returns the summary lines for each failure cause: its name, its explanation, its report and the next step.
 fn failure_lines(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
-    let summary = &soak.summary;
     for (group, next) in soak.shown_groups().take(GROUPS_MAX) {
         let label = if group.is_known { "known cause" } else { "cause" };
         lines.push((label, format!("{}: {}", group.title(), pluralize(group.seeds, "seed"))));
@@ -230,8 +229,8 @@ fn failure_lines(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static st
             lines.extend(next.command(invocation).map(|command| ("", command)));
         }
     }
-    if summary.groups.len() > GROUPS_MAX {
-        lines.push(("", format!("and {} more causes", summary.groups.len() - GROUPS_MAX)));
+    if soak.groups.len() > GROUPS_MAX {
+        lines.push(("", format!("and {} more causes", soak.groups.len() - GROUPS_MAX)));
     }
     lines
 }

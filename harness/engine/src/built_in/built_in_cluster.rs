@@ -240,7 +240,7 @@ impl<W: RequestMapping> SystemUnderTest<W> for BuiltInCluster {
     }
 
     fn default_simulator(&self) -> Simulator {
-        Simulator::EventLoop
+        crate::systems::PAXOS.simulator
     }
 
     fn is_built_in(&self) -> bool {

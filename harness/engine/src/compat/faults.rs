@@ -1,21 +1,14 @@
-//! The stable fault and trigger types, and their conversions to and from the internal types.
+//! The stable types for planned faults and triggers, and their conversions to and from the internal types.
 //!
-//! The stable types have no variant for operator actions. An action is encoded as a delay of the message kind
-//! `operator-NAME`, which no server sends. A maintenance task is encoded as a second message kind.
-//!
-//! They have no field for a log pattern either, so a log trigger is encoded as the event name `log /PATTERN/`. A
+//! The stable trigger has no field for a log pattern, so a log trigger is encoded as the event name `log /PATTERN/`. A
 //! trigger's delay is appended to the event name.
 
 use std::fmt::{self, Display, Formatter, Write};
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
-use crate::nemesis::{
-    Action, Fault, FaultId, FaultSpec, LinkFault, Links, PlannedFaultSpec, ServerFault, Target, TriggerEvent,
-    TriggerPhase, TriggerSpec,
-};
-
-const ACTION_PREFIX: &str = "operator-";
+use super::fault_conversions::decoded_fault;
+use crate::nemesis::{Fault, FaultId, PlannedFaultSpec, Target, TriggerEvent, TriggerPhase, TriggerSpec};
 
 /// A fault and when it happens: one line of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -63,35 +56,6 @@ impl Trigger {
     }
 }
 
-impl Action {
-    /// Returns a fault that performs this action on `target`.
-    pub fn on(self, target: Target) -> Fault {
-        encoded_fault(FaultSpec::Server(self.targeting(target)))
-    }
-
-    /// Returns the operator action that `fault` encodes, if any, and its target server.
-    pub fn of(fault: &Fault) -> Option<(Self, Target)> {
-        let Fault::Link(LinkFault::Delay { links: Links::From(target), kinds, .. }) = fault else {
-            return None;
-        };
-        let [kind] = kinds.as_slice() else { return None };
-        let name = kind.strip_prefix(ACTION_PREFIX)?;
-        Some((Self::ALL.into_iter().find(|action| action.name() == name)?, *target))
-    }
-}
-
-/// Decodes a fault from its stable encoding.
-pub(super) fn decoded_fault(fault: FaultSpec) -> FaultSpec {
-    let FaultSpec::Common(common) = &fault else { return fault };
-    if let Fault::Link(LinkFault::Delay { links: Links::From(target), kinds, .. }) = common
-        && let [kind, task] = kinds.as_slice()
-        && kind.strip_prefix(ACTION_PREFIX) == Some("maintain")
-    {
-        return FaultSpec::Server(ServerFault::Maintain { target: *target, task: task.clone() });
-    }
-    Action::of(common).map_or(fault, |(action, target)| FaultSpec::Server(action.targeting(target)))
-}
-
 /// Decodes a trigger from its stable encoding.
 fn decoded_trigger(trigger: TriggerSpec) -> TriggerSpec {
     let parts = trigger.event.name().and_then(|name| name.strip_suffix('/')?.split_once(" /"));
@@ -109,20 +73,6 @@ pub(super) fn decoded(planned: PlannedFaultSpec) -> PlannedFaultSpec {
 /// Converts stable faults to the internal type.
 pub(super) fn all_decoded(faults: &[PlannedFault]) -> Vec<PlannedFaultSpec> {
     faults.iter().map(|planned| decoded(planned.clone().into())).collect()
-}
-
-/// Encodes a fault as the stable type.
-pub(super) fn encoded_fault(fault: FaultSpec) -> Fault {
-    match fault {
-        FaultSpec::Common(fault) => fault,
-        FaultSpec::Server(fault) => {
-            let mut kinds = vec![format!("{ACTION_PREFIX}{}", fault.name())];
-            if let ServerFault::Maintain { task, .. } = &fault {
-                kinds.push(task.clone());
-            }
-            LinkFault::Delay { links: Links::From(fault.target()), min_ms: 1, max_ms: 1, kinds }.into()
-        }
-    }
 }
 
 impl From<TriggerSpec> for Trigger {
@@ -144,27 +94,14 @@ impl From<Trigger> for TriggerSpec {
 
 impl From<PlannedFaultSpec> for PlannedFault {
     fn from(PlannedFaultSpec { id, at_ms, for_ms, on, fault }: PlannedFaultSpec) -> Self {
-        Self { id, at_ms, for_ms, on: on.map(Trigger::from), fault: encoded_fault(fault) }
+        Self { id, at_ms, for_ms, on: on.map(Trigger::from), fault: fault.into() }
     }
 }
 
 /// Leaves the fault and the event in their schema 1 encoding.
 impl From<PlannedFault> for PlannedFaultSpec {
     fn from(PlannedFault { id, at_ms, for_ms, on, fault }: PlannedFault) -> Self {
-        Self { id, at_ms, for_ms, on: on.map(TriggerSpec::from), fault: FaultSpec::Common(fault) }
-    }
-}
-
-impl<'de> Deserialize<'de> for Fault {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        FaultSpec::deserialize(deserializer).map(encoded_fault)
-    }
-}
-
-impl Display for Fault {
-    /// Formats the fault in plan syntax: `isolate leader, clients reach all`.
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        decoded_fault(self.clone().into()).fmt(f)
+        Self { id, at_ms, for_ms, on: on.map(TriggerSpec::from), fault: fault.into() }
     }
 }
 

@@ -3,10 +3,10 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use super::faults::encoded_fault;
+use super::fault_conversions::is_stable;
 use super::sentences::event_kind;
 use crate::facts::ServerEventKind;
-use crate::nemesis::{Action, DiskEffect, DiskLoss, Fault, FaultId, FaultSpec, ServerFault};
+use crate::nemesis::{Action, DiskEffect, DiskEffectSpec, DiskLoss, Fault, FaultId, FaultSpec, ServerFault};
 use crate::sans_io::{SansIo, SansIoNode};
 use crate::sim::{MachineEvents, ServerMachines};
 
@@ -78,16 +78,17 @@ impl<N: SansIoNode> SansIo<N> {
 }
 
 impl ServerMachines for Arc<dyn Machines> {
-    fn supports(&self, fault: &Fault) -> bool {
-        (**self).supports(fault)
+    fn supports(&self, fault: &FaultSpec) -> bool {
+        let is_known = is_stable(fault) || matches!(fault, FaultSpec::Server(_));
+        is_known && (**self).supports(&fault.clone().into())
     }
 
     fn can_stall(&self) -> bool {
         (**self).can_stall()
     }
 
-    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]) {
-        let effects: Vec<_> = effects.iter().map(|(_, effect)| *effect).collect();
+    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffectSpec)]) {
+        let effects: Vec<_> = effects.iter().map(|(_, effect)| DiskEffect::of(*effect)).collect();
         (**self).set_disk_effects(server, &effects);
     }
 
@@ -99,12 +100,8 @@ impl ServerMachines for Arc<dyn Machines> {
         (**self).crash(server, starts, loss).into_iter().map(|words| event_kind("lost", words)).collect()
     }
 
-    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
-        (**self).damage(server, fault, effect)
-    }
-
-    fn supports_server_fault(&self, fault: &ServerFault) -> bool {
-        (**self).supports(&encoded_fault(FaultSpec::Server(fault.clone())))
+    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffectSpec) -> Option<String> {
+        (**self).damage(server, fault, DiskEffect::of(effect))
     }
 
     fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool {

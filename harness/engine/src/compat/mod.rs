@@ -6,6 +6,8 @@
 #[cfg(feature = "built-in")]
 pub(crate) mod built_in;
 pub(crate) mod commands;
+pub(crate) mod fault_conversions;
+pub(crate) mod fault_families;
 pub(crate) mod faults;
 pub(crate) mod machines;
 pub(crate) mod nemesis;
@@ -14,4 +16,7 @@ pub mod plan;
 #[cfg(feature = "built-in")]
 pub(crate) mod planted_bug;
 pub mod runs;
+pub(crate) mod selection;
 pub mod sentences;
+pub(crate) mod surface;
+pub(crate) mod topology;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use squall_workloads::Decide;
 
 use super::faults::{PlannedFault, all_decoded};
+use super::surface::UserSurface;
 use crate::nemesis::budget::time_without_service_ms;
 use crate::nemesis::validate::check_contradictions;
 use crate::nemesis::{
@@ -15,7 +16,7 @@ use crate::nemesis::{
 
 /// Generates the fault plan for one run. The result is deterministic and passes [`validate`].
 pub fn generate(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<PlannedFault> {
-    generate_fault_plan(selection, decide, topology).into_iter().map(Into::into).collect()
+    generate_fault_plan(&selection.into(), decide, &topology.into()).into_iter().map(Into::into).collect()
 }
 
 /// Checks that a plan can run on this cluster.
@@ -24,7 +25,7 @@ pub fn generate(selection: &Selection, decide: &Decide, topology: &Topology) -> 
 ///
 /// Returns an error for the first fault that cannot run.
 pub fn validate(faults: &[PlannedFault], topology: &Topology) -> Result<(), PlanError> {
-    check_plan(&all_decoded(faults), topology)
+    check_plan(&all_decoded(faults), &topology.into())
 }
 
 /// Checks that no fault in a plan prevents another from ever firing.
@@ -38,7 +39,7 @@ pub fn contradictions(faults: &[PlannedFault]) -> Result<(), PlanError> {
 
 /// Returns how long faults may make the service unavailable during the chaos phase, in milliseconds.
 pub fn stopped_ms(faults: &[PlannedFault], topology: &Topology) -> u64 {
-    time_without_service_ms(&all_decoded(faults), topology)
+    time_without_service_ms(&all_decoded(faults), &topology.into())
 }
 
 /// A plan parsed from text, with the line number of each fault.
@@ -66,7 +67,7 @@ impl ParsedPlan {
     ///
     /// Returns an error, with a line number, for the first fault that cannot run.
     pub fn check(&self, topology: &Topology) -> Result<(), ReadError> {
-        WrittenPlan { faults: all_decoded(&self.faults), lines: self.lines.clone() }.check(topology)
+        WrittenPlan { faults: all_decoded(&self.faults), lines: self.lines.clone() }.check(&topology.into())
     }
 }
 
@@ -113,19 +114,19 @@ impl Nemesis {
     /// Ends expired faults and starts those that are due. `now_ms` is the time since the chaos phase began. Call this
     /// once per simulation step, or at the times that [`next_ms`](Self::next_ms) returns.
     pub fn tick(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
-        let changes = self.interpreter.tick(now_ms, surface);
+        let changes = self.interpreter.tick(now_ms, &mut UserSurface(surface));
         self.events(changes)
     }
 
     /// Ends all active faults, cancels pending ones, and restarts every server that is down.
     pub fn heal_all(&mut self, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
-        let changes = self.interpreter.heal_all(surface);
+        let changes = self.interpreter.heal_all(&mut UserSurface(surface));
         self.events(changes)
     }
 
     /// Like `heal_all`, but only for faults planned before `now_ms`. Later faults still start on schedule.
     pub fn heal_before(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
-        let changes = self.interpreter.heal_before(now_ms, surface);
+        let changes = self.interpreter.heal_before(now_ms, &mut UserSurface(surface));
         self.events(changes)
     }
 

@@ -14,7 +14,7 @@ use crate::nemesis::{Limits, Selection, ToleratedCorruption, Topology};
 use crate::sim::{LostMessage, PlannedSchedule};
 use crate::trial::{
     EnabledBug, InvalidPlan, InvalidStep, Minima, OpenSizes, RunSettings, RunSpec, SCHEMA_LATEST,
-    SeedSettings, SpecFile, SystemMode, SystemRules,
+    SeedSettings, SpecFile, SystemRules,
 };
 
 /// The schema version of a [`Plan`].
@@ -148,7 +148,7 @@ impl RunSettings {
             let choice = WorkloadChoice::parse(&self.workload);
             self = self.with_workload(choice);
         }
-        if self.mode == SystemMode::Servers && self.workload == "register" && self.keys > SERVER_KEYS {
+        if self.system().has_machines && self.workload == "register" && self.keys > SERVER_KEYS {
             self.workload_settings.write_once_from = Some(SERVER_KEYS);
         }
         for bug in self.bugs.iter_mut().filter(|bug| bug.except.is_none()) {
@@ -196,7 +196,7 @@ impl RunConfig {
 
     /// Returns the run parameters that fault plans depend on: mode, sizes and duration.
     pub fn topology(&self) -> Topology {
-        self.settings().topology()
+        self.settings().topology().into()
     }
 
     /// Returns the mode whose fault model applies. A user's system is treated as replicated.
@@ -319,14 +319,20 @@ impl From<RunSettings> for RunConfig {
 impl From<&PlanSettings> for SeedSettings {
     fn from(settings: &PlanSettings) -> Self {
         let PlanSettings { config, nemesis, steps_per_client, swarm } = settings.clone();
-        Self { config: config.settings(), nemesis, steps_per_client, swarm, open: OpenSizes::default() }
+        Self {
+            config: config.settings(),
+            nemesis: (&nemesis).into(),
+            steps_per_client,
+            swarm,
+            open: OpenSizes::default(),
+        }
     }
 }
 
 impl From<&SeedSettings> for PlanSettings {
     fn from(settings: &SeedSettings) -> Self {
         let SeedSettings { config, nemesis, steps_per_client, swarm, open: _ } = settings.clone();
-        Self { config: config.into(), nemesis, steps_per_client, swarm }
+        Self { config: config.into(), nemesis: (&nemesis).into(), steps_per_client, swarm }
     }
 }
 
@@ -428,7 +434,7 @@ impl<T> Plan<T> {
         #[cfg(feature = "built-in")]
         if let Some(name) =
             self.config.bugs.iter().find(|name| super::planted_bug::PlantedBug::parse(name).is_none())
-            && spec.config.mode.nodes().is_protocol_known
+            && spec.config.system().is_protocol_known
         {
             return Err(InvalidPlan::Contradiction(format!(
                 "there is no bug named {name:?}: see squall list bugs"

@@ -8,7 +8,7 @@ use crate::facts::{
     Assertion, Content, Excerpt, Finding, Findings, GapCause, Loss, ServerEventKind, StallPlace, Stream,
     TraceEvent, Unmet, Wait, WaitReason,
 };
-use crate::nemesis::{DiskLoss, FaultSpec, read_plan};
+use crate::nemesis::{DiskLoss, FaultSpec};
 use crate::sim::NEEDS_TURMOIL;
 
 /// The name prefix of a check that represents an assertion. The check is vacuous if the assertion was not met.
@@ -72,8 +72,7 @@ pub fn fault(description: &str, servers: usize) -> Option<FaultSpec> {
         .split(' ')
         .map(|word| if word.trim_end_matches(',') == "n0" { word.replace("n0", &last) } else { word.into() })
         .collect();
-    let plan = read_plan(&format!("at 0ms: {} for 1ms", words.join(" "))).ok()?;
-    Some(plan.faults.into_iter().next()?.fault)
+    super::fault_conversions::parsed_fault(&words.join(" "))
 }
 
 /// Phrases that earlier releases wrote in event descriptions: the event kind, the old phrase and the current one.

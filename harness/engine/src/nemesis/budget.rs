@@ -4,7 +4,7 @@
 //! is a heuristic that leaves most runs enough operations; no verdict depends on it.
 
 use super::fault_spec::PlannedFaultSpec;
-use super::model::{Tolerance, Topology};
+use super::model::{Tolerance, TopologySpec};
 use super::target::Target;
 
 /// The approximate time to detect a leader failure and elect a new leader, in milliseconds.
@@ -47,7 +47,7 @@ impl ServiceImpact {
 
 /// Estimates the service time lost while one server is down for `for_ms`. Losing the only server costs the full
 /// duration, and losing the leader adds an election.
-pub(super) fn cost_of_one_ms(target: Option<Target>, for_ms: u64, topology: &Topology) -> u64 {
+pub(super) fn cost_of_one_ms(target: Option<Target>, for_ms: u64, topology: &TopologySpec) -> u64 {
     match (topology.servers, target) {
         (1, _) => for_ms,
         (_, Some(Target::Leader)) => for_ms / 3 + ELECTION_MS,
@@ -61,19 +61,19 @@ pub(super) fn cost_of_slowness_ms(slower_ms: u64, for_ms: u64) -> u64 {
 }
 
 /// Estimates the throughput lost to a fault, expressed as milliseconds of normal service.
-pub(super) fn cost_ms(planned: &PlannedFaultSpec, topology: &Topology) -> u64 {
+pub(super) fn cost_ms(planned: &PlannedFaultSpec, topology: &TopologySpec) -> u64 {
     let impact = planned.fault.definition().impact(planned.for_ms, topology);
     impact.cost_ms.min(planned.for_ms + ELECTION_MS)
 }
 
-fn outage(planned: &PlannedFaultSpec, topology: &Topology) -> Outage {
+fn outage(planned: &PlannedFaultSpec, topology: &TopologySpec) -> Outage {
     planned.fault.definition().impact(planned.for_ms, topology).outage
 }
 
 /// Returns how long faults may make the service unavailable during the chaos phase, in milliseconds. Causes include a
 /// server that is down, paused or out of disk space, isolated clients, total message loss, and loss of quorum.
 #[doc(hidden)]
-pub fn time_without_service_ms(faults: &[PlannedFaultSpec], topology: &Topology) -> u64 {
+pub fn time_without_service_ms(faults: &[PlannedFaultSpec], topology: &TopologySpec) -> u64 {
     // A trigger may fire at any time, so count its fault's full duration.
     let (triggered, faults): (Vec<&PlannedFaultSpec>, Vec<&PlannedFaultSpec>) =
         faults.iter().partition(|planned| planned.on.is_some());
@@ -97,7 +97,12 @@ pub fn time_without_service_ms(faults: &[PlannedFaultSpec], topology: &Topology)
 }
 
 /// Returns true if `faults` may make the service unavailable at `now_ms`.
-fn is_stopped(faults: &[&PlannedFaultSpec], losing_voters: u32, topology: &Topology, now_ms: u64) -> bool {
+fn is_stopped(
+    faults: &[&PlannedFaultSpec],
+    losing_voters: u32,
+    topology: &TopologySpec,
+    now_ms: u64,
+) -> bool {
     let mut gone = 0;
     let mut corrupted = losing_voters;
     for planned in faults.iter().filter(|planned| planned.at_ms <= now_ms) {
@@ -115,7 +120,7 @@ fn is_stopped(faults: &[&PlannedFaultSpec], losing_voters: u32, topology: &Topol
 }
 
 /// Returns true if the fault leaves a server unable to vote for the rest of the run.
-fn is_corrupting(planned: &PlannedFaultSpec, topology: &Topology) -> bool {
+fn is_corrupting(planned: &PlannedFaultSpec, topology: &TopologySpec) -> bool {
     planned.fault.definition().tolerance(topology.guarantees()) == Tolerance::Minority
 }
 

@@ -9,9 +9,9 @@ use std::ops::RangeInclusive;
 use squall_model::role::Role;
 use squall_workloads::decide::Draw;
 
-use super::catalogue::FaultKind;
-use super::faults::Fault;
-use super::model::{Mode, SHARD_GROUPS, Topology};
+use super::catalogue::FaultKindSpec;
+use super::fault_spec::FaultSpec;
+use super::model::{Mode, SHARD_GROUPS, TopologySpec};
 use super::target::{ClientSide, Target};
 use super::trigger::TriggerPhase;
 use super::trigger_spec::TriggerSpec;
@@ -31,21 +31,21 @@ pub(super) struct FaultStyle {
 }
 
 /// A fault and its duration in milliseconds.
-pub(super) type SampledFault = (Fault, u64);
+pub(super) type SampledFault = (FaultSpec, u64);
 
 /// The inputs for generating one fault: a random source, the seed's biases and the cluster topology.
 pub(super) struct FaultSampler<'a> {
     pub(super) random: &'a mut Draw,
     pub(super) style: &'a FaultStyle,
-    pub(super) topology: &'a Topology,
+    pub(super) topology: &'a TopologySpec,
 }
 
 /// Generates a fault of the given kind, with random parameters and duration.
 pub(super) fn draw_fault(
-    kind: &FaultKind,
+    kind: &FaultKindSpec,
     random: &mut Draw,
     style: &FaultStyle,
-    topology: &Topology,
+    topology: &TopologySpec,
 ) -> SampledFault {
     assert!(kind.fits(topology), "{} does not fit {topology:?}", kind.name);
     let (fault, for_ms) = (kind.draw)(&mut FaultSampler { random, style, topology });
@@ -53,20 +53,18 @@ pub(super) fn draw_fault(
     (fault, for_ms)
 }
 
-impl FaultKind {
+impl FaultKindSpec {
     /// Generates a fault of this kind with random parameters.
-    #[doc(hidden)]
-    pub fn sample(&self, random: &mut Draw, topology: &Topology) -> Fault {
+    pub fn sample(&self, random: &mut Draw, topology: &TopologySpec) -> FaultSpec {
         let style = FaultStyle { leader_ppm: 600_000, follow_ppm: 300_000, doublings: random.range(0..=2) };
         draw_fault(self, random, &style, topology).0
     }
 
     /// Generates a large skew of one server's clock. Returns `None` unless this kind is a clock fault that can last for
     /// a whole run.
-    #[doc(hidden)]
-    pub fn sample_skew(&self, server: u32, random: &mut Draw) -> Option<Fault> {
-        let Fault::Clock(fault) = &self.fault else { return None };
-        fault.draw_lasting(server, random).map(Fault::from)
+    pub fn sample_skew(&self, server: u32, random: &mut Draw) -> Option<FaultSpec> {
+        let FaultSpec::Clock(fault) = &self.fault else { return None };
+        fault.draw_lasting(server, random).map(FaultSpec::from)
     }
 }
 
@@ -82,7 +80,11 @@ impl FaultSampler<'_> {
     }
 
     /// Pairs `fault` with a duration sampled from `range_ms`.
-    pub(super) fn lasting(&mut self, fault: impl Into<Fault>, range_ms: RangeInclusive<u64>) -> SampledFault {
+    pub(super) fn lasting(
+        &mut self,
+        fault: impl Into<FaultSpec>,
+        range_ms: RangeInclusive<u64>,
+    ) -> SampledFault {
         (fault.into(), self.fault_ms(range_ms))
     }
 
@@ -141,7 +143,7 @@ pub(super) fn small(value: u64) -> u32 {
 pub const PARTIES: [Role; 4] = [Role::Coordinator, Role::Participant, Role::Source, Role::Destination];
 
 /// Generates a random trigger for `fault`, often retargeting the fault at the server that emits the event.
-pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topology) -> TriggerSpec {
+pub(super) fn draw_trigger(random: &mut Draw, fault: &mut FaultSpec, topology: &TopologySpec) -> TriggerSpec {
     let (event, is_rare) = *random.pick(topology.events());
     let moment = *random.pick(&[
         TriggerPhase::After,
@@ -155,7 +157,7 @@ pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topo
     let (is_of_one, targets_actor) = (random.chance(200_000), random.chance(700_000));
     let of = is_of_one.then(|| Target::Server(small(random.below(u64::from(topology.servers)))));
     if targets_actor && let Some(first) = fault.targets_mut().into_iter().next() {
-        let strikes_other = topology.mode.traits().has_groups && random.chance(300_000);
+        let strikes_other = topology.protocol().has_groups && random.chance(300_000);
         *first = if strikes_other {
             Target::Role { role: *random.pick(&PARTIES), group: None }
         } else {

@@ -3,29 +3,29 @@
 //! An exclusion exists to get past a known bug, so it covers every fault with the same effect: `-crash` also rules out
 //! `crash-all`, and the disk faults that end in a crash.
 
-use super::catalogue::{KINDS, SelectedName, Selection};
+use super::catalogue::CATALOGUE;
 use super::fault_spec::{FaultSpec, PlannedFaultSpec};
-use super::faults::disk::DiskFault;
-use super::faults::link::LinkFault;
+use super::faults::Family;
+use super::faults::disk::DiskFaultSpec;
+use super::faults::link::LinkFaultSpec;
 use super::faults::process::DiskLoss;
-use super::faults::{Family, Fault};
+use super::selection::{FaultName, FaultSelection};
 use super::words::FaultField;
 
-const CRASH: SelectedName = SelectedName::Kind("crash");
-const POWER_LOSS: SelectedName = SelectedName::Kind("lose-unsynced");
-const TORN_WRITE: SelectedName = SelectedName::Kind("torn-write");
+const CRASH: FaultName = FaultName::Kind("crash");
+const POWER_LOSS: FaultName = FaultName::Kind("lose-unsynced");
+const TORN_WRITE: FaultName = FaultName::Kind("torn-write");
 
-#[doc(hidden)]
-impl Selection {
+impl FaultSelection {
     /// Returns true if the fault is ruled out, whatever its parameters are.
     pub fn excludes(&self, fault: &FaultSpec) -> bool {
-        self.excluded().iter().any(|name| covers(*name, fault))
+        self.excluded.iter().any(|name| covers(*name, fault))
     }
 
     /// Returns `loss`, or the most severe milder one if it is ruled out.
     pub fn limit_loss(&self, loss: DiskLoss) -> DiskLoss {
-        self.excluded().iter().fold(loss, |loss, name| match *name {
-            POWER_LOSS | SelectedName::Family(Family::Disk) => DiskLoss::Nothing,
+        self.excluded.iter().fold(loss, |loss, name| match *name {
+            POWER_LOSS | FaultName::Family(Family::Disk) => DiskLoss::Nothing,
             TORN_WRITE => loss.min(DiskLoss::Unsynced),
             _ => loss,
         })
@@ -33,7 +33,7 @@ impl Selection {
 
     /// Removes the faults that are ruled out, and limits what the remaining crashes lose.
     pub fn restrict(&self, faults: &mut Vec<PlannedFaultSpec>) {
-        if self.excluded().is_empty() {
+        if self.excluded.is_empty() {
             return;
         }
         faults.retain(|planned| !self.excludes(&planned.fault));
@@ -45,7 +45,7 @@ impl Selection {
 
 impl FaultSpec {
     /// Returns the names whose exclusion avoids the effect of this fault, the narrowest first.
-    pub fn avoided_by(&self) -> Vec<SelectedName> {
+    pub fn avoided_by(&self) -> Vec<FaultName> {
         if let Some(loss) = self.clone().loss_mut() {
             return match loss {
                 DiskLoss::Torn => vec![TORN_WRITE, POWER_LOSS, CRASH],
@@ -54,8 +54,8 @@ impl FaultSpec {
             };
         }
         // One kind of partition or reconfiguration can usually stand in for another.
-        let mut families = [Family::Partition, Family::Cluster].map(SelectedName::Family).into_iter();
-        let own = families.find(|name| covers(*name, self)).unwrap_or(SelectedName::Kind(self.name()));
+        let mut families = [Family::Partition, Family::Cluster].map(FaultName::Family).into_iter();
+        let own = families.find(|name| covers(*name, self)).unwrap_or(FaultName::Kind(self.name()));
         let broader = [POWER_LOSS, CRASH].into_iter().filter(|name| *name != own && covers(*name, self));
         std::iter::once(own).chain(broader).collect()
     }
@@ -69,35 +69,19 @@ impl FaultSpec {
 }
 
 /// Returns true if excluding `name` rules out the fault.
-fn covers(name: SelectedName, fault: &FaultSpec) -> bool {
-    let FaultSpec::Common(common) = fault else {
-        return name.name() == fault.name() || name == SelectedName::Family(fault.family());
-    };
-    match (name, common) {
-        (CRASH | SelectedName::Family(Family::Process), Fault::Disk(disk)) => {
-            !matches!(disk, DiskFault::SlowSync { .. })
+fn covers(name: FaultName, fault: &FaultSpec) -> bool {
+    match (name, fault) {
+        (FaultName::Kind(name), FaultSpec::Server(_)) => name == fault.name(),
+        (CRASH | FaultName::Family(Family::Process), FaultSpec::Disk(disk)) => {
+            !matches!(disk, DiskFaultSpec::SlowSync { .. })
         }
-        (CRASH, _) => common.restarts_servers(),
-        (POWER_LOSS, Fault::Disk(disk)) => ends_in_power_loss(disk),
-        (SelectedName::Family(Family::Partition), Fault::Link(LinkFault::Swizzle { .. })) => true,
-        (SelectedName::Family(family), _) => common.family() == family,
+        (CRASH, _) => fault.restarts_servers(),
+        (POWER_LOSS, FaultSpec::Disk(disk)) => disk.ends_in_power_loss(),
+        (FaultName::Family(Family::Partition), FaultSpec::Link(LinkFaultSpec::Swizzle { .. })) => true,
+        (FaultName::Family(family), _) => fault.family() == family,
         // Kinds that generate the same fault, such as `halves` and `random-halves`, can produce the same plan.
-        (SelectedName::Kind(name), _) => {
-            KINDS.iter().any(|kind| kind.name == name && kind.fault.name() == common.name())
+        (FaultName::Kind(name), _) => {
+            CATALOGUE.iter().any(|kind| kind.name == name && kind.fault.name() == fault.name())
         }
-    }
-}
-
-fn ends_in_power_loss(fault: &DiskFault) -> bool {
-    match fault {
-        DiskFault::LoseUnsynced { .. }
-        | DiskFault::TornWrite { .. }
-        | DiskFault::LyingSync { .. }
-        | DiskFault::FailedSync { .. }
-        | DiskFault::DiskFull { .. } => true,
-        DiskFault::SlowSync { .. }
-        | DiskFault::BitFlip { .. }
-        | DiskFault::Truncate { .. }
-        | DiskFault::Wipe { .. } => false,
     }
 }

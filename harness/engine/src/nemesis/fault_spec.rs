@@ -5,23 +5,43 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use serde::de::{EnumAccess, Error, Visitor};
+use serde::de::value::EnumAccessDeserializer;
+use serde::de::{DeserializeSeed, EnumAccess, Error, IntoDeserializer, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
+use strum::IntoEnumIterator;
 
 use super::catalogue::unknown_fault;
+use super::faults::clock::ClockFaultSpec;
+use super::faults::cluster::ClusterFaultSpec;
+use super::faults::disk::DiskFaultSpec;
+use super::faults::link::LinkFaultSpec;
+use super::faults::partition::PartitionFaultSpec;
+use super::faults::process::ProcessFaultSpec;
 use super::faults::server::ServerFault;
-use super::faults::{Family, Fault, FaultDefinition, named_fields};
+use super::faults::{Family, FaultDefinition};
+use super::model::{Limits, Mode, Tolerance, TopologySpec};
 use super::planned::FaultId;
 use super::target::Target;
 use super::trigger_spec::TriggerSpec;
 use super::words::{FaultField, Time};
+use crate::systems::Capability;
 
-/// A fault of any kind. In JSON, an object whose only key is the fault's name: `{"pause": {"target": "leader"}}`.
+/// A fault of any family. In JSON, an object whose only key is the fault's name: `{"pause": {"target": "leader"}}`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(untagged)]
 pub enum FaultSpec {
-    /// A fault that the simulator injects. These apply to many kinds of system.
-    Common(Fault),
+    /// A network partition between servers, or between clients and servers.
+    Partition(PartitionFaultSpec),
+    /// A fault that affects the messages on a set of links.
+    Link(LinkFaultSpec),
+    /// A crash, a pause or a slow server.
+    Process(ProcessFaultSpec),
+    /// Clock skew on one server.
+    Clock(ClockFaultSpec),
+    /// A disk fault on one server.
+    Disk(DiskFaultSpec),
+    /// A reconfiguration of a sharded cluster.
+    Cluster(ClusterFaultSpec),
     /// An operator action, performed on the machine of a user's server.
     Server(ServerFault),
 }
@@ -44,48 +64,74 @@ pub struct PlannedFaultSpec {
     pub fault: FaultSpec,
 }
 
-impl<F: Into<Fault>> From<F> for FaultSpec {
-    fn from(fault: F) -> Self {
-        Self::Common(fault.into())
-    }
+macro_rules! families {
+    ($($variant:ident($fault:ident) in $family:ident,)*) => {
+        $(impl From<$fault> for FaultSpec {
+            fn from(fault: $fault) -> Self {
+                Self::$variant(fault)
+            }
+        })*
+
+        impl FaultSpec {
+            /// Returns one instance of every fault, with default parameters, in listing order.
+            pub(super) fn one_of_each() -> Vec<Self> {
+                let mut faults = Vec::new();
+                $(faults.extend($fault::iter().map(Self::from));)*
+                faults
+            }
+
+            /// Returns the name of the fault in plans, JSON and reports, such as `crash`.
+            pub fn name(&self) -> &'static str {
+                match self {
+                    $(Self::$variant(fault) => fault.into(),)*
+                }
+            }
+
+            /// Returns the family that the fault is counted under in results.
+            pub fn family(&self) -> Family {
+                match self {
+                    $(Self::$variant(_) => Family::$family,)*
+                }
+            }
+
+            /// Returns the fault's family-specific definition.
+            pub(super) fn definition(&self) -> &dyn FaultDefinition {
+                match self {
+                    $(Self::$variant(fault) => fault,)*
+                }
+            }
+
+            /// Returns the keywords and parameters that follow the fault's name in plan syntax, in order.
+            pub(super) fn fields(&mut self) -> Vec<FaultField<'_>> {
+                match self {
+                    $(Self::$variant(fault) => fault.fields(),)*
+                }
+            }
+
+            /// Deserializes a fault of the same family as this one.
+            fn deserialize_alike<'de, D: Deserializer<'de>>(&self, fields: D) -> Result<Self, D::Error> {
+                match self {
+                    $(Self::$variant(_) => $fault::deserialize(fields).map(Self::from),)*
+                }
+            }
+        }
+    };
+}
+
+families! {
+    Partition(PartitionFaultSpec) in Partition,
+    Link(LinkFaultSpec) in Link,
+    Process(ProcessFaultSpec) in Process,
+    Clock(ClockFaultSpec) in Clock,
+    Disk(DiskFaultSpec) in Disk,
+    Cluster(ClusterFaultSpec) in Cluster,
+    Server(ServerFault) in Process,
 }
 
 impl FaultSpec {
     /// Looks up a fault by its plan name and returns it with default parameters, or `None` if the name is unknown.
     pub(super) fn from_name(name: &str) -> Option<Self> {
-        let of_servers = || ServerFault::one_of_each().find(|fault| fault.name() == name).map(Self::Server);
-        Fault::from_name(name).map(Self::Common).or_else(of_servers)
-    }
-
-    /// Returns the name of the fault in plans, JSON and reports, such as `crash`.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Common(fault) => fault.name(),
-            Self::Server(fault) => fault.name(),
-        }
-    }
-
-    /// Returns the family that the fault is counted under in results.
-    pub fn family(&self) -> Family {
-        match self {
-            Self::Common(fault) => fault.family(),
-            Self::Server(_) => Family::Process,
-        }
-    }
-
-    pub(super) fn definition(&self) -> &dyn FaultDefinition {
-        match self {
-            Self::Common(fault) => fault.definition(),
-            Self::Server(fault) => fault,
-        }
-    }
-
-    /// Returns the keywords and parameters that follow the fault's name in plan syntax, in order.
-    pub(super) fn fields(&mut self) -> Vec<FaultField<'_>> {
-        match self {
-            Self::Common(fault) => fault.fields(),
-            Self::Server(fault) => fault.fields(),
-        }
+        Self::one_of_each().into_iter().find(|fault| fault.name() == name)
     }
 
     /// Returns the fault's target servers, by role or index, in plan syntax order.
@@ -98,15 +144,47 @@ impl FaultSpec {
         self.fields().into_iter().flat_map(FaultField::into_targets).collect()
     }
 
+    /// Returns what the simulation of a system must be able to do to inject the fault.
+    pub fn capability(&self) -> Capability {
+        self.definition().capability()
+    }
+
+    /// Returns true if the fault alone can change what clients observe on this cluster.
+    pub(super) fn can_act(&self, topology: &TopologySpec) -> bool {
+        let is_of_disk = matches!(self, Self::Disk(_));
+        // A user's software may write no files and use only TCP, which masks duplication and corruption.
+        let is_hidden = is_of_disk
+            || matches!(
+                self,
+                Self::Link(LinkFaultSpec::Duplication { .. } | LinkFaultSpec::Corruption { .. })
+            );
+        self.definition().can_act(topology.mode)
+            && !(is_hidden && topology.system.may_hide_faults)
+            && !(is_of_disk && topology.system.has_machines)
+    }
+
+    /// Returns true if the fault kills a server, which then restarts without its in-memory state.
+    pub(super) fn restarts_servers(&self) -> bool {
+        matches!(
+            self,
+            Self::Process(
+                ProcessFaultSpec::Crash { .. }
+                    | ProcessFaultSpec::CrashLoop { .. }
+                    | ProcessFaultSpec::CrashAll { .. }
+                    | ProcessFaultSpec::RollingRestart { .. }
+            )
+        )
+    }
+
     /// Returns true if a replica group can survive this fault only by relying on the other replicas' copies of the
     /// data.
     pub fn needs_replication(&self) -> bool {
-        matches!(self, Self::Common(fault) if fault.needs_replication())
+        self.definition().tolerance(Limits::inside(Mode::Sharded).guarantees()) == Tolerance::Minority
     }
 
     /// Returns milder faults for the shrinker to try instead of this one, mildest first.
     pub fn milder(&self) -> Vec<Self> {
-        self.definition().milder().into_iter().map(Self::Common).collect()
+        self.definition().milder()
     }
 }
 
@@ -137,11 +215,22 @@ impl<'de> Visitor<'de> for FaultSpecVisitor {
     fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<FaultSpec, A::Error> {
         let (name, fields) = access.variant::<String>()?;
         let known = FaultSpec::from_name(&name).ok_or_else(|| A::Error::custom(unknown_fault(&name)))?;
-        let fields = named_fields(name, fields);
-        match known {
-            FaultSpec::Common(fault) => Fault::deserialize_as(fault.family(), fields).map(FaultSpec::Common),
-            FaultSpec::Server(_) => ServerFault::deserialize(fields).map(FaultSpec::Server),
-        }
+        known.deserialize_alike(EnumAccessDeserializer::new(NamedFields { name, fields }))
+    }
+}
+
+/// A fault's already consumed name, and its fields that remain to be deserialized.
+struct NamedFields<V> {
+    name: String,
+    fields: V,
+}
+
+impl<'de, V: VariantAccess<'de>> EnumAccess<'de> for NamedFields<V> {
+    type Error = V::Error;
+    type Variant = V;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, V), V::Error> {
+        Ok((seed.deserialize(self.name.into_deserializer())?, self.fields))
     }
 }
 

@@ -8,16 +8,17 @@
 use squall_workloads::decide::{Decide, Draw};
 
 use super::budget::{cost_ms, time_without_service_ms};
-use super::catalogue::{FaultKind, Selection};
+use super::catalogue::FaultKindSpec;
 use super::draw::{FaultStyle, draw_fault, draw_trigger, length_ms};
 use super::fault_spec::FaultSpec;
 use super::fault_spec::PlannedFaultSpec;
-use super::faults::clock::ClockFault;
-use super::faults::partition::PartitionFault;
-use super::faults::process::{DiskLoss, ProcessFault};
-use super::faults::{Family, Fault};
-use super::model::Topology;
+use super::faults::Family;
+use super::faults::clock::ClockFaultSpec;
+use super::faults::partition::PartitionFaultSpec;
+use super::faults::process::{DiskLoss, ProcessFaultSpec};
+use super::model::TopologySpec;
 use super::patterns::{FaultPattern, PatternPart, patterns};
+use super::selection::FaultSelection;
 use super::target::{ClientSide, Target};
 use super::trigger_spec::TriggerSpec;
 use super::validate::{FAULTS_MAX, check_plan};
@@ -41,12 +42,12 @@ const ATTEMPTS: u64 = 8;
 /// Generates the fault plan for one run. The result is deterministic and passes [`check_plan`].
 ///
 /// The plan is empty only if the selection is `none` or none of its faults can happen on the cluster (see
-/// [`Selection::check`]). If `all` is selected, at least one fault can change what clients observe.
+/// [`FaultSelection::check`]). If `all` is selected, at least one fault can change what clients observe.
 #[doc(hidden)]
 pub fn generate_fault_plan(
-    selection: &Selection,
+    selection: &FaultSelection,
     decide: &Decide,
-    topology: &Topology,
+    topology: &TopologySpec,
 ) -> Vec<PlannedFaultSpec> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
     let faults = build(selection, decide, topology).map(PlanBuilder::finish).unwrap_or_default();
@@ -56,14 +57,18 @@ pub fn generate_fault_plan(
 
 /// The names of the patterns in the plan that [`generate_fault_plan`] returns for the same arguments.
 #[cfg(test)]
-pub(super) fn patterns_of(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<&'static str> {
+pub(super) fn patterns_of(
+    selection: &FaultSelection,
+    decide: &Decide,
+    topology: &TopologySpec,
+) -> Vec<&'static str> {
     build(selection, decide, topology).map(|plan| plan.placed).unwrap_or_default()
 }
 
 fn build<'topology>(
-    selection: &Selection,
+    selection: &FaultSelection,
     decide: &Decide,
-    topology: &'topology Topology,
+    topology: &'topology TopologySpec,
 ) -> Option<PlanBuilder<'topology>> {
     let selected = selection.kinds(topology);
     if selected.is_empty() || topology.horizon_ms == 0 {
@@ -94,7 +99,7 @@ fn build<'topology>(
 /// The per-seed choices that shape a whole plan.
 struct SeedProfile {
     /// The fault kinds that this seed uses.
-    kinds: Vec<&'static FaultKind>,
+    kinds: Vec<&'static FaultKindSpec>,
     /// The multi-fault patterns that this seed uses.
     patterns: Vec<&'static FaultPattern>,
     /// The probability that an episode (a group of faults) uses a predefined pattern, in parts per million.
@@ -112,7 +117,12 @@ struct SeedProfile {
 }
 
 impl SeedProfile {
-    fn draw(selected: &[&'static FaultKind], is_swarm: bool, decide: &Decide, topology: &Topology) -> Self {
+    fn draw(
+        selected: &[&'static FaultKindSpec],
+        is_swarm: bool,
+        decide: &Decide,
+        topology: &TopologySpec,
+    ) -> Self {
         let mut draw = decide.at("nemesis.profile", &[]);
         let mode = topology.mode;
         let families = if is_swarm { some_families(selected, decide, topology) } else { selected.to_vec() };
@@ -162,10 +172,10 @@ fn quiet(draw: &mut Draw, horizon_ms: u64) -> Vec<(u64, u64)> {
 /// Returns the kinds in a random subset of the families: one family, all of them, or each with probability 1/2. At
 /// least one kind has client-visible effects.
 fn some_families(
-    selected: &[&'static FaultKind],
+    selected: &[&'static FaultKindSpec],
     decide: &Decide,
-    topology: &Topology,
-) -> Vec<&'static FaultKind> {
+    topology: &TopologySpec,
+) -> Vec<&'static FaultKindSpec> {
     let mut draw = decide.at("nemesis.families", &[]);
     let acting = selected.iter().filter(|kind| kind.can_act(topology));
     let mut families: Vec<Family> = acting.map(|kind| kind.fault.family()).collect();
@@ -184,11 +194,16 @@ fn some_families(
 
 /// Returns a random subset of `kinds` for half of the seeds, and all kinds otherwise. At least one kind has
 /// client-visible effects.
-fn some_kinds(kinds: &[&'static FaultKind], decide: &Decide, topology: &Topology) -> Vec<&'static FaultKind> {
+fn some_kinds(
+    kinds: &[&'static FaultKindSpec],
+    decide: &Decide,
+    topology: &TopologySpec,
+) -> Vec<&'static FaultKindSpec> {
     let mut draw = decide.at("nemesis.kinds", &[]);
     let mut kept = kinds.to_vec();
     if draw.chance(500_000) {
-        let acting: Vec<&FaultKind> = kinds.iter().copied().filter(|kind| kind.can_act(topology)).collect();
+        let acting: Vec<&FaultKindSpec> =
+            kinds.iter().copied().filter(|kind| kind.can_act(topology)).collect();
         let spared = *draw.pick(&acting);
         kept.retain(|kind| draw.chance(600_000) || kind.name == spared.name);
     }
@@ -199,7 +214,7 @@ fn some_kinds(kinds: &[&'static FaultKind], decide: &Decide, topology: &Topology
 /// A plan that is being generated.
 struct PlanBuilder<'topology> {
     profile: SeedProfile,
-    topology: &'topology Topology,
+    topology: &'topology TopologySpec,
     faults: Vec<PlannedFaultSpec>,
     /// The names of the patterns whose faults are in the plan.
     placed: Vec<&'static str>,
@@ -211,7 +226,7 @@ struct PlanBuilder<'topology> {
 const CHANGES_MAX: u64 = 3;
 
 impl<'topology> PlanBuilder<'topology> {
-    fn new(profile: SeedProfile, topology: &'topology Topology) -> Self {
+    fn new(profile: SeedProfile, topology: &'topology TopologySpec) -> Self {
         assert!(!profile.kinds.is_empty(), "a plan uses at least one fault kind");
         Self { profile, topology, faults: Vec::new(), placed: Vec::new(), spent_ms: 0 }
     }
@@ -222,8 +237,8 @@ impl<'topology> PlanBuilder<'topology> {
             return;
         }
         let mut draw = decide.at("nemesis.stable", &[]);
-        let can_last = |kind: &&FaultKind| kind.fault.definition().for_whole_run().is_some();
-        let kinds: Vec<&FaultKind> = self.profile.kinds.iter().copied().filter(can_last).collect();
+        let can_last = |kind: &&FaultKindSpec| kind.fault.definition().for_whole_run().is_some();
+        let kinds: Vec<&FaultKindSpec> = self.profile.kinds.iter().copied().filter(can_last).collect();
         if kinds.is_empty() {
             return;
         }
@@ -231,13 +246,7 @@ impl<'topology> PlanBuilder<'topology> {
         let kind = *draw.pick(&kinds);
         let (fault, _) = draw_fault(kind, &mut draw, &style, self.topology);
         let fault = fault.definition().for_whole_run().expect("faults of this kind can last");
-        let planned = PlannedFaultSpec {
-            id: 0,
-            at_ms: 0,
-            for_ms: self.topology.horizon_ms,
-            on: None,
-            fault: fault.into(),
-        };
+        let planned = PlannedFaultSpec { id: 0, at_ms: 0, for_ms: self.topology.horizon_ms, on: None, fault };
         // Charge only half of this fault's cost to the budget, to leave room for other faults.
         let cost_ms = cost_ms(&planned, self.topology) / 2;
         if self.keeps_service(std::slice::from_ref(&planned)) {
@@ -270,8 +279,8 @@ impl<'topology> PlanBuilder<'topology> {
 
     /// Adds reconfigurations of a sharded cluster. None starts in the last second, so that all can take effect.
     fn add_changes(&mut self, decide: &Decide) {
-        let of_cluster = |kind: &&FaultKind| kind.fault.family() == Family::Cluster;
-        let kinds: Vec<&FaultKind> = self.profile.kinds.iter().copied().filter(of_cluster).collect();
+        let of_cluster = |kind: &&FaultKindSpec| kind.fault.family() == Family::Cluster;
+        let kinds: Vec<&FaultKindSpec> = self.profile.kinds.iter().copied().filter(of_cluster).collect();
         let Some(latest_ms) = self.topology.horizon_ms.checked_sub(1_000) else { return };
         if kinds.is_empty() {
             return;
@@ -283,15 +292,15 @@ impl<'topology> PlanBuilder<'topology> {
             let (fault, for_ms) = draw_fault(kind, &mut draw, &self.profile.style, self.topology);
             let Some(room_ms) = latest_ms.checked_sub(for_ms) else { continue };
             let at_ms = draw.range(0..=room_ms);
-            self.faults.push(PlannedFaultSpec { id: 0, at_ms, for_ms, on: None, fault: fault.into() });
+            self.faults.push(PlannedFaultSpec { id: 0, at_ms, for_ms, on: None, fault });
         }
     }
 
     /// Adds a disk corruption fault if the seed includes a kind that the user's system guarantees to survive. These few
     /// kinds would otherwise be chosen too rarely.
     fn add_corruption(&mut self, decide: &Decide) {
-        let is_survived = |kind: &&FaultKind| self.topology.survives.contains(kind.name);
-        let kinds: Vec<&FaultKind> = self.profile.kinds.iter().copied().filter(is_survived).collect();
+        let is_survived = |kind: &&FaultKindSpec| self.topology.survives.contains(kind.name);
+        let kinds: Vec<&FaultKindSpec> = self.profile.kinds.iter().copied().filter(is_survived).collect();
         if kinds.is_empty() {
             return;
         }
@@ -337,7 +346,7 @@ impl<'topology> PlanBuilder<'topology> {
     fn offer(&mut self, at_ms: u64, parts: Vec<PatternPart>, on: Option<TriggerSpec>) -> bool {
         let planned = |(offset_ms, for_ms, fault): PatternPart| {
             let (at_ms, on) = (at_ms + offset_ms, on.clone());
-            PlannedFaultSpec { id: 0, at_ms, for_ms, on, fault: fault.into() }
+            PlannedFaultSpec { id: 0, at_ms, for_ms, on, fault }
         };
         let group: Vec<PlannedFaultSpec> = parts.into_iter().map(planned).collect();
         let is_placed = |planned: &PlannedFaultSpec| {
@@ -371,14 +380,12 @@ impl<'topology> PlanBuilder<'topology> {
     fn ensure_something_acts(&mut self, decide: &Decide) {
         let topology = self.topology;
         // A triggered fault may never fire, because its event may never occur.
-        let acts_surely = |planned: &PlannedFaultSpec| {
-            planned.on.is_none()
-                && matches!(&planned.fault, FaultSpec::Common(fault) if fault.can_act(topology))
-        };
+        let acts_surely =
+            |planned: &PlannedFaultSpec| planned.on.is_none() && planned.fault.can_act(topology);
         if self.faults.iter().any(acts_surely) {
             return;
         }
-        let mut kinds: Vec<&FaultKind> =
+        let mut kinds: Vec<&FaultKindSpec> =
             self.profile.kinds.iter().copied().filter(|kind| kind.can_act(topology)).collect();
         if kinds.is_empty() {
             // No selected fault has client-visible effects, so add any of them.
@@ -406,28 +413,26 @@ impl<'topology> PlanBuilder<'topology> {
     ///
     /// A leader often serves reads from its own state, which hides data loss on other replicas. After the outage, the
     /// final reads go to its successor.
-    fn end_without_leader(&mut self, selection: &Selection, decide: &Decide) {
-        let Topology { horizon_ms, recovery_ms, .. } = *self.topology;
-        if self.topology.system.traits().is_protocol_known || self.topology.servers < 3 {
+    fn end_without_leader(&mut self, selection: &FaultSelection, decide: &Decide) {
+        let TopologySpec { horizon_ms, recovery_ms, .. } = *self.topology;
+        if self.topology.system.is_protocol_known || self.topology.servers < 3 {
             return;
         }
         let mut draw = decide.at("nemesis.end", &[]);
         let target = Target::Leader;
-        let crash = ProcessFault::Crash { target, loss: DiskLoss::Unsynced };
-        let cut = PartitionFault::Isolate { target, clients: ClientSide::Follow };
-        let outages = [Fault::from(crash), Fault::from(cut)];
+        let crash = ProcessFaultSpec::Crash { target, loss: DiskLoss::Unsynced };
+        let cut = PartitionFaultSpec::Isolate { target, clients: ClientSide::Follow };
+        let outages = [FaultSpec::from(crash), FaultSpec::from(cut)];
         let preferred = draw.pick(&outages).clone();
         // Programs are crashed only if the user explicitly selects crash faults.
-        let may_crash = self.topology.system.traits().survives_restarts;
-        let is_allowed = |fault: &Fault| {
-            (may_crash || !fault.restarts_servers()) && !selection.excludes(&fault.clone().into())
-        };
+        let may_crash = self.topology.system.survives_restarts;
+        let is_allowed =
+            |fault: &FaultSpec| (may_crash || !fault.restarts_servers()) && !selection.excludes(fault);
         let Some(fault) = std::iter::once(preferred).chain(outages).find(is_allowed) else { return };
         let (least, most) = LEADERLESS_PERCENT;
         let for_ms =
             draw.range(recovery_ms * least / 100..=recovery_ms * most / 100).min(horizon_ms / 3).max(1);
-        let planned =
-            PlannedFaultSpec { id: 0, at_ms: horizon_ms - for_ms, for_ms, on: None, fault: fault.into() };
+        let planned = PlannedFaultSpec { id: 0, at_ms: horizon_ms - for_ms, for_ms, on: None, fault };
         while !self.keeps_service(std::slice::from_ref(&planned)) {
             // A one-millisecond chaos phase is too short for any fault.
             if self.faults.pop().is_none() {
@@ -444,15 +449,12 @@ impl<'topology> PlanBuilder<'topology> {
     /// scenarios instead.
     fn add_wrong_clocks(&mut self, decide: &Decide) {
         let mut draw = decide.at("nemesis.clocks", &[]);
-        let of_clocks = |kind: &&'static FaultKind| match &kind.fault {
-            Fault::Clock(fault) => Some(fault),
+        let of_clocks = |kind: &&'static FaultKindSpec| match &kind.fault {
+            FaultSpec::Clock(fault) => Some(fault),
             _ => None,
         };
-        let kinds: Vec<&ClockFault> = self.profile.kinds.iter().filter_map(of_clocks).collect();
-        if self.topology.system.traits().is_protocol_known
-            || kinds.is_empty()
-            || !draw.chance(WRONG_CLOCKS_PPM)
-        {
+        let kinds: Vec<&ClockFaultSpec> = self.profile.kinds.iter().filter_map(of_clocks).collect();
+        if self.topology.system.is_protocol_known || kinds.is_empty() || !draw.chance(WRONG_CLOCKS_PPM) {
             return;
         }
         let (kind, for_ms) = (*draw.pick(&kinds), self.topology.horizon_ms);
@@ -469,7 +471,7 @@ impl<'topology> PlanBuilder<'topology> {
     /// Replaces roles with server numbers for programs that do not report a leader. The same server stands in for the
     /// leader throughout the plan.
     fn replace_roles(&mut self, decide: &Decide) {
-        if self.topology.system.traits().has_leader {
+        if self.topology.system.has_leader {
             return;
         }
         let servers = self.topology.servers;

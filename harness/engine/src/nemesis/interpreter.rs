@@ -9,12 +9,12 @@ use squall_model::vec_map::{VecMap, VecSet};
 
 use super::fault_spec::FaultSpec;
 use super::fault_spec::PlannedFaultSpec;
-use super::faults::link::LinkFault;
-use super::faults::{Downtime, Fault};
+use super::faults::Downtime;
+use super::faults::link::LinkFaultSpec;
 use super::model::{Limits, Tolerance, minority};
 use super::planned::FaultId;
 use super::steps::{Endpoints, FaultStep, SurfaceCall, steps};
-use super::surface::{DiskEffect, Endpoint, Surface};
+use super::surface::{Endpoint, FaultSurface};
 use super::target::{Links, Target, endpoints_of, resolve};
 
 /// The retry interval for a fault that is due but cannot be injected yet, in milliseconds.
@@ -157,7 +157,7 @@ impl Interpreter {
 
     /// Ends expired faults and starts those that are due. `now_ms` is the time since the chaos phase began. Call this
     /// once per simulation step, or at the times that [`next_ms`](Self::next_ms) returns.
-    pub(crate) fn tick(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<FaultChange> {
+    pub(crate) fn tick(&mut self, now_ms: u64, surface: &mut dyn FaultSurface) -> Vec<FaultChange> {
         assert!(now_ms >= self.last_tick_ms, "time went back from {} to {now_ms}", self.last_tick_ms);
         self.last_tick_ms = now_ms;
         if self.healed {
@@ -191,7 +191,7 @@ impl Interpreter {
     pub(crate) fn begin_now(
         &mut self,
         planned: PlannedFaultSpec,
-        surface: &mut dyn Surface,
+        surface: &mut dyn FaultSurface,
     ) -> Vec<FaultChange> {
         let now_ms = planned.at_ms;
         self.faults.push(RunningFault { planned, actor: None, later_ms: 0, state: FaultState::Waiting });
@@ -200,7 +200,7 @@ impl Interpreter {
     }
 
     /// Ends an active fault early.
-    pub(crate) fn end_now(&mut self, id: FaultId, surface: &mut dyn Surface) -> Vec<FaultChange> {
+    pub(crate) fn end_now(&mut self, id: FaultId, surface: &mut dyn FaultSurface) -> Vec<FaultChange> {
         let position = self.faults.iter().position(|fault| fault.planned.id == id);
         self.end(position.expect("the fault has begun"), surface);
         std::mem::take(&mut self.events)
@@ -212,25 +212,25 @@ impl Interpreter {
     }
 
     /// Cancels the faults that have not started. Active faults continue as planned.
-    pub(crate) fn cancel_pending(&mut self, surface: &mut dyn Surface) {
+    pub(crate) fn cancel_pending(&mut self, surface: &mut dyn FaultSurface) {
         for fault in self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_))) {
             if matches!(std::mem::replace(&mut fault.state, FaultState::Over), FaultState::Armed) {
                 surface.disarm(fault.planned.id);
             }
         }
         for fired in surface.take_fired() {
-            surface.let_go(fired.fault);
+            surface.resume(fired.fault);
         }
     }
 
     /// Ends all active faults, cancels pending ones, and restarts every server that is down.
-    pub(crate) fn heal_all(&mut self, surface: &mut dyn Surface) -> Vec<FaultChange> {
+    pub(crate) fn heal_all(&mut self, surface: &mut dyn FaultSurface) -> Vec<FaultChange> {
         self.healed = true;
         self.heal_before(u64::MAX, surface)
     }
 
     /// Like `heal_all`, but only for faults planned before `now_ms`. Later faults still start on schedule.
-    pub(crate) fn heal_before(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<FaultChange> {
+    pub(crate) fn heal_before(&mut self, now_ms: u64, surface: &mut dyn FaultSurface) -> Vec<FaultChange> {
         for position in 0..self.faults.len() {
             if self.faults[position].planned.at_ms >= now_ms {
                 continue;
@@ -241,7 +241,8 @@ impl Interpreter {
             let fault = &mut self.faults[position];
             if let (FaultState::Armed, Some(trigger)) = (&fault.state, &fault.planned.on) {
                 let id = fault.planned.id;
-                let reason = format!("its event was not seen: {} of {}", surface.let_pass(id), trigger.nth);
+                let reason =
+                    format!("its event was not seen: {} of {}", surface.counted_events(id), trigger.nth);
                 // Disarm the trigger, or a server that reached it later would block forever.
                 surface.disarm(id);
                 self.events.push(FaultChange::Withheld { id, reason });
@@ -249,7 +250,7 @@ impl Interpreter {
             fault.state = FaultState::Over;
         }
         for fired in surface.take_fired() {
-            surface.let_go(fired.fault);
+            surface.resume(fired.fault);
         }
         for server in 0..surface.servers() {
             if !surface.is_up(server) {
@@ -298,12 +299,12 @@ impl Interpreter {
     }
 
     /// Arms a fault's trigger, so that it starts counting events.
-    fn arm(&mut self, position: usize, surface: &mut dyn Surface) {
+    fn arm(&mut self, position: usize, surface: &mut dyn FaultSurface) {
         let fault = &mut self.faults[position];
         let id = fault.planned.id;
         let trigger = fault.planned.on.as_ref().expect("only faults with a trigger are armed");
         if surface.emits_events() {
-            surface.await_trigger(id, trigger);
+            surface.arm(id, trigger);
             fault.state = FaultState::Armed;
         } else {
             let reason = "this system emits no events".to_owned();
@@ -313,7 +314,7 @@ impl Interpreter {
     }
 
     /// Starts the faults whose triggers have fired, then resumes the servers blocked at those triggers.
-    fn fire_triggered(&mut self, now_ms: u64, surface: &mut dyn Surface) {
+    fn fire_triggered(&mut self, now_ms: u64, surface: &mut dyn FaultSurface) {
         for fired in surface.take_fired() {
             let is_fired = |fault: &RunningFault| {
                 fault.planned.id == fired.fault && matches!(fault.state, FaultState::Armed)
@@ -329,12 +330,12 @@ impl Interpreter {
                     self.attempt(position, now_ms, surface);
                 }
             }
-            surface.let_go(fired.fault);
+            surface.resume(fired.fault);
         }
     }
 
     /// Injects a fault that is due, or withholds it if it cannot be injected right now.
-    fn attempt(&mut self, position: usize, now_ms: u64, surface: &mut dyn Surface) {
+    fn attempt(&mut self, position: usize, now_ms: u64, surface: &mut dyn FaultSurface) {
         let fault = &self.faults[position];
         let (id, end_ms) = (fault.planned.id, fault.planned.end_ms());
         if now_ms >= end_ms {
@@ -360,7 +361,7 @@ impl Interpreter {
     }
 
     /// Injects a message delay instead of a fault whose window closed before it could fire.
-    fn substitute(&mut self, position: usize, now_ms: u64, surface: &mut dyn Surface) {
+    fn substitute(&mut self, position: usize, now_ms: u64, surface: &mut dyn FaultSurface) {
         let fault = &mut self.faults[position];
         let PlannedFaultSpec { id, for_ms, .. } = fault.planned;
         if matches!(fault.state, FaultState::Waiting) {
@@ -368,9 +369,10 @@ impl Interpreter {
             self.events.push(FaultChange::Withheld { id, reason });
         }
         let (min_ms, max_ms) = SUBSTITUTE_MS;
-        let delay = Fault::from(LinkFault::Delay { links: Links::All, min_ms, max_ms, kinds: Vec::new() });
+        let delay =
+            FaultSpec::from(LinkFaultSpec::Delay { links: Links::All, min_ms, max_ms, kinds: Vec::new() });
         if surface.supports(&delay) {
-            let planned = PlannedFaultSpec { id, at_ms: now_ms, for_ms, on: None, fault: delay.into() };
+            let planned = PlannedFaultSpec { id, at_ms: now_ms, for_ms, on: None, fault: delay };
             self.begin(position, planned, None, surface);
         } else {
             fault.state = FaultState::Over;
@@ -383,7 +385,7 @@ impl Interpreter {
         position: usize,
         planned: PlannedFaultSpec,
         leader: Option<usize>,
-        surface: &mut dyn Surface,
+        surface: &mut dyn FaultSurface,
     ) {
         let endpoints =
             Endpoints { servers: self.spared.unwrap_or(surface.servers()), clients: surface.clients() };
@@ -415,7 +417,7 @@ impl Interpreter {
     }
 
     /// Executes an active fault's due steps, and ends the fault if it has expired.
-    fn advance(&mut self, position: usize, now_ms: u64, surface: &mut dyn Surface) {
+    fn advance(&mut self, position: usize, now_ms: u64, surface: &mut dyn FaultSurface) {
         let id = self.faults[position].planned.id;
         loop {
             let FaultState::Active(active) = &mut self.faults[position].state else {
@@ -434,7 +436,7 @@ impl Interpreter {
         }
     }
 
-    fn act(&mut self, id: FaultId, call: SurfaceCall, surface: &mut dyn Surface) {
+    fn act(&mut self, id: FaultId, call: SurfaceCall, surface: &mut dyn FaultSurface) {
         match call {
             SurfaceCall::Cut { from, to } => surface.cut(id, from, to),
             SurfaceCall::Link { from, to, effect } => surface.link(id, from, to, &effect),
@@ -457,7 +459,7 @@ impl Interpreter {
             SurfaceCall::CrashClient { client } => surface.crash_client(id, client),
             SurfaceCall::Clock { server, change } => surface.clock(id, server, change),
             SurfaceCall::Disk { server, effect } => {
-                if matches!(effect, DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe) {
+                if effect.is_corruption() {
                     assert!(
                         !surface.is_up(server),
                         "n{} is down while its disk is being corrupted",
@@ -476,7 +478,7 @@ impl Interpreter {
     }
 
     /// Restarts a server that fault `id` kept down, unless another fault is still keeping it down.
-    fn release(&mut self, id: FaultId, server: usize, surface: &mut dyn Surface) {
+    fn release(&mut self, id: FaultId, server: usize, surface: &mut dyn FaultSurface) {
         let holders = self.holders.entry(server).or_default();
         holders.remove(&id);
         if holders.is_empty() && !surface.is_up(server) {
@@ -485,7 +487,7 @@ impl Interpreter {
     }
 
     /// Reverts the effects of an active fault.
-    fn end(&mut self, position: usize, surface: &mut dyn Surface) {
+    fn end(&mut self, position: usize, surface: &mut dyn FaultSurface) {
         let fault = &mut self.faults[position];
         let id = fault.planned.id;
         let FaultState::Active(active) = std::mem::replace(&mut fault.state, FaultState::Over) else {
@@ -508,13 +510,9 @@ impl Interpreter {
         &self,
         fault: &FaultSpec,
         actor: Option<usize>,
-        surface: &dyn Surface,
+        surface: &dyn FaultSurface,
     ) -> Result<PermittedFault, String> {
-        let is_supported = match fault {
-            FaultSpec::Common(fault) => surface.supports(fault),
-            FaultSpec::Server(fault) => surface.supports_on_machine(fault),
-        };
-        if !is_supported {
+        if !surface.supports(fault) {
             return Err("not supported here".to_owned());
         }
         let leader = surface.leader();
@@ -568,11 +566,11 @@ impl Interpreter {
     }
 }
 
-/// Returns the server that this call may stop, either now or at its next write or fsync.
+/// Returns the server that this call may stop, either now or at its next disk error.
 fn stopped_by(call: &SurfaceCall) -> Option<usize> {
     match call {
-        SurfaceCall::Crash { server, .. }
-        | SurfaceCall::Disk { server, effect: DiskEffect::FailedSync | DiskEffect::Full } => Some(*server),
+        SurfaceCall::Crash { server, .. } => Some(*server),
+        SurfaceCall::Disk { server, effect } if effect.causes_errors() => Some(*server),
         _ => None,
     }
 }

@@ -20,11 +20,11 @@ mod trigger_spec;
 mod patterns;
 pub mod planned;
 pub mod read;
+mod selection;
 mod server_names;
 mod shard_patterns;
 mod steps;
 pub mod surface;
-mod system_kind;
 pub mod target;
 pub mod trigger;
 pub mod validate;
@@ -49,22 +49,32 @@ pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SystemKind, Tolerance, Tol
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
 pub use planned::{FaultId, PlannedFault, in_words};
 pub use read::{ParsedPlan, ReadError, read};
+pub(crate) use selection::Included;
 pub(crate) use steps::links;
 pub use surface::{ClockChange, DiskEffect, Endpoint, LinkEffect, Surface};
+pub(crate) use surface::{ClockChangeSpec, FaultSurface, LinkEffectSpec};
 pub use target::{ClientSide, Links, Target};
 pub use trigger::{FiredTrigger, Trigger, TriggerPhase};
 pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError, validate};
 #[doc(hidden)]
 pub use {
+    catalogue::FaultKindSpec,
     draw::length_ms as log_uniform,
     fault_spec::{FaultSpec, PlannedFaultSpec},
+    faults::clock::ClockFaultSpec,
+    faults::cluster::ClusterFaultSpec,
+    faults::disk::{DiskEffectSpec, DiskFaultSpec},
+    faults::link::LinkFaultSpec,
+    faults::partition::PartitionFaultSpec,
+    faults::process::ProcessFaultSpec,
     faults::server::{Action, ServerFault},
     generate::generate_fault_plan,
+    model::TopologySpec,
     model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT, VALUE_RECEIVED},
     model::{OPERATOR_DONE, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN, WRITE_ACKNOWLEDGED},
     read::{WrittenPlan, read_named_plan, read_plan},
+    selection::{FaultName, FaultSelection},
     server_names::ServerNames,
-    system_kind::KindTraits,
     trigger_spec::{TriggerEvent, TriggerSpec},
     validate::check_plan,
 };

@@ -3,12 +3,13 @@
 //! Runs normally stay within the model. Faults outside it fire only if selected by name, and the verdict reports them.
 //! Some faults are tolerated only on a minority of servers, counted over the whole run, so the interpreter checks the
 //! model at injection time. If only the protocol knows whether a server can safely fail now, the interpreter asks the
-//! `Surface`.
+//! `FaultSurface`.
 
 pub use squall_model::protocols::Mode;
 
-use super::system_kind::EventSource;
 use serde::{Deserialize, Serialize};
+
+use crate::systems::{EventSource, SystemDescription};
 
 /// The number of shard groups in mode `sharded`, excluding the controller group.
 pub const SHARD_GROUPS: u32 = 3;
@@ -125,17 +126,17 @@ pub(super) const MACHINE_EVENTS: [&str; 10] = [
     AFTER_NEW_CRASH_POINT,
 ];
 
-pub use super::system_kind::SystemKind;
+pub use crate::compat::topology::{SystemKind, Topology};
 
 // Former name, kept for compatibility.
 #[doc(hidden)]
 pub use ToleratedCorruption as SurvivedDamage;
 
 /// The cluster and run parameters that a fault plan depends on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Topology {
-    /// The protocol that the servers run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct TopologySpec {
+    /// The protocol whose fault model applies.
     pub mode: Mode,
     /// The number of servers; at least 1.
     pub servers: u32,
@@ -147,20 +148,22 @@ pub struct Topology {
     pub recovery_ms: u64,
     /// The maximum clock drift that the cluster tolerates, in parts per million. If set, clocks must not jump either.
     /// `None` if the cluster does not rely on clocks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error_ppm_max: Option<u32>,
     /// The kinds of disk corruption that the user's system guarantees to survive.
-    #[serde(default, skip_serializing_if = "ToleratedCorruption::is_none")]
     pub survives: ToleratedCorruption,
-    /// The kind of the system under test.
-    #[serde(default)]
-    pub system: SystemKind,
+    /// The system under test.
+    pub system: &'static SystemDescription,
 }
 
-impl Topology {
+impl TopologySpec {
+    /// Returns the description of the protocol whose fault model applies.
+    pub(super) fn protocol(&self) -> &'static SystemDescription {
+        SystemDescription::of_protocol(self.mode)
+    }
+
     /// Returns the events that can trigger faults. The flag is true for events that occur only a few times per run.
     pub fn events(&self) -> &'static [(&'static str, bool)] {
-        match self.system.traits().events {
+        match self.system.events {
             EventSource::None => &[],
             EventSource::Protocol => protocol_events(self.mode),
             EventSource::SansIoNodes => SANS_IO_EVENTS,
@@ -185,9 +188,9 @@ impl Topology {
     }
 }
 
-/// Returns how many servers a cluster can lose permanently. See [`Topology::minority`].
+/// Returns how many servers a cluster can lose permanently. See [`TopologySpec::minority`].
 pub(super) fn minority(mode: Mode, servers: u32) -> u32 {
-    if mode.traits().has_groups { 1 } else { (servers - 1) / 2 }
+    if SystemDescription::of_protocol(mode).has_groups { 1 } else { (servers - 1) / 2 }
 }
 
 /// The faults that destroy synced data and that a user's system guarantees to survive on a minority of its servers.
@@ -240,7 +243,7 @@ impl std::str::FromStr for ToleratedCorruption {
     }
 }
 
-/// The cluster properties that determine its fault model. See [`Topology`] for the fields.
+/// The cluster properties that determine its fault model. See [`TopologySpec`] for the fields.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Guarantees {
     pub(super) mode: Mode,

@@ -22,7 +22,7 @@ use super::fault_spec::FaultSpec;
 use super::fault_spec::PlannedFaultSpec;
 use super::line::{PlanLine, WHERE_EVENTS, suggestion};
 use super::model::MACHINE_EVENTS;
-use super::model::Topology;
+use super::model::TopologySpec;
 use super::planned::FaultId;
 use super::server_names::ServerNames;
 use super::target::Target;
@@ -116,7 +116,7 @@ impl WrittenPlan {
     /// # Errors
     ///
     /// Returns an error, with a line number, for the first fault that cannot run.
-    pub fn check(&self, topology: &Topology) -> Result<(), ReadError> {
+    pub fn check(&self, topology: &TopologySpec) -> Result<(), ReadError> {
         let with_line = |error: PlanError| {
             let line = error.fault().and_then(|id| self.lines.get(&id)).copied().unwrap_or(1);
             ReadError { line, column: 1, message: error.to_string() }

@@ -1,33 +1,34 @@
-//! Expands a fault into steps: timed calls to the `Surface` trait, which the interpreter executes.
+//! Expands a fault into steps: timed calls to the `FaultSurface` trait, which the interpreter executes.
 //!
 //! Step times are relative to the fault's start, so its timing does not depend on the simulation's step boundaries.
 //! Roles have already been resolved to servers.
 
 use super::fault_spec::FaultSpec;
 use super::faults::cluster::ClusterChange;
+use super::faults::disk::DiskEffectSpec;
 use super::faults::process::DiskLoss;
 use super::faults::server::ServerFault;
-use super::surface::{ClockChange, DiskEffect, Endpoint, LinkEffect};
+use super::surface::{ClockChangeSpec, Endpoint, LinkEffectSpec};
 use super::target::ClientSide;
 
-/// A deferred call to the [`Surface`](super::Surface) method of the same name.
+/// A deferred call to the [`FaultSurface`](super::FaultSurface) method of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum SurfaceCall {
     Cut { from: Endpoint, to: Endpoint },
-    Link { from: Endpoint, to: Endpoint, effect: LinkEffect },
+    Link { from: Endpoint, to: Endpoint, effect: LinkEffectSpec },
     Crash { server: usize, loss: DiskLoss },
     Start { server: usize },
     Pause { server: usize },
     Slow { server: usize, cost_us: u64 },
     CrashClient { client: usize },
-    Clock { server: usize, change: ClockChange },
-    Disk { server: usize, effect: DiskEffect },
+    Clock { server: usize, change: ClockChangeSpec },
+    Disk { server: usize, effect: DiskEffectSpec },
     Administer { change: ClusterChange },
     Machine { server: usize, fault: ServerFault },
     Lift,
 }
 
-/// A `Surface` call and its offset from the fault's start, in milliseconds.
+/// A `FaultSurface` call and its offset from the fault's start, in milliseconds.
 pub(super) type FaultStep = (u64, SurfaceCall);
 
 /// The servers and clients of a cluster. Clients are assigned to servers round-robin, starting with server 0.

@@ -9,14 +9,17 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use squall_model::role::Role;
 
-use super::faults::Fault;
+use super::fault_spec::FaultSpec;
 use super::faults::cluster::ClusterChange;
+use super::faults::disk::DiskEffectSpec;
 use super::faults::process::DiskLoss;
 use super::faults::server::ServerFault;
 use super::planned::FaultId;
 use super::target::Target;
-use super::trigger::{FiredTrigger, Trigger};
+use super::trigger::FiredTrigger;
 use super::trigger_spec::TriggerSpec;
+
+pub use crate::compat::surface::{ClockChange, DiskEffect, LinkEffect, Surface};
 
 /// A server or a client, as one end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -39,27 +42,27 @@ impl fmt::Display for Endpoint {
 
 /// One fault's effect on a one-way link. Effects accumulate: each fault may drop a message, and their delays add up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LinkEffect {
+pub(crate) struct LinkEffectSpec {
     /// The probability that a message is lost, in parts per million.
-    pub loss_ppm: u32,
+    pub(crate) loss_ppm: u32,
     /// The probability that a message is duplicated, in parts per million. Each copy is delayed and corrupted
     /// independently.
-    pub duplicate_ppm: u32,
+    pub(crate) duplicate_ppm: u32,
     /// The probability that a message is held back, so that later ones arrive before it, in parts per million.
-    pub reorder_ppm: u32,
+    pub(crate) reorder_ppm: u32,
     /// The probability that a byte of a message is changed, in parts per million. Its checksum then does not match.
-    pub corrupt_ppm: u32,
+    pub(crate) corrupt_ppm: u32,
     /// The minimum extra message delay, in milliseconds.
-    pub delay_min_ms: u64,
+    pub(crate) delay_min_ms: u64,
     /// The maximum extra message delay, in milliseconds; at least `delay_min_ms`.
-    pub delay_max_ms: u64,
+    pub(crate) delay_max_ms: u64,
     /// The affected message kinds, such as `accept` or `heartbeat-ack`. Empty means all.
-    pub kinds: Vec<String>,
+    pub(crate) kinds: Vec<String>,
 }
 
 /// A skew applied to a server's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClockChange {
+pub(crate) enum ClockChangeSpec {
     /// The server's clock is offset by a fixed amount.
     Offset {
         /// The clock offset in milliseconds. Positive is ahead, negative is behind.
@@ -72,47 +75,11 @@ pub enum ClockChange {
     },
 }
 
-/// An effect on a server's disk. The first four variants last until the fault ends. The others are applied once, while
-/// the server is down, and become visible when it reboots.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskEffect {
-    /// Every fsync takes longer.
-    SlowSync {
-        /// The extra latency of each fsync, in milliseconds.
-        delay_ms: u64,
-    },
-    /// Fsyncs fail with an I/O error. Built-in servers and sans-IO nodes stop instead, and stay down.
-    FailedSync,
-    /// Every fsync reports success without making data durable, so a crash loses the records that it covered.
-    LyingSync,
-    /// Writes fail with `ENOSPC`. Built-in servers and sans-IO nodes stop instead, and stay down.
-    Full,
-    /// One bit of a record that was synced flips.
-    BitFlip,
-    /// The last synced records are lost.
-    Truncate {
-        /// The maximum number of records to lose.
-        records: u32,
-    },
-    /// All records of the disk are lost.
-    Wipe,
-}
-
-impl DiskEffect {
-    /// Returns true if the server may lose data after a successful fsync.
-    pub fn takes_synced_data(self) -> bool {
-        match self {
-            Self::LyingSync | Self::BitFlip | Self::Truncate { .. } | Self::Wipe => true,
-            Self::SlowSync { .. } | Self::FailedSync | Self::Full => false,
-        }
-    }
-}
-
 /// The interface through which the nemesis observes the system under test and injects faults.
 ///
 /// Calls take no simulated time. A second call of the same method, for the same fault and the same link or server, replaces
 /// the first. Indices are below [`servers`](Self::servers) and [`clients`](Self::clients); other indices may panic.
-pub trait Surface {
+pub(crate) trait FaultSurface {
     /// Returns the number of servers in the system under test.
     fn servers(&self) -> usize;
     /// Returns the number of clients in the run.
@@ -127,17 +94,7 @@ pub trait Surface {
     }
     /// Resolves a target to a server. Returns `None` for [`Target::Actor`], which only a fired trigger can resolve.
     fn locate(&self, target: Target) -> Option<usize> {
-        let leader = self.leader();
-        match target {
-            Target::Server(server) => Some(server as usize),
-            Target::Leader => leader,
-            Target::Follower(nth) => {
-                let others: Vec<usize> = (0..self.servers()).filter(|other| Some(*other) != leader).collect();
-                (!others.is_empty()).then(|| others[nth as usize % others.len()])
-            }
-            Target::Role { role, group } => self.holder(role, group),
-            Target::Actor => None,
-        }
+        target.locate(self.servers(), self.leader(), &|role, group| self.holder(role, group))
     }
     /// Returns true if the server's process is alive, even if it is paused or slow.
     fn is_up(&self, server: usize) -> bool;
@@ -150,27 +107,14 @@ pub trait Surface {
         Ok(())
     }
     /// Returns true if this system supports the fault.
-    fn supports(&self, fault: &Fault) -> bool;
+    fn supports(&self, fault: &FaultSpec) -> bool;
     /// Returns true if the servers emit events that can trigger faults.
     fn emits_events(&self) -> bool {
         false
     }
     /// Arms a fault's trigger.
-    fn arm(&mut self, _fault: FaultId, _trigger: &Trigger) {}
-    /// Arms a trigger of the internal type. By default, converts it to the stable type and calls `arm`.
-    #[doc(hidden)]
-    fn await_trigger(&mut self, fault: FaultId, trigger: &TriggerSpec) {
-        self.arm(fault, &trigger.clone().into());
-    }
-
-    /// Returns true if this system's machines support the operator fault.
-    #[doc(hidden)]
-    fn supports_on_machine(&self, _fault: &ServerFault) -> bool {
-        false
-    }
-
+    fn arm(&mut self, _fault: FaultId, _trigger: &TriggerSpec) {}
     /// Starts an operator fault on a server's machine.
-    #[doc(hidden)]
     fn begin_on_machine(&mut self, _id: FaultId, _server: usize, _fault: &ServerFault) {}
 
     /// Disarms a fault's trigger.
@@ -180,19 +124,18 @@ pub trait Surface {
         Vec::new()
     }
     /// The number of events that the fault's armed trigger has counted.
-    fn let_pass(&self, _fault: FaultId) -> u32 {
+    fn counted_events(&self, _fault: FaultId) -> u32 {
         0
     }
     /// Resumes the server that is blocked at the fault's trigger.
-    fn let_go(&mut self, _fault: FaultId) {}
+    fn resume(&mut self, _fault: FaultId) {}
 
     /// Blocks the link from `from` to `to`, including in-flight messages. The other direction is not affected.
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint);
     /// Keeps the messages from `from` to `to`, including those in flight, and delivers them when the fault is lifted.
-    #[doc(hidden)]
     fn hold(&mut self, _fault: FaultId, _from: Endpoint, _to: Endpoint) {}
     /// Applies an effect to the messages from `from` to `to`.
-    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect);
+    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec);
     /// Crashes a server, unless it is already down. Use [`start`](Self::start) to restart it; [`lift`](Self::lift) does
     /// not.
     fn crash(&mut self, fault: FaultId, server: usize, loss: DiskLoss);
@@ -205,9 +148,9 @@ pub trait Surface {
     /// Crashes a client and restarts it immediately, without its state. Its pending operation becomes indeterminate.
     fn crash_client(&mut self, fault: FaultId, client: usize);
     /// Skews a server's clock.
-    fn clock(&mut self, _fault: FaultId, _server: usize, _change: ClockChange) {}
+    fn clock(&mut self, _fault: FaultId, _server: usize, _change: ClockChangeSpec) {}
     /// Applies an effect to a server's disk.
-    fn disk(&mut self, _fault: FaultId, _server: usize, _effect: DiskEffect) {}
+    fn disk(&mut self, _fault: FaultId, _server: usize, _effect: DiskEffectSpec) {}
     /// Changes the configuration of a sharded cluster, as its operator would.
     fn administer(&mut self, _fault: FaultId, _change: ClusterChange) {}
     /// Removes all of a fault's ongoing effects on links, servers, clocks and disks.

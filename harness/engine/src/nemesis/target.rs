@@ -10,7 +10,7 @@ use squall_model::role::Role;
 
 use super::fault_spec::FaultSpec;
 use super::steps::Endpoints;
-use super::surface::{Endpoint, Surface};
+use super::surface::{Endpoint, FaultSurface};
 use super::words::FaultField;
 
 /// A fault's target server, selected by index or by its role when the fault fires.
@@ -37,6 +37,26 @@ pub enum Target {
 }
 
 impl Target {
+    /// Resolves this target to one of `servers` servers. `holder` finds the server that has a role in a group. Returns
+    /// `None` for [`Target::Actor`], which only a fired trigger can resolve.
+    pub(crate) fn locate(
+        self,
+        servers: usize,
+        leader: Option<usize>,
+        holder: &dyn Fn(Role, Option<u32>) -> Option<usize>,
+    ) -> Option<usize> {
+        match self {
+            Self::Server(server) => Some(server as usize),
+            Self::Leader => leader,
+            Self::Follower(nth) => {
+                let others: Vec<usize> = (0..servers).filter(|other| Some(*other) != leader).collect();
+                (!others.is_empty()).then(|| others[nth as usize % others.len()])
+            }
+            Self::Role { role, group } => holder(role, group),
+            Self::Actor => None,
+        }
+    }
+
     /// The index of the server.
     ///
     /// # Panics
@@ -137,7 +157,7 @@ impl Display for Links {
 /// Returns why the fault cannot fire now: no server has a role, or two roles resolve to the same server.
 pub(super) fn resolve(
     fault: &FaultSpec,
-    surface: &dyn Surface,
+    surface: &dyn FaultSurface,
     actor: Option<usize>,
 ) -> Result<FaultSpec, String> {
     let servers = u32::try_from(surface.servers()).expect("servers are few");

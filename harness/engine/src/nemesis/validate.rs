@@ -13,7 +13,7 @@ use thiserror::Error;
 use super::fault_spec::PlannedFaultSpec;
 use super::faults::Downtime;
 use super::line::{WHERE_EVENTS, WHERE_MESSAGES, suggestion};
-use super::model::{MACHINE_EVENTS, Topology};
+use super::model::{MACHINE_EVENTS, TopologySpec};
 use super::planned::FaultId;
 use super::target::{Links, Target};
 use super::trigger::{NTH_MAX, TriggerPhase};
@@ -79,7 +79,7 @@ impl PlanError {
 ///
 /// Returns an error for the first fault that cannot run.
 #[doc(hidden)]
-pub fn check_plan(faults: &[PlannedFaultSpec], topology: &Topology) -> Result<(), PlanError> {
+pub fn check_plan(faults: &[PlannedFaultSpec], topology: &TopologySpec) -> Result<(), PlanError> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
     if faults.len() > FAULTS_MAX {
         return Err(PlanError::TooMany { count: faults.len() });
@@ -138,7 +138,7 @@ fn keeps_down(other: &PlannedFaultSpec, planned: &PlannedFaultSpec) -> bool {
 /// Validates one planned fault against the cluster topology.
 pub(super) struct FaultCheck<'plan> {
     pub(super) planned: &'plan PlannedFaultSpec,
-    pub(super) topology: &'plan Topology,
+    pub(super) topology: &'plan TopologySpec,
 }
 
 impl FaultCheck<'_> {
@@ -189,15 +189,15 @@ impl FaultCheck<'_> {
     }
 
     fn trigger(&self, trigger: &TriggerSpec) -> Result<(), PlanError> {
-        let (event, traits) = (&trigger.event, self.topology.system.traits());
+        let (event, system) = (&trigger.event, self.topology.system);
         event.pattern().map_err(|words| self.problem(words))?;
-        let name = event.name().filter(|name| traits.names_own_events || !MACHINE_EVENTS.contains(name));
+        let name = event.name().filter(|name| system.names_own_events || !MACHINE_EVENTS.contains(name));
         if let Some(name) = name {
-            if !traits.names_own_events && !EVENT_KINDS.contains(&name) {
+            if !system.names_own_events && !EVENT_KINDS.contains(&name) {
                 return Err(self.unknown("event", name, EVENT_KINDS, WHERE_EVENTS));
             }
         } else {
-            if !traits.has_machines {
+            if !system.has_machines {
                 return Err(self.problem(format!(
                     "the trigger {event} exists only for your own servers, which a cluster file describes"
                 )));
@@ -237,8 +237,7 @@ impl FaultCheck<'_> {
         }
 
         let possible = message_kinds(self.topology.mode);
-        let is_possible =
-            |kind: &str| possible.contains(&kind) || self.topology.system.traits().names_own_events;
+        let is_possible = |kind: &str| possible.contains(&kind) || self.topology.system.names_own_events;
         let unknown = kinds.iter().find(|kind| !is_possible(kind));
         unknown.map_or(Ok(()), |kind| Err(self.unknown("message", kind, &possible, WHERE_MESSAGES)))
     }

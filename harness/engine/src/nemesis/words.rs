@@ -57,8 +57,8 @@ pub(super) enum FaultField<'a> {
     ByOffset(&'a mut i64),
     /// Signed parts per million: `by -20ppm`.
     ByRate(&'a mut i32),
-    /// A number of records: `by 3 records`.
-    ByRecords(&'a mut u32),
+    /// A number and its unit: `3 records`.
+    Count(&'a mut u32, &'static str),
     /// One or more configuration changes: `join g2, move s3 to g1`.
     Changes(&'a mut Vec<ClusterChange>),
     /// One configuration change: `join g2`.
@@ -108,10 +108,9 @@ impl<'a> FaultField<'a> {
             Self::ByRate(ppm) => {
                 *ppm = i32::try_from(line.by("ppm", u64::from(DRIFT_PPM_MAX))?).expect("just bounded");
             }
-            Self::ByRecords(records) => {
-                line.expect("by")?;
-                *records = line.number("how many records", RECORDS_MAX)?;
-                line.expect("records")?;
+            Self::Count(count, unit) => {
+                *count = line.number(&format!("how many {unit}"), RECORDS_MAX)?;
+                line.expect(unit)?;
             }
             Self::Changes(changes) => {
                 *changes = vec![line.change()?];
@@ -190,7 +189,7 @@ impl Display for FaultField<'_> {
             Self::ByCost(cost_us) => write!(f, " by {cost_us}us"),
             Self::ByOffset(by_ms) => write!(f, " by {by_ms:+}ms"),
             Self::ByRate(ppm) => write!(f, " by {ppm:+}ppm"),
-            Self::ByRecords(records) => write!(f, " by {records} records"),
+            Self::Count(count, unit) => write!(f, " {count} {unit}"),
             Self::Changes(changes) => write!(f, " {}", list(changes, ClusterChange::to_string)),
             Self::Change(change) => write!(f, " {change}"),
         }

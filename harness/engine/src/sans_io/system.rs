@@ -9,9 +9,10 @@ use squall_model::node::{Micros, NodeId};
 use squall_workloads::{Decide, Workload, network_shape};
 
 use crate::sim::{Latency, ServerMachines, Timing, World, WorldConfig};
+use crate::systems;
 use crate::trial::RunningCluster;
 use crate::trial::{
-    OpOf, RetOf, RunContext, RunOptions, RunResult, RunSpec, Service, SimulatedThread, Simulator, SystemMode,
+    OpOf, RetOf, RunContext, RunOptions, RunResult, RunSpec, Service, SimulatedThread, Simulator,
     SystemUnderTest, run,
 };
 
@@ -197,7 +198,7 @@ impl<N: SansIoNode> SansIo<N> {
 
 impl<N: SansIoNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for SansIo<N> {
     fn mode(&self) -> String {
-        SystemMode::SansIo.into()
+        systems::SANS_IO.name.into()
     }
 
     fn nodes(&self) -> u32 {
@@ -215,6 +216,6 @@ impl<N: SansIoNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for 
     }
 
     fn default_simulator(&self) -> Simulator {
-        Simulator::EventLoop
+        systems::SANS_IO.simulator
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use squall_model::node::{Micros, NodeId};
 use squall_workloads::Decide;
 
-use crate::nemesis::{ClockChange, FaultId};
+use crate::nemesis::{ClockChangeSpec, FaultId};
 
 const MILLION: i128 = 1_000_000;
 
@@ -27,7 +27,7 @@ pub(crate) struct Clock {
     /// The clock's initial value, relative to [`EPOCH_US`].
     start_us: i128,
     /// The skews from active faults, in start order.
-    errors: Vec<(FaultId, ClockChange)>,
+    errors: Vec<(FaultId, ClockChangeSpec)>,
     /// The drift accumulated up to the last rate change.
     drift_us: i128,
     rate_changed_at: Micros,
@@ -52,9 +52,9 @@ impl Clock {
 
     /// Returns the sum of all active clock jumps, in microseconds.
     pub(crate) fn jumps_us(&self) -> i64 {
-        let jump = |(_, change): &(FaultId, ClockChange)| match change {
-            ClockChange::Offset { by_ms } => by_ms * 1_000,
-            ClockChange::Drift { .. } => 0,
+        let jump = |(_, change): &(FaultId, ClockChangeSpec)| match change {
+            ClockChangeSpec::Offset { by_ms } => by_ms * 1_000,
+            ClockChangeSpec::Drift { .. } => 0,
         };
         self.errors.iter().map(jump).sum()
     }
@@ -77,7 +77,7 @@ impl Clock {
     }
 
     /// Applies a fault's skew from `now` on, replacing any earlier skew from the same fault.
-    pub(crate) fn change(&mut self, fault: FaultId, now: Micros, change: ClockChange) {
+    pub(crate) fn change(&mut self, fault: FaultId, now: Micros, change: ClockChangeSpec) {
         self.lift(fault, now);
         self.errors.push((fault, change));
     }
@@ -103,9 +103,9 @@ impl Clock {
 
     /// Returns the current drift rate, which the most recent drift fault determines.
     fn drift_ppm(&self) -> i128 {
-        let drift = |(_, change): &(FaultId, ClockChange)| match change {
-            ClockChange::Offset { .. } => None,
-            ClockChange::Drift { ppm } => Some(i128::from(*ppm)),
+        let drift = |(_, change): &(FaultId, ClockChangeSpec)| match change {
+            ClockChangeSpec::Offset { .. } => None,
+            ClockChangeSpec::Drift { ppm } => Some(i128::from(*ppm)),
         };
         self.errors.iter().rev().find_map(drift).unwrap_or(0)
     }
@@ -124,7 +124,7 @@ mod tests {
     fn a_fast_clock_shows_a_later_time_and_fires_timers_early() {
         let mut clock = Clock::with_start(Micros(7));
         let start = clock.node_time(Micros(0));
-        clock.change(1, Micros(1_000), ClockChange::Drift { ppm: 100_000 });
+        clock.change(1, Micros(1_000), ClockChangeSpec::Drift { ppm: 100_000 });
         assert_eq!(clock.node_time(Micros(11_000)).0 - start.0, 1_000 + 11_000);
         assert_eq!(clock.simulated_span(Micros(11_000)), Micros(10_000));
     }
@@ -134,7 +134,7 @@ mod tests {
     fn the_error_of_a_wrong_rate_remains_when_the_fault_ends() {
         let mut clock = Clock::default();
         let start = clock.node_time(Micros(0));
-        clock.change(1, Micros(0), ClockChange::Drift { ppm: -100_000 });
+        clock.change(1, Micros(0), ClockChangeSpec::Drift { ppm: -100_000 });
         clock.lift(1, Micros(10_000));
         assert_eq!(clock.node_time(Micros(12_000)).0 - start.0, 9_000 + 2_000);
         assert_eq!(clock.simulated_span(Micros(7)), Micros(7));
@@ -143,8 +143,8 @@ mod tests {
     #[test]
     fn the_errors_of_two_rates_do_not_add_up() {
         let mut clock = Clock::default();
-        clock.change(1, Micros(0), ClockChange::Drift { ppm: 50_000 });
-        clock.change(2, Micros(0), ClockChange::Drift { ppm: 50_000 });
+        clock.change(1, Micros(0), ClockChangeSpec::Drift { ppm: 50_000 });
+        clock.change(2, Micros(0), ClockChangeSpec::Drift { ppm: 50_000 });
         assert_eq!(clock.simulated_span(Micros(105)), Micros(100));
     }
 
@@ -152,7 +152,7 @@ mod tests {
     fn a_jump_changes_the_time_and_not_the_rate() {
         let mut clock = Clock::default();
         let before = clock.node_time(Micros(5));
-        clock.change(1, Micros(5), ClockChange::Offset { by_ms: -3 });
+        clock.change(1, Micros(5), ClockChangeSpec::Offset { by_ms: -3 });
         assert_eq!(before.0 - clock.node_time(Micros(5)).0, 3_000);
         assert_eq!(clock.simulated_span(Micros(7)), Micros(7));
         clock.lift(1, Micros(5));

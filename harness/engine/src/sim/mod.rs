@@ -44,7 +44,7 @@ pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 #[doc(hidden)]
 pub use squall_libc_shim::elapsed;
 pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig, open_static_descriptors};
-pub(crate) use turmoil_hosts::{TurmoilFaults, TurmoilSurface};
+pub(crate) use turmoil_hosts::{Turmoil, TurmoilWorld};
 #[cfg(feature = "built-in")]
 pub(crate) use world::NewServer;
 pub(crate) use world::server::{

@@ -7,7 +7,7 @@
 use squall_workloads::decide::{Decide, Draw};
 use squall_workloads::network_shape;
 
-use crate::nemesis::{Endpoint, FaultId, LinkEffect};
+use crate::nemesis::{Endpoint, FaultId, LinkEffectSpec};
 
 use super::lost_message::LostMessage;
 use super::message_counts::MessageKind;
@@ -67,7 +67,7 @@ pub(crate) struct Arrival {
 struct Link {
     cuts: Vec<FaultId>,
     holds: Vec<FaultId>,
-    effects: Vec<(FaultId, LinkEffect)>,
+    effects: Vec<(FaultId, LinkEffectSpec)>,
     /// The individual messages that the plan drops on this link.
     lost: Vec<LostMessage>,
     /// The millisecond in which the last message was sent.
@@ -167,7 +167,7 @@ impl Network {
     }
 
     /// Applies a fault that drops, delays, duplicates or corrupts the messages from one node to another.
-    pub(crate) fn degrade(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
+    pub(crate) fn degrade(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         let effects = &mut self.link(from, to).effects;
         effects.retain(|(by, _)| *by != fault);
         effects.push((fault, effect.clone()));

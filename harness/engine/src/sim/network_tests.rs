@@ -2,7 +2,7 @@
 
 use squall_workloads::Decide;
 
-use crate::nemesis::{Endpoint, LinkEffect};
+use crate::nemesis::{Endpoint, LinkEffectSpec};
 
 use super::message_counts::{MessageCounter, MessageKind};
 use super::network::{Arrival, Delivery, Latency, Network};
@@ -26,7 +26,7 @@ fn first(delivery: &Delivery) -> &Arrival {
     delivery.arrivals().next().expect("it arrives")
 }
 
-fn degraded(effect: LinkEffect) -> Network {
+fn degraded(effect: LinkEffectSpec) -> Network {
     let mut network = network();
     network.degrade(3, ONE, TWO, &effect);
     network
@@ -59,16 +59,18 @@ fn a_cut_blocks_one_direction_until_the_last_of_its_faults_ends() {
 #[test]
 fn each_effect_of_a_link_changes_the_delivery_and_names_its_fault() {
     let always = 1_000_000;
-    let lost = send(&mut degraded(LinkEffect { loss_ppm: always, ..LinkEffect::default() }), 1);
+    let lost = send(&mut degraded(LinkEffectSpec { loss_ppm: always, ..LinkEffectSpec::default() }), 1);
     assert!(lost.arrivals().next().is_none() && lost.causes == [3]);
-    let twice = send(&mut degraded(LinkEffect { duplicate_ppm: always, ..LinkEffect::default() }), 1);
+    let twice = send(&mut degraded(LinkEffectSpec { duplicate_ppm: always, ..LinkEffectSpec::default() }), 1);
     assert!(twice.arrivals().count() == 2 && twice.causes == [3]);
-    let slow = LinkEffect { delay_min_ms: 50, delay_max_ms: 60, ..LinkEffect::default() };
+    let slow = LinkEffectSpec { delay_min_ms: 50, delay_max_ms: 60, ..LinkEffectSpec::default() };
     let late = send(&mut degraded(slow), 1);
     assert!(first(&late).after_ms > 50 && late.delayed && late.causes == [3]);
-    let corrupted = send(&mut degraded(LinkEffect { corrupt_ppm: always, ..LinkEffect::default() }), 1);
+    let corrupted =
+        send(&mut degraded(LinkEffectSpec { corrupt_ppm: always, ..LinkEffectSpec::default() }), 1);
     assert!(first(&corrupted).corrupt.is_some() && corrupted.causes == [3]);
-    let held_back = send(&mut degraded(LinkEffect { reorder_ppm: always, ..LinkEffect::default() }), 1);
+    let held_back =
+        send(&mut degraded(LinkEffectSpec { reorder_ppm: always, ..LinkEffectSpec::default() }), 1);
     assert!(held_back.delayed && held_back.causes == [3]);
 }
 
@@ -76,7 +78,8 @@ fn each_effect_of_a_link_changes_the_delivery_and_names_its_fault() {
 fn on_an_ordered_link_messages_arrive_once_and_in_order() {
     let mut network = Network::new((2, 1), Latency { min_ms: 1, max_ms: 5 }, (true, false));
     let (loss_ppm, duplicate_ppm, reorder_ppm, corrupt_ppm) = (300_000, 300_000, 300_000, 100_000);
-    let effect = LinkEffect { loss_ppm, duplicate_ppm, reorder_ppm, corrupt_ppm, ..LinkEffect::default() };
+    let effect =
+        LinkEffectSpec { loss_ppm, duplicate_ppm, reorder_ppm, corrupt_ppm, ..LinkEffectSpec::default() };
     network.degrade(3, ONE, TWO, &effect);
     let (mut last_ms, mut lost) = (0, 0);
     for now_ms in 0..1_000 {
@@ -96,7 +99,8 @@ fn on_an_ordered_link_messages_arrive_once_and_in_order() {
 
 #[test]
 fn an_effect_on_one_kind_of_message_leaves_other_kinds_alone() {
-    let only = LinkEffect { loss_ppm: 1_000_000, kinds: vec!["promise".into()], ..LinkEffect::default() };
+    let only =
+        LinkEffectSpec { loss_ppm: 1_000_000, kinds: vec!["promise".into()], ..LinkEffectSpec::default() };
     assert_eq!(send(&mut degraded(only), 1).arrivals().count(), 1);
 }
 

@@ -148,7 +148,7 @@ impl PlannedSchedule {
             ));
         }
         // A sharded cluster's administrator counts as an additional client.
-        let clients = clients + u32::from(mode.traits().has_groups);
+        let clients = clients + u32::from(crate::systems::SystemDescription::of_protocol(mode).has_groups);
         let exists = |node: &NodeId| match node.0.checked_sub(NodeId::FIRST_CLIENT) {
             None => (1..=servers).contains(&node.0),
             Some(client) => client < clients,

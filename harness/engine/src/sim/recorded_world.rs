@@ -1,7 +1,7 @@
 //! The simulator-independent interface for reading what a simulated world recorded.
 
 use crate::facts::{ServerEvent, TraceEvent};
-use crate::nemesis::{Endpoint, Family, Surface};
+use crate::nemesis::{Endpoint, Family, FaultSurface};
 
 use super::coverage::Coverage;
 use super::lost_message::LostMessage;
@@ -32,8 +32,13 @@ pub enum Pause {
     Recovering,
 }
 
-/// A simulated world whose records make up the run's result. Faults are injected through [`Surface`].
-pub(crate) trait RecordedWorld: Surface {
+/// A simulated world whose records make up the run's result. Faults are injected through [`FaultSurface`].
+/// By default, it records nothing.
+pub(crate) trait RecordedWorld: FaultSurface {
+    /// Returns true if all clients share one host, so that faults cannot tell them apart.
+    fn has_one_client_host(&self) -> bool {
+        false
+    }
     /// Starts the plan's explicit message and timer schedule. Only state machine worlds support this.
     fn begin_schedule(&mut self, _schedule: &PlannedSchedule) {}
     /// Switches to a new randomness key and latency ranges. Only state machine worlds support this.
@@ -45,23 +50,37 @@ pub(crate) trait RecordedWorld: Surface {
     /// Tells the machines that the run is about to end in a hang.
     fn note_hang(&self) {}
     /// Marks a single message from one node to another to be dropped.
-    fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage);
+    fn lose_message(&mut self, _from: Endpoint, _to: Endpoint, _message: &LostMessage) {}
     /// Sets the fault families that are currently active.
-    fn set_active_families(&mut self, families: Vec<Family>);
-    /// Returns the digest of everything that has happened in the simulated world so far.
-    fn digest(&self) -> u128;
+    fn set_active_families(&mut self, _families: Vec<Family>) {}
+    /// Returns the digest of everything that has happened in the simulated world so far, if it keeps one.
+    fn digest(&self) -> Option<u128> {
+        None
+    }
     /// Returns the node events that appear in the history.
-    fn node_events(&self) -> Vec<ServerEvent>;
+    fn node_events(&self) -> Vec<ServerEvent> {
+        Vec::new()
+    }
     /// Returns how many messages of each kind were sent, lost, delayed and duplicated.
-    fn message_counts(&self) -> Vec<(String, MessageCounts)>;
+    fn message_counts(&self) -> Vec<(String, MessageCounts)> {
+        Vec::new()
+    }
     /// Resets the coverage and returns the events and states recorded so far.
-    fn take_coverage(&mut self) -> Coverage;
+    fn take_coverage(&mut self) -> Coverage {
+        Coverage::default()
+    }
     /// Removes and returns the trace, which is empty unless tracing is enabled.
-    fn take_trace(&mut self) -> Vec<TraceEvent>;
+    fn take_trace(&mut self) -> Vec<TraceEvent> {
+        Vec::new()
+    }
     /// Returns a message for each simulation limit that the run reached, such as the maximum trace size.
-    fn bounds_hit(&self) -> Vec<String>;
+    fn bounds_hit(&self) -> Vec<String> {
+        Vec::new()
+    }
     /// Returns a one-line description of each server's state, such as its role and ballot.
-    fn node_states(&self) -> Vec<String>;
+    fn node_states(&self) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Returns the server and port of a loopback-bound socket that another host tried to reach, if any.
     fn unreachable_port(&self) -> Option<(usize, u16)> {

@@ -23,7 +23,7 @@ impl RunSettings {
     /// Describes the first setting that is incompatible with the protocol, if any.
     fn protocol_contradiction(&self) -> Option<String> {
         let Self { mode, nodes, .. } = self;
-        let is = |other: Mode| mode.protocol() == Some(other);
+        let is = |other: Mode| mode.description().protocol == Some(other);
         if self.tuning.reads != ReadPath::Log && !is(Mode::Paxos) {
             let reads = self.tuning.reads.name();
             return Some(format!(
@@ -67,7 +67,7 @@ impl RunSettings {
     /// Small limits make rare events common: snapshots, multi-message Paxos promises and dropped requests. Production
     /// limits would need long runs to reach them.
     pub(super) fn vary_tuning(&mut self, decide: &Decide) {
-        if matches!(self.mode.protocol(), Some(Mode::Paxos | Mode::Sharded)) {
+        if matches!(self.mode.description().protocol, Some(Mode::Paxos | Mode::Sharded)) {
             // A ten-second run applies a few thousand slots.
             self.tuning.compaction_slots = *decide.at("compaction", &[]).pick(&[10, 30, 100, 300]);
             self.tuning.batch_entries = *decide.at("batch", &[]).pick(&[4, 256, 256, 256]);
@@ -83,6 +83,6 @@ impl RunSettings {
 
     /// Returns the mode whose fault model applies. A user's system is treated as replicated.
     pub fn fault_model(&self) -> Mode {
-        self.mode.protocol().unwrap_or(Mode::Paxos)
+        self.mode.description().protocol.unwrap_or(Mode::Paxos)
     }
 }

@@ -8,17 +8,19 @@ use super::spec::SCHEMA_LATEST;
 
 /// Limits on a run's configuration. Larger runs would not fit on one machine.
 pub mod limits {
+    use crate::systems::{MAELSTROM, PAXOS, SERVERS};
+
     /// The maximum number of servers in a run.
-    pub const NODES_MAX: u32 = 16;
+    pub const NODES_MAX: u32 = PAXOS.nodes_max;
     /// The maximum number of machines in a cluster of real servers.
     #[doc(hidden)]
-    pub const MACHINES_MAX: u32 = 64;
+    pub const MACHINES_MAX: u32 = SERVERS.nodes_max;
     /// The maximum number of clients in a run.
-    pub const CLIENTS_MAX: u32 = 200;
+    pub const CLIENTS_MAX: u32 = PAXOS.clients_max;
     /// The maximum number of programs that speak Maelstrom's protocol in a run.
-    pub const PROGRAMS_MAX: u32 = 200;
+    pub const PROGRAMS_MAX: u32 = MAELSTROM.nodes_max;
     /// The maximum number of clients in a Maelstrom run.
-    pub const PROGRAM_CLIENTS_MAX: u32 = 500;
+    pub const PROGRAM_CLIENTS_MAX: u32 = MAELSTROM.clients_max;
     /// The maximum number of keys that the operations of a run use at a time.
     pub const KEYS_MAX: u32 = 10_000;
     /// The maximum duration of the chaos phase, in simulated milliseconds.

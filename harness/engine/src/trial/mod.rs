@@ -15,7 +15,6 @@ mod explanation;
 mod flattened;
 mod hosted_system;
 mod judge;
-mod mode;
 mod operations;
 mod options;
 #[doc(hidden)]
@@ -61,13 +60,13 @@ pub use system_under_test::SystemUnderTest;
 pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};
 #[doc(hidden)]
 pub use {
+    crate::systems::SystemMode,
     call_record::{CallLog, CallRecord, PlacedCall, RecordedCall},
     caller_runtime::outside_runtime,
     config::whole_millis,
     context::{Debugger, DebuggerStop, RunContext, SnapshotUse},
     counterfactual::{Comparison, Counterfactual, Retiming},
     crash_point_kinds::CrashPointKinds,
-    mode::{ModeTraits, SystemMode},
     result::ServerActivity,
     result::{BranchResults, FaultEpisode, RunResult},
     rules::{Activity, ExternalSetup, TrialRules},

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, oneshot};
 use turmoil::net::UdpSocket;
 
 use crate::facts::Finding;
-use crate::nemesis::Surface;
+use crate::nemesis::FaultSurface;
 use crate::sim::{
     AnyEventLoop, CLIENTS, ClientOfServers, ClientsOfWorld, EventLoop, HostFuture, Server, SimulatedWorld,
     World,

@@ -14,8 +14,8 @@ use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 use super::config::{InvalidPlan, check_bounds, limits};
 use super::counterfactual::{Counterfactual, Retiming};
 use super::flattened::serde_with_flattened;
-use super::mode::{ModeTraits, SystemMode};
-use crate::nemesis::{ServerNames, ToleratedCorruption, Topology};
+use crate::nemesis::{ServerNames, ToleratedCorruption, TopologySpec};
+use crate::systems::{SystemDescription, SystemMode};
 
 /// The settings of a run. All times are in simulated milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -251,7 +251,7 @@ impl Default for RunSettings {
     /// Returns a configuration with five replicas, ten clients and all faults, for ten simulated seconds.
     fn default() -> Self {
         Self {
-            mode: SystemMode::Cluster(DEFAULT_MODE),
+            mode: SystemDescription::of_protocol(DEFAULT_MODE).mode(),
             workload: "append".into(),
             workload_settings: WorkloadSettings::default(),
             rules: SystemRules::default(),
@@ -278,6 +278,11 @@ impl Default for RunSettings {
 }
 
 impl RunSettings {
+    /// Returns the description of the system under test.
+    pub fn system(&self) -> &'static SystemDescription {
+        self.mode.description()
+    }
+
     /// Returns the workload with its settings.
     pub fn workload_choice(&self) -> WorkloadChoice {
         WorkloadChoice { name: self.workload.clone(), settings: self.workload_settings.clone() }
@@ -295,7 +300,7 @@ impl RunSettings {
     ///
     /// Returns an error for the first value that is out of range or incompatible with the mode.
     pub fn check(&self) -> Result<(), InvalidPlan> {
-        let ModeTraits { nodes_max, clients_min, clients_max, .. } = self.mode.traits();
+        let SystemDescription { nodes_max, clients_min, clients_max, .. } = *self.system();
         let clients_min = if self.needs_its_test() { 1 } else { clients_min };
         let bounds = [
             ("nodes", u64::from(self.nodes), 1, nodes_max.into()),
@@ -320,28 +325,28 @@ impl RunSettings {
 
     /// Returns true if only the Rust test that made a run can replay it.
     pub fn needs_its_test(&self) -> bool {
-        self.mode.traits().is_of_a_test || self.rules.scripted || self.rules.rust_nodes
+        self.system().is_of_a_test || self.rules.scripted || self.rules.rust_nodes
     }
 
     /// Describes the first setting that is incompatible with the mode, if any.
     fn mode_contradiction(&self) -> Option<String> {
         let mode = &self.mode;
-        if !self.survives.is_none() && !mode.traits().may_survive_corruption {
+        if !self.survives.is_none() && !mode.description().may_survive_corruption {
             return Some(format!(
                 "survives is for servers, sans-IO nodes and systems on Squall's hosts, not for mode {mode}: remove it"
             ));
         }
-        if self.counterfactual.is_some() && !mode.nodes().has_programs {
+        if self.counterfactual.is_some() && !mode.description().has_programs {
             return Some(format!("undone is for programs and servers, not for mode {mode}: remove it"));
         }
-        if !self.names.is_empty() && *mode != SystemMode::Servers {
+        if !self.names.is_empty() && !mode.description().has_machines {
             return Some(format!("names is for servers, not for mode {mode}: remove it"));
         }
         let SystemRules { from_boot, durable_boot, stalls_anywhere, slow_clients, keys_per_second, .. } =
             self.rules;
         let has_stall_rules = stalls_anywhere || self.rules.stalls_at_functions;
         if (from_boot || durable_boot || has_stall_rules || slow_clients || keys_per_second.is_some())
-            && *mode != SystemMode::Servers
+            && !mode.description().has_machines
         {
             return Some(format!("these rules are for servers, not for mode {mode}: remove them"));
         }
@@ -360,8 +365,8 @@ impl RunSettings {
     }
 
     /// Returns the run parameters that fault plans depend on: mode, sizes and duration.
-    pub fn topology(&self) -> Topology {
-        Topology {
+    pub fn topology(&self) -> TopologySpec {
+        TopologySpec {
             mode: self.fault_model(),
             servers: self.nodes,
             clients: self.clients,
@@ -369,7 +374,7 @@ impl RunSettings {
             recovery_ms: self.recovery_ms,
             clock_error_ppm_max: self.clock_error_ppm_max(),
             survives: self.survives,
-            system: self.mode.kind(),
+            system: self.system(),
         }
     }
 

@@ -53,13 +53,13 @@ impl SimulatedThread<'_> {
             outcome
         };
         // Nodes that wrap programs are Squall's own code and need access to the real machine.
-        if !config.mode.traits().is_of_a_test {
+        if !config.system().is_of_a_test {
             return thread::scope(|scope| {
                 let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, run_here);
                 thread.expect("the system has threads").join().unwrap_or_else(|panic| resume_unwind(panic))
             });
         }
-        if config.mode.traits().has_simulated_descriptors {
+        if config.system().has_simulated_descriptors {
             open_static_descriptors();
         }
         let mut confinement = Confinement::default();

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use squall_workloads::{ClientScript, Decide, ScriptSize, ScriptedStep, Workload};
 
-use crate::nemesis::{self, Limits, PlannedFaultSpec, Selection};
+use crate::nemesis::{self, FaultSelection, Limits, PlannedFaultSpec};
 use crate::sim::Timing;
 use crate::sim::{LostMessage, PlannedSchedule};
 
@@ -49,7 +49,7 @@ pub struct SeedSettings {
     /// The run configuration: sizes, durations and flags.
     pub config: RunSettings,
     /// The faults that the plan may contain.
-    pub nemesis: Selection,
+    pub nemesis: FaultSelection,
     /// The number of operations per client, or `None` to generate enough to fill the run's duration.
     pub steps_per_client: Option<u32>,
     /// True if the seed also varies latencies, pauses and the cluster's internal size limits (swarm testing).
@@ -217,7 +217,7 @@ impl<T> RunSpec<T> {
         };
         let mut script = workload.script(&shape, &decide);
         // The built-in cluster tags its messages with their requests, so it can keep short values.
-        if config.mode.kind() != nemesis::SystemKind::BuiltIn
+        if !config.system().is_protocol_known
             && let Some(values) = workload.values_per_step()
         {
             for step in script.iter_mut().flat_map(|script| &mut script.steps) {

@@ -44,7 +44,7 @@ impl<T> SpecFile<T> {
 impl<T> RunSpec<T> {
     /// Returns this plan with the semantics of the given schema version.
     pub(crate) fn of_schema(mut self, schema: u32) -> Self {
-        self.config.rules.has_legacy_semantics = schema < 3 && self.config.mode.traits().has_schema_3;
+        self.config.rules.has_legacy_semantics = schema < 3 && self.config.system().has_schema_3;
         self
     }
 
@@ -56,11 +56,11 @@ impl<T> RunSpec<T> {
 
     /// Returns the oldest schema version that can represent this plan without changing its meaning.
     pub fn schema(&self) -> u32 {
-        if self.config.mode.traits().has_schema_3 && !self.config.rules.has_legacy_semantics {
+        if self.config.system().has_schema_3 && !self.config.rules.has_legacy_semantics {
             return 3;
         }
         let is_old = |planned: &PlannedFaultSpec| {
-            matches!(planned.fault, FaultSpec::Common(_))
+            !matches!(planned.fault, FaultSpec::Server(_))
                 && planned.on.iter().all(|trigger| matches!(trigger.event, TriggerEvent::Named(_)))
         };
         let RunSettings { workload_settings, bugs, rules, counterfactual, .. } = &self.config;

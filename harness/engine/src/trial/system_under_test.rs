@@ -5,9 +5,9 @@ use std::rc::Rc;
 use squall_workloads::{Client, Workload};
 
 use crate::system::{NodeName, System, has_checks, has_setup};
+use crate::systems;
 
 use super::context::RunContext;
-use super::mode::SystemMode;
 use super::options::{RunOptions, Simulator};
 use super::own_process::{Assignment, SystemOutline};
 use super::result::RunResult;
@@ -82,7 +82,7 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
 
     /// Returns the simulator to use if a trial does not select one.
     fn default_simulator(&self) -> Simulator {
-        Simulator::Turmoil
+        systems::CUSTOM.simulator
     }
 
     /// Returns true for the built-in cluster, whose runs `squall replay` can reproduce.
@@ -99,7 +99,7 @@ where
     W: Workload + Clone,
 {
     fn mode(&self) -> String {
-        SystemMode::Hosted.into()
+        systems::HOSTED.name.into()
     }
 
     fn nodes(&self) -> u32 {
@@ -107,7 +107,7 @@ where
     }
 
     fn default_simulator(&self) -> Simulator {
-        Simulator::Tokio
+        systems::HOSTED.simulator
     }
 
     fn server_names(&self) -> Vec<String> {

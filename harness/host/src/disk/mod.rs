@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use squall_durability::{Journal, PAGE_BYTES, Rules, Tearing, WHOLE};
+use squall_durability::{DiskConditions, FailingSyncs, Journal, PAGE_BYTES, Rules, Tearing, WHOLE};
 
 mod attributes;
 mod content;
@@ -16,6 +16,7 @@ mod log;
 mod names;
 mod tree;
 
+pub use crate::compat::DiskFaults;
 pub use attributes::{Attributes, FileClock};
 use log::ChangeLog;
 pub use log::Locate;
@@ -34,19 +35,6 @@ pub enum Loss {
     Unsynced,
     /// Like `Unsynced`, but the first lost write to a file is torn: only a prefix survives, possibly followed by zeros.
     Torn,
-}
-
-/// The faults that are currently active on a disk.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DiskFaults {
-    /// The latency added to each fsync, in milliseconds.
-    pub sync_delay_ms: u64,
-    /// Every fsync fails.
-    pub syncs_fail: bool,
-    /// Every fsync reports success without persisting anything.
-    pub syncs_lie: bool,
-    /// True if every write fails because the disk is full.
-    pub is_full: bool,
 }
 
 /// The configuration shared by all disks in a run.
@@ -91,7 +79,7 @@ pub struct Disk {
     has_garbage: bool,
     /// A lower bound on the free space, in bytes.
     free_bytes: u64,
-    pub(crate) faults: DiskFaults,
+    pub(crate) faults: DiskConditions,
     /// The number of operations affected by a fault since the last call to `take_fault_hits`.
     fault_hits: u64,
     /// True if the software has received an injected disk error since it started.
@@ -131,7 +119,7 @@ impl Disk {
             deferred: Vec::new(),
             has_garbage: false,
             free_bytes: 0,
-            faults: DiskFaults::default(),
+            faults: DiskConditions::default(),
             fault_hits: 0,
             has_failed: false,
             lost: Vec::new(),
@@ -141,7 +129,7 @@ impl Disk {
     /// Returns a scratch copy of the disk for destructors that run after a crash. Its fsyncs fail, so that nothing is
     /// acknowledged.
     pub(crate) fn scratch(&self) -> Self {
-        let faults = DiskFaults { syncs_fail: true, ..DiskFaults::default() };
+        let faults = DiskConditions { failing_syncs: Some(FailingSyncs::All), ..DiskConditions::default() };
         Self {
             faults,
             log: self.log.scratch(),
@@ -301,11 +289,11 @@ impl Disk {
             let used: u64 = self.tree.files.values().map(|file| file.current.used_bytes()).sum();
             self.free_bytes = CAPACITY_BYTES.saturating_sub(used);
         }
-        if self.faults.is_full {
+        if self.faults.fullness.is_some() {
             self.fault_hits += 1;
             self.has_failed = true;
         }
-        if self.faults.is_full || self.free_bytes < more {
+        if self.faults.fullness.is_some() || self.free_bytes < more {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "no space left on the simulated disk"));
         }
         self.free_bytes -= more;
@@ -319,7 +307,7 @@ impl Disk {
         bytes: &Range<u64>,
         is_data_only: bool,
     ) -> io::Result<SyncTicket> {
-        self.fault_hits += u64::from(self.faults.sync_delay_ms > 0);
+        self.fault_hits += u64::from(self.faults.sync_delay_ns > 0);
         let ticket = self.journal.begin_sync(&mut self.tree, inode, bytes, is_data_only)?;
         let bytes = (bytes.start, bytes.end.saturating_add(PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES);
         Ok(SyncTicket { inode, bytes, covers: self.log.last, ticket })
@@ -327,13 +315,14 @@ impl Disk {
 
     /// Completes an fsync. On success, the changes that it covers become durable.
     pub fn finish_sync(&mut self, SyncTicket { inode, bytes, covers, ticket }: SyncTicket) -> io::Result<()> {
-        self.fault_hits += u64::from(self.faults.syncs_fail || self.faults.syncs_lie);
-        if self.faults.syncs_fail {
+        let syncs_fail = self.faults.failing_syncs.is_some();
+        self.fault_hits += u64::from(syncs_fail || self.faults.syncs_lie);
+        if syncs_fail {
             self.journal.fail_sync(ticket);
         } else if self.faults.syncs_lie {
             return Ok(());
         }
-        let is_failure = self.faults.syncs_fail || !self.journal.finish_sync(&mut self.tree, ticket);
+        let is_failure = syncs_fail || !self.journal.finish_sync(&mut self.tree, ticket);
         self.log.note_sync(inode, &(bytes.0..bytes.1), covers, is_failure);
         if is_failure {
             self.has_failed = true;

@@ -283,7 +283,7 @@ impl Kernel {
         let disk = &mut self.machines[host].disk;
         let ticket = disk.begin_sync(inode, bytes, is_data_only)?;
         let drawn = (self.draw)("host.sync", [host as u64, self.now_ms, ticket.covers]);
-        Ok((ticket, min_ms + drawn % (max_ms - min_ms + 1) + disk.faults.sync_delay_ms))
+        Ok((ticket, min_ms + drawn % (max_ms - min_ms + 1) + disk.faults.sync_delay_ns / 1_000_000))
     }
 
     /// Returns a deterministic random number for the decision `site` on the current host.

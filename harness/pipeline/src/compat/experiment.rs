@@ -6,7 +6,7 @@ use squall_engine::compat::plan::ClusterPlan;
 use squall_engine::compat::runs::context;
 use squall_engine::trial::{Outcome, RunConfig, RunOptions, RunSettings, RunSpec};
 
-use crate::determinism::{NotDeterministic, rerun_with};
+use super::determinism::{NotDeterministic, rerun_with};
 use crate::experiment::{Experiment, ExperimentError};
 
 /// Items re-exported by the `experiment` module.
@@ -118,7 +118,7 @@ impl Experiment {
 
     /// Returns true if the experiment tests a user's system rather than the built-in cluster.
     pub fn is_own(&self) -> bool {
-        !self.system().traits().is_in_squall
+        !self.system().description().is_in_squall
     }
 }
 

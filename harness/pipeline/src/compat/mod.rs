@@ -4,7 +4,8 @@
 //! structured data out of messages.
 
 #[cfg(feature = "soaks")]
-pub(crate) mod assertion_notes;
+mod assertion_notes;
+pub(crate) mod determinism;
 pub(crate) mod experiment;
 #[cfg(feature = "built-in")]
 mod implied;
@@ -13,8 +14,13 @@ pub(crate) mod names;
 pub(crate) mod old_recording;
 #[cfg(feature = "programs")]
 pub(crate) mod programs;
+pub(crate) mod report_data;
 pub(crate) mod runs;
+#[cfg(feature = "soaks")]
+pub(crate) mod seed_lines;
 pub(crate) mod shrinking;
+#[cfg(feature = "soaks")]
+pub(crate) mod soak_summary;
 #[cfg(feature = "soaks")]
 pub(crate) mod soaks;
 pub(crate) mod stored;

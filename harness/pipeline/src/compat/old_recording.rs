@@ -54,12 +54,12 @@ fn servers(plan: &RunSpec, lines: &[HistoryLine]) -> Vec<String> {
     let mut used: Vec<String> = of_clients.filter_map(|line| line.node.clone()).collect();
     used.sort();
     used.dedup();
-    let (count, traits) = (plan.config.nodes, plan.config.mode.traits());
-    let is_last_zero = traits.is_graded && used.iter().any(|name| name == "n0");
+    let (count, system) = (plan.config.nodes, plan.config.system());
+    let is_last_zero = system.speaks_maelstrom && used.iter().any(|name| name == "n0");
     let numbered: Vec<String> = (1..=count)
         .map(|number| format!("n{}", if is_last_zero { number % count } else { number }))
         .collect();
-    if traits.starts_itself && used.iter().any(|name| !numbered.contains(name)) { used } else { numbered }
+    if system.starts_itself && used.iter().any(|name| !numbered.contains(name)) { used } else { numbered }
 }
 
 fn violation(line: &ViolationLine, steps: Vec<String>) -> Violation {

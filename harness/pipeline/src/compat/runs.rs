@@ -5,9 +5,9 @@ use squall_engine::trial::{
 };
 use squall_workloads::Workload;
 
-use crate::determinism::{NotDeterministic, rerun_with};
+use super::determinism::{NotDeterministic, rerun_with};
 use crate::explanation::{RunEvent, find_explanation, run_events, run_log};
-use crate::report::{ReportData, Shrinking, page_data, run_page};
+use crate::report::{ReportData, Shrinking, run_data, run_page};
 
 /// Reruns a plan with `options`, and returns the new outcome if it is identical to the first.
 ///
@@ -58,7 +58,7 @@ pub fn report_page<T>(
 
 /// Builds the report data for a run. `replay` is the command that replays the plan.
 pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> ReportData {
-    page_data(&without_steps(plan), &outcome.clone().into(), replay)
+    run_data(&without_steps(plan), &outcome.clone().into(), replay).into()
 }
 
 /// Converts a legacy plan and drops its client steps, which reports do not show.

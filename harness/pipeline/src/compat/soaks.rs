@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use squall_engine::compat::plan::ClusterPlan;
 use squall_engine::trial::Outcome;
-use squall_engine::trial::record::RunLine;
 
 use crate::guided::{GuidedPlan, GuidedRun, GuidedSearch};
-use crate::soak::{Panicked, SeedLine, SeedRecord, SeedResult, SoakSettings, SoakTally, soak_seeds};
+use crate::soak::{Panicked, SeedLine, SeedResult, SoakSettings, soak_seeds};
 
 /// The result of running one seed.
 #[derive(Clone, Debug)]
@@ -31,24 +30,10 @@ pub fn run_seeds<E: From<Panicked>>(
 ) -> Result<(), E> {
     soak_seeds(settings, should_stop, is_interrupted, &mut |SeedResult { record, failure }| {
         take(SeedReport {
-            line: record.into_released(),
+            line: record.into(),
             failure: failure.map(|run| Box::new((run.0.into(), run.1.into()))),
         })
     })
-}
-
-impl SeedLine {
-    /// Creates the seed record for a run, truncating long lists and strings.
-    pub fn new(run: RunLine, outcome: &Outcome, cpu_us: u64) -> Self {
-        SeedRecord::new(run, &outcome.clone().into(), cpu_us).into_released()
-    }
-}
-
-impl SoakTally {
-    /// Adds the result of a seed to the totals.
-    pub fn add(&mut self, line: &SeedLine) {
-        self.add_record(&SeedRecord::from_released(line.clone()));
-    }
 }
 
 /// A plan that the guided search has generated but not yet run.

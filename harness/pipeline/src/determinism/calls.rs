@@ -7,7 +7,7 @@ use squall_engine::nemesis::ServerNames;
 use squall_engine::trial::{CallLog, PlacedCall};
 use squall_model::machine::LoggedKind;
 
-use super::report::{CALL, Divergence, EVENTS_BEFORE, Place, seconds};
+use super::report::{CALL, DifferingEvent, EVENTS_BEFORE, Place, seconds};
 
 /// The maximum number of differing results to list.
 const INPUTS_MAX: usize = 3;
@@ -62,7 +62,7 @@ impl<'a> CallComparison<'a> {
 
     /// Returns the last differing results before the first differing action, latest first. Other nodes are left out,
     /// since they have acted alike until then.
-    pub(super) fn last_inputs(&self) -> Vec<Divergence> {
+    pub(super) fn last_inputs(&self) -> Vec<DifferingEvent> {
         let nodes: Vec<u64> = self.pair(self.alike).into_iter().flatten().map(|placed| placed.node).collect();
         let differs = |index: &usize| {
             let (one, other) = (self.runs[0][*index], self.runs[1][*index]);
@@ -80,7 +80,7 @@ impl<'a> CallComparison<'a> {
         self.runs.each_ref().map(|calls| calls.get(index).copied())
     }
 
-    fn divergence(&self, index: usize) -> Option<Divergence> {
+    fn divergence(&self, index: usize) -> Option<DifferingEvent> {
         let pair = self.pair(index);
         // The earlier of the two calls is the one missing from the other run.
         let first = pair.into_iter().flatten().min_by_key(|placed| placed.time_us)?;
@@ -89,7 +89,7 @@ impl<'a> CallComparison<'a> {
         let [one, other] = pair.map(|placed| {
             placed.map(|placed| self.line(placed) + &data_line(&placed.call.data, equal_bytes))
         });
-        Some(Divergence {
+        Some(DifferingEvent {
             time_us: first.time_us,
             node: self.names.of(first.node),
             one,

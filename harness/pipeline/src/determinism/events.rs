@@ -3,7 +3,7 @@
 use squall_engine::facts::{TraceEvent, TraceStep};
 use squall_engine::trial::{Actor, HistoryLine, RunResult};
 
-use super::report::{Divergence, EVENTS_BEFORE, seconds};
+use super::report::{DifferingEvent, EVENTS_BEFORE, seconds};
 
 /// A trace or history event, formatted for a divergence report.
 struct DescribedEvent {
@@ -39,7 +39,7 @@ fn history_event(line: &HistoryLine) -> DescribedEvent {
 }
 
 /// Returns the first event that differs between two runs, in the traces or in the histories, whichever is earlier.
-pub(super) fn divergence(one: &RunResult, other: &RunResult) -> Option<Divergence> {
+pub(super) fn divergence(one: &RunResult, other: &RunResult) -> Option<DifferingEvent> {
     let are_traced = !one.trace.is_empty() && !other.trace.is_empty();
     let in_traces = first_difference(&one.trace, &other.trace, traced_event).filter(|_| are_traced);
     let in_histories = first_difference(&one.lines, &other.lines, history_event);
@@ -51,14 +51,14 @@ fn first_difference<T: PartialEq>(
     one: &[T],
     other: &[T],
     describe: impl Copy + Fn(&T) -> DescribedEvent,
-) -> Option<Divergence> {
+) -> Option<DifferingEvent> {
     let at = one.iter().zip(other).take_while(|(one, other)| one == other).count();
     let (here, there) = (one.get(at).map(describe), other.get(at).map(describe));
     // The earlier of the two events is the one missing from the other run.
     let first = [&here, &there].into_iter().flatten().min_by_key(|event| event.time_us)?;
     let (time_us, node) = (first.time_us, first.node.clone());
     let before = one[at.saturating_sub(EVENTS_BEFORE)..at].iter().map(|event| describe(event).text).collect();
-    Some(Divergence {
+    Some(DifferingEvent {
         time_us,
         node,
         one: here.map(|event| event.text),

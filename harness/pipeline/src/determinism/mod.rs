@@ -6,17 +6,18 @@
 
 mod calls;
 mod events;
-mod report;
+pub(crate) mod report;
 
 use squall_checker::Verdict;
 use squall_engine::trial::{CallLog, CallRecord, RunContext, RunOptions, RunResult};
 
+pub use crate::compat::determinism::{Difference, Divergence, NotDeterministic};
 #[doc(hidden)]
 pub use crate::compat::{names::in_determinism::*, runs::rerun};
 use calls::CallComparison;
+pub use report::Mismatch;
 use report::Place;
 pub(crate) use report::Subject;
-pub use report::{Difference, Divergence, Mismatch, NotDeterministic};
 
 /// How many pairs of fully traced runs to compare. Rare nondeterminism may not show up in the first pair.
 const ATTEMPTS: usize = 3;
@@ -140,24 +141,6 @@ fn fail_alike(one: &RunResult, other: &RunResult) -> bool {
     check(one).is_some() && check(one) == check(other)
 }
 
-/// Reruns a plan by calling `run` and compares the two runs event by event. Runs marked as not reproducible are not
-/// compared.
-pub(crate) fn rerun_with(
-    run: Run<'_>,
-    first: &RunResult,
-    options: RunOptions,
-) -> Result<RunResult, Box<NotDeterministic>> {
-    if !first.is_repeatable {
-        return Ok(first.clone());
-    }
-    let [first, second] = [first.clone(), run(&options.into())].map(ObservedRun::from);
-    match compare(run, &first, &second, options) {
-        Some(difference) => Err(Box::new(difference.into())),
-        // A rerun that is marked as not reproducible says nothing about the first run.
-        None => Ok(if second.outcome.is_repeatable { second.outcome } else { first.outcome }),
-    }
-}
-
 /// Compares two runs of a plan, and reruns it if they do not show where they first differ. Returns `None` if they are
 /// identical or cannot be compared.
 fn compare(run: Run<'_>, first: &ObservedRun, second: &ObservedRun, options: RunOptions) -> Option<Mismatch> {
@@ -185,4 +168,22 @@ fn compare(run: Run<'_>, first: &ObservedRun, second: &ObservedRun, options: Run
         found.place = Place::Hidden;
     }
     Some(found)
+}
+
+/// Reruns a plan by calling `run` and compares the two runs event by event. Runs marked as not reproducible are not
+/// compared.
+pub(crate) fn rerun_with(
+    run: Run<'_>,
+    first: &RunResult,
+    options: RunOptions,
+) -> Result<RunResult, Box<Mismatch>> {
+    if !first.is_repeatable {
+        return Ok(first.clone());
+    }
+    let [first, second] = [first.clone(), run(&options.into())].map(ObservedRun::from);
+    match compare(run, &first, &second, options) {
+        Some(difference) => Err(Box::new(difference)),
+        // A rerun that is marked as not reproducible says nothing about the first run.
+        None => Ok(if second.outcome.is_repeatable { second.outcome } else { first.outcome }),
+    }
 }

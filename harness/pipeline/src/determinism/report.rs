@@ -2,38 +2,17 @@
 
 use std::fmt;
 
-/// The prefix that marks an event description as a system call.
-pub(super) const CALL: &str = "call: ";
-/// The maximum number of preceding events that a [`Divergence`] keeps as context.
+/// The prefix of the description of a system call.
+pub(crate) const CALL: &str = "call: ";
+/// The maximum number of preceding events that a [`DifferingEvent`] keeps as context.
 pub(super) const EVENTS_BEFORE: usize = 5;
-const LABELS: [&str; 2] = ["in one run", "in the other"];
-const PROGRAM_SUSPECTS: &str = "a host file that changes, a system call result that depends on the host (as in /proc), hardware \
+pub(crate) const LABELS: [&str; 2] = ["in one run", "in the other"];
+pub(crate) const HIDDEN: &str =
+    "two more runs with a full trace did not differ, so the difference is rare or leaves no trace";
+pub(crate) const PROGRAM_SUSPECTS: &str = "a host file that changes, a system call result that depends on the host (as in /proc), hardware \
      random numbers in JIT-compiled code";
 
-/// The error returned when two runs of the same plan differ.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "not deterministic: one plan produced digest {first}, then {second}; {difference}\nusual suspects: {}",
-    usual_suspects(difference)
-)]
-pub struct NotDeterministic {
-    /// The digest of all events in the first run.
-    pub first: String,
-    /// The digest of all events in the second run.
-    pub second: String,
-    /// The first event that differs between the runs, if one was found.
-    pub difference: Difference,
-}
-
-/// Lists the common reasons why two runs of a plan differ.
-fn usual_suspects(difference: &Difference) -> String {
-    match difference {
-        Difference::At(event) if event.is_call() => PROGRAM_SUSPECTS.into(),
-        _ => rust_suspects(),
-    }
-}
-
-fn rust_suspects() -> String {
+pub(crate) fn rust_suspects() -> String {
     let suspects = "an unbiased select! (deterministic with `squall test`), another thread, a static \
                     variable";
     match squall_libc_shim::self_check() {
@@ -42,36 +21,28 @@ fn rust_suspects() -> String {
     }
 }
 
-/// The result of searching for the first event that differs between two runs of one plan.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Difference {
-    /// The first event that differs.
-    At(Box<Divergence>),
-    /// No diverging event was found: either only the digests differ, or later reruns were identical.
-    Hidden,
-}
-
 /// The first event at which two runs differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Divergence {
+pub(crate) struct DifferingEvent {
     /// The simulated time of the event, in microseconds.
-    pub time_us: u64,
+    pub(crate) time_us: u64,
     /// The node or process on which the event occurred, or `nemesis`.
-    pub node: String,
+    pub(crate) node: String,
     /// The event in the first run; `None` if that run has no more events.
-    pub one: Option<String>,
+    pub(crate) one: Option<String>,
     /// The event in the second run; `None` if that run has no more events.
-    pub other: Option<String>,
+    pub(crate) other: Option<String>,
     /// The events just before the divergence, which are identical in both runs.
-    pub before: Vec<String>,
+    pub(crate) before: Vec<String>,
 }
 
-impl Divergence {
-    fn is_call(&self) -> bool {
-        self.one.iter().chain(&self.other).any(|event| event.starts_with(CALL))
-    }
-
-    fn write_as_first(&self, f: &mut fmt::Formatter<'_>, what: &str, labels: [&str; 2]) -> fmt::Result {
+impl DifferingEvent {
+    pub(crate) fn write_as_first(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        what: &str,
+        labels: [&str; 2],
+    ) -> fmt::Result {
         write!(f, "the first {what} that differs is at {} on {}:", seconds(self.time_us), self.node)?;
         self.write_both(f, labels)?;
         if self.before.is_empty() { Ok(()) } else { write_row(f, "before it", &self.before.join("\n")) }
@@ -87,33 +58,23 @@ fn write_row(f: &mut fmt::Formatter<'_>, label: &str, text: &str) -> fmt::Result
     write!(f, "\n  {label:<15}{}", text.replace('\n', "\n                 "))
 }
 
-impl fmt::Display for Difference {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self::At(event) = self else {
-            return f
-                .write_str("two more runs with a full trace did not differ, so the difference is rare or leaves no trace");
-        };
-        event.write_as_first(f, if event.is_call() { "system call" } else { "event" }, LABELS)
-    }
-}
-
-/// A [`NotDeterministic`], plus the facts that this released type cannot gain.
+/// The difference between two runs of the same plan.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Mismatch {
-    pub(super) digests: [String; 2],
-    pub(super) place: Place,
+    pub(crate) digests: [String; 2],
+    pub(crate) place: Place,
     /// The last system calls before the difference that the programs made alike, but that had different results.
-    pub(super) inputs: Vec<Divergence>,
+    pub(super) inputs: Vec<DifferingEvent>,
     pub(crate) subject: Subject,
 }
 
 /// The place of the first difference.
 #[derive(Clone, Debug)]
-pub(super) enum Place {
-    Call(Divergence),
-    Output(Divergence),
-    Event(Divergence),
+pub(crate) enum Place {
+    Call(DifferingEvent),
+    Output(DifferingEvent),
+    Event(DifferingEvent),
     /// The programs differ after the last system call that was kept.
     BeyondRecord,
     /// The runs that searched for the difference were equal.
@@ -129,16 +90,6 @@ pub(crate) enum Subject {
     Programs,
     /// A run with a snapshot, and a run from boot that has been reproduced.
     Snapshot,
-}
-
-impl From<Mismatch> for NotDeterministic {
-    fn from(Mismatch { digests: [first, second], place, .. }: Mismatch) -> Self {
-        let difference = match place {
-            Place::Call(at) | Place::Output(at) | Place::Event(at) => Difference::At(Box::new(at)),
-            Place::BeyondRecord | Place::Hidden | Place::Unknown => Difference::Hidden,
-        };
-        Self { first, second, difference }
-    }
 }
 
 impl fmt::Display for Mismatch {
@@ -163,7 +114,7 @@ impl fmt::Display for Mismatch {
             Place::BeyondRecord => {
                 f.write_str("the difference comes after the first million system calls")?
             }
-            Place::Hidden => Difference::Hidden.fmt(f)?,
+            Place::Hidden => f.write_str(HIDDEN)?,
             Place::Unknown => f.write_str("the first difference was not located")?,
         }
         if !self.inputs.is_empty() {

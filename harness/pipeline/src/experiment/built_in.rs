@@ -5,18 +5,19 @@ use std::sync::{Arc, LazyLock};
 use squall_cluster::bugs::{Bug, Mode};
 
 use squall_engine::built_in::{BuiltInCluster, BuiltInWorkload, built_in_workloads};
-use squall_engine::nemesis::{self, Selection};
+use squall_engine::nemesis::{self, FaultSelection};
+use squall_engine::systems::{self, SystemDescription};
 use squall_engine::trial::{
     EnabledBug, OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
 };
-use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
+use squall_engine::trial::{InvalidPlan, RunOptions};
 use squall_model::protocols::{ClusterTuning, ReadPath};
 
 use super::config::{ExperimentConfig, steps_per_client};
 use super::error::ExperimentError;
 use super::names::{UnknownName, find, parse_mode, parse_simulator};
 use super::scenarios::find_scenario;
-use super::tested_system::{Runner, Subject, TestedSystem, Traits};
+use super::tested_system::{Runner, Subject, TestedSystem};
 use super::{Experiment, MODES, check_steps};
 
 /// The maximum duration of a fault-free client operation, including the preceding pause, in milliseconds.
@@ -55,15 +56,15 @@ impl Subject for BuiltIn {
     }
 
     fn has_mode(&self, mode: &SystemMode) -> bool {
-        mode.protocol().is_some()
+        mode.description().protocol.is_some()
     }
 
     fn options(&self) -> RunOptions {
-        RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() }
+        RunOptions { simulator: self.description().simulator, ..RunOptions::default() }
     }
 
-    fn traits(&self) -> Traits {
-        Traits { reference_simulator: Some(Simulator::Turmoil), is_slow: false, is_in_squall: true }
+    fn description(&self) -> &'static SystemDescription {
+        &systems::PAXOS
     }
 
     fn experiment(
@@ -82,7 +83,7 @@ impl Subject for BuiltIn {
             scenario.map(|scenario| scenario.nemesis.to_owned()).or_else(|| requested.nemesis.clone());
         let selection =
             selection.unwrap_or(if requested.plan.is_some() { "none".into() } else { default.nemesis });
-        let nemesis: Selection = selection.parse()?;
+        let nemesis: FaultSelection = selection.parse()?;
         self.check_selection(&nemesis)?;
         let reads = scenario.map_or(default.tuning.reads, |scenario| scenario.reads);
         let clients = requested.clients.unwrap_or(default.clients);
@@ -92,7 +93,7 @@ impl Subject for BuiltIn {
         let recovery_ms = if mode == Mode::Sharded { 5_000 } else { default.recovery_ms };
         let bugs = requested.bugs.iter().map(|name| Ok(EnabledBug::everywhere(parse_bug(name)?.name())));
         let config = RunSettings {
-            mode: SystemMode::Cluster(mode),
+            mode: SystemDescription::of_protocol(mode).mode(),
             workload: workload_name,
             nemesis: match (&requested.scenario, &requested.plan) {
                 (Some(name), _) => format!("scenario {name}"),
@@ -133,7 +134,7 @@ impl Subject for BuiltIn {
 
 /// Creates the cluster and workload for a validated configuration.
 pub(crate) fn cluster_and_workload(config: &RunSettings) -> (BuiltInCluster, Arc<dyn BuiltInWorkload>) {
-    let mode = config.mode.protocol().expect("plans are checked before they are run");
+    let mode = config.mode.description().protocol.expect("plans are checked before they are run");
     let workload =
         find_workload(&config.workload, config.keys).expect("plans are checked before they are run");
     (BuiltInCluster::new(mode, config.nodes), workload)

@@ -167,7 +167,7 @@ impl Experiment {
     /// Switches to the system's reference simulator, if it has one. For the built-in cluster, that is turmoil.
     #[must_use]
     pub fn in_reference_simulator(self) -> Self {
-        let simulator = self.system.traits().reference_simulator.unwrap_or(self.options.simulator);
+        let simulator = self.system.description().reference_simulator.unwrap_or(self.options.simulator);
         self.with_simulator(simulator)
     }
 
@@ -249,7 +249,7 @@ impl Experiment {
             is_vacuity_tested.fetch_or(confirmed.0.verdict() == Verdict::Vacuous, Ordering::Relaxed);
             return confirmed;
         }
-        let reference = self.system.traits().reference_simulator.filter(|_| verdict == Verdict::Invalid);
+        let reference = self.system.description().reference_simulator.filter(|_| verdict == Verdict::Invalid);
         let options = RunOptions { simulator: reference.unwrap_or(self.options.simulator), ..self.options };
         confirm(&|context| again.execute_in(plan, context), options, first, is_repeated)
     }

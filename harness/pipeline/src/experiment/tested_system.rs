@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use crate::invocation::Invocation;
 use crate::store::{build_id, files_id};
-use squall_engine::nemesis::Selection;
+use squall_engine::nemesis::FaultSelection;
+use squall_engine::systems::SystemDescription;
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_engine::trial::{
     OpenSizes, RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules,
@@ -67,7 +68,7 @@ pub trait Runner: fmt::Debug + Send + Sync {
     }
 
     /// Checks that the system supports the selected faults.
-    fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
+    fn check_selection(&self, selection: &FaultSelection) -> Result<(), InvalidPlan> {
         let Some(fault) = selection.named_server_faults().into_iter().next() else { return Ok(()) };
         Err(InvalidPlan::Contradiction(format!(
             "--nemesis {} is only for your own servers, which a cluster file describes; remove it",
@@ -87,7 +88,8 @@ pub(super) trait Subject: fmt::Debug + Send + Sync {
     /// Returns the default run options.
     fn options(&self) -> RunOptions;
 
-    fn traits(&self) -> Traits;
+    /// Returns the description that applies to all of the system's modes.
+    fn description(&self) -> &'static SystemDescription;
 
     /// Returns the default rules for plans that do not specify any.
     fn rules(&self) -> SystemRules {
@@ -105,18 +107,6 @@ pub(super) trait Subject: fmt::Debug + Send + Sync {
         system: &TestedSystem,
         requested: &ExperimentConfig,
     ) -> Result<Experiment, ExperimentError>;
-}
-
-/// Properties of a system that affect how the pipeline tests it.
-#[derive(Clone, Copy, Debug)]
-pub struct Traits {
-    /// A slower simulator that produces identical runs. It is used for single runs and to confirm every stored failure.
-    pub reference_simulator: Option<Simulator>,
-    /// True if runs are slow enough that searches must minimize their number.
-    pub(crate) is_slow: bool,
-    /// True if the system's code is part of the `squall` crate. A plan is then a self-contained test, and the catalogs
-    /// of planted bugs and protocol events apply.
-    pub is_in_squall: bool,
 }
 
 /// A system under test, with the command line and build id that identify it in results.
@@ -226,7 +216,7 @@ impl TestedSystem {
 
     /// Returns true if the nodes are external programs.
     pub fn has_programs(&self) -> bool {
-        [SystemMode::Servers, SystemMode::Maelstrom].iter().any(|mode| self.subject.has_mode(mode))
+        self.description().has_programs
     }
 
     pub fn invocation(&self) -> &Invocation {
@@ -238,8 +228,9 @@ impl TestedSystem {
         format!("{}{}", build_id(), self.files_id)
     }
 
-    pub fn traits(&self) -> Traits {
-        self.subject.traits()
+    /// Returns the description of this system.
+    pub fn description(&self) -> &'static SystemDescription {
+        self.subject.description()
     }
 
     /// Fills in this system's default rules where a loaded plan specifies none. Schema 1 plans never specify rules.
@@ -300,7 +291,7 @@ impl TestedSystem {
         let config = plan.config.clone();
         let settings = SeedSettings {
             config,
-            nemesis: Selection::None,
+            nemesis: FaultSelection::NONE,
             steps_per_client: None,
             swarm: false,
             open: OpenSizes::default(),

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use squall_workloads::Workload;
 
 use crate::clocks::charge_thread;
-use squall_engine::nemesis::{self, Selection};
+use squall_engine::nemesis::{self, FaultSelection};
+use squall_engine::systems::{self, SystemDescription};
 use squall_engine::trial::{
     EnabledBug, RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules,
 };
@@ -17,7 +18,7 @@ use squall_workloads::choice::WorkloadChoice;
 use super::config::{ExperimentConfig, steps_per_client};
 use super::error::ExperimentError;
 use super::names::{UnknownName, parse_simulator};
-use super::tested_system::{Runner, Subject, TestedSystem, Traits};
+use super::tested_system::{Runner, Subject, TestedSystem};
 use super::{Experiment, check_steps};
 
 /// The system and the workload of a trial.
@@ -102,8 +103,10 @@ impl Subject for UserSystem {
         self.usual.config.rules
     }
 
-    fn traits(&self) -> Traits {
-        Traits { reference_simulator: None, is_slow: true, is_in_squall: false }
+    fn description(&self) -> &'static SystemDescription {
+        let system = self.usual.config.system();
+        // The built-in cluster with a user's workload or scenario runs only as part of that user's test.
+        if system.is_in_squall { &systems::CUSTOM } else { system }
     }
 
     fn remove_ignored_flags(&self, requested: &mut ExperimentConfig) -> Vec<&'static str> {
@@ -128,7 +131,7 @@ impl Subject for UserSystem {
         let usual = &self.usual.config;
         // The workload for programs is chosen when they are set up. A Rust test always runs the workload it defines.
         let is_unused = |name: &mut String| {
-            usual.mode != SystemMode::Maelstrom
+            !usual.system().speaks_maelstrom
                 && WorkloadChoice::parse(name).name != usual.workload_choice().name
         };
         let flags = [
@@ -140,7 +143,7 @@ impl Subject for UserSystem {
             ("--ops", operations.take_if(|_| usual.rules.scripted).is_some()),
             ("--plan", plan.take_if(|plan| usual.rules.scripted && !plan.is_whole()).is_some()),
             // A run of programs always ends when one of them fails.
-            ("--until-breach", usual.mode.nodes().has_programs && std::mem::take(until_breach)),
+            ("--until-breach", usual.system().has_programs && std::mem::take(until_breach)),
         ];
         flags.into_iter().filter(|(_, is_removed)| *is_removed).map(|(flag, _)| flag).collect()
     }
@@ -168,7 +171,7 @@ impl Subject for UserSystem {
             *steps = Some(steps_per_client(operations, config.clients)?);
         }
         if let Some(selection) = &requested.nemesis {
-            *nemesis = selection.parse::<Selection>()?;
+            *nemesis = selection.parse::<FaultSelection>()?;
             nemesis.check(&config.topology())?;
             self.runner.check_selection(nemesis)?;
             config.nemesis.clone_from(selection);
@@ -184,7 +187,7 @@ impl Subject for UserSystem {
             let faults = plan.faults(config)?;
             nemesis::check_plan(&faults, &config.topology()).map_err(InvalidPlan::from)?;
             config.nemesis = format!("plan {}", plan.file_name());
-            *nemesis = Selection::None;
+            *nemesis = FaultSelection::NONE;
             (experiment.faults, experiment.may_leave_model) = (Some(faults), true);
         }
         if let Some(simulator) = &requested.simulator {

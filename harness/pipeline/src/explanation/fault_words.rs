@@ -1,8 +1,8 @@
 //! Describes a fault in plain English: `n5 is paused for 207 ms`.
 
 use squall_engine::nemesis::{
-    ClientSide, ClusterFault, DiskFault, DiskLoss, Fault, FaultSpec, LinkFault, Links, PartitionFault,
-    ProcessFault, Target,
+    ClientSide, ClusterFaultSpec, DiskLoss, FaultSpec, LinkFaultSpec, Links, PartitionFaultSpec,
+    ProcessFaultSpec, Target,
 };
 use squall_engine::trial::FaultEpisode;
 
@@ -14,13 +14,13 @@ pub fn fault_in_words(episode: &FaultEpisode, servers: &[String]) -> String {
     let time = lasted.map_or("until the end of the run".into(), |lasted| format!("for {lasted}"));
     let words = FaultFormatter { servers, time };
     let own = match &episode.fault {
-        Some(FaultSpec::Common(Fault::Partition(fault))) => Some(words.partition(fault)),
-        Some(FaultSpec::Common(Fault::Link(fault))) => words.link(fault),
-        Some(FaultSpec::Common(Fault::Process(fault))) => Some(words.process(fault)),
-        Some(FaultSpec::Common(Fault::Disk(fault))) => words.disk(fault),
-        Some(FaultSpec::Common(Fault::Cluster(fault))) => Some(request(fault)),
+        Some(FaultSpec::Partition(fault)) => Some(words.partition(fault)),
+        Some(FaultSpec::Link(fault)) => words.link(fault),
+        Some(FaultSpec::Process(fault)) => Some(words.process(fault)),
+        Some(FaultSpec::Disk(fault)) => fault.in_words(&words.name(fault.target()), &words.time),
+        Some(FaultSpec::Cluster(fault)) => Some(request(fault)),
         Some(FaultSpec::Server(fault)) => Some(fault.in_words(&words.name(fault.target()), &words.time)),
-        Some(FaultSpec::Common(Fault::Clock(_))) | None => None,
+        Some(FaultSpec::Clock(_)) | None => None,
     };
     own.unwrap_or_else(|| {
         let line =
@@ -56,36 +56,36 @@ impl FaultFormatter<'_> {
         }
     }
 
-    fn partition(&self, fault: &PartitionFault) -> String {
+    fn partition(&self, fault: &PartitionFaultSpec) -> String {
         let time = &self.time;
         match fault {
-            PartitionFault::Isolate { target, .. } => {
+            PartitionFaultSpec::Isolate { target, .. } => {
                 format!("{} and the other servers cannot reach each other {time}", self.name(*target))
             }
-            PartitionFault::Mute { target, .. } => {
+            PartitionFaultSpec::Mute { target, .. } => {
                 format!("the other servers receive nothing from {} {time}", self.name(*target))
             }
-            PartitionFault::Deaf { target, .. } => {
+            PartitionFaultSpec::Deaf { target, .. } => {
                 format!("{} receives nothing from the other servers {time}", self.name(*target))
             }
-            PartitionFault::Split { left, right, .. } => {
+            PartitionFaultSpec::Split { left, right, .. } => {
                 format!(
                     "partition {time}: {} and {} cannot reach each other",
                     self.side(left),
                     self.side(right)
                 )
             }
-            PartitionFault::Flapping { target, .. } => {
+            PartitionFaultSpec::Flapping { target, .. } => {
                 format!("{} is repeatedly isolated from the other servers {time}", self.name(*target))
             }
-            PartitionFault::Ring { .. } => {
+            PartitionFaultSpec::Ring { .. } => {
                 format!("partition {time}: each server reaches only its neighbours in a ring")
             }
-            PartitionFault::Bridge { over, .. } => format!(
+            PartitionFaultSpec::Bridge { over, .. } => format!(
                 "partition {time}: two halves of the cluster cannot reach each other, but both reach {}",
                 self.name(*over)
             ),
-            PartitionFault::ClientCut { clients, server } => {
+            PartitionFaultSpec::ClientCut { clients, server } => {
                 let named: Vec<String> = clients.iter().map(|client| format!("client {client}")).collect();
                 let clients = if named.is_empty() { "all clients".into() } else { named.join(", ") };
                 format!(
@@ -96,30 +96,30 @@ impl FaultFormatter<'_> {
         }
     }
 
-    fn link(&self, fault: &LinkFault) -> Option<String> {
+    fn link(&self, fault: &LinkFaultSpec) -> Option<String> {
         let (time, percent) = (&self.time, |ppm: &u32| format!("{:.0}%", f64::from(*ppm) / 10_000.0));
         Some(match fault {
-            LinkFault::Delay { links, min_ms, max_ms, kinds } => {
+            LinkFaultSpec::Delay { links, min_ms, max_ms, kinds } => {
                 format!("{} take {min_ms} to {max_ms} ms longer {time}", self.messages(*links, kinds))
             }
-            LinkFault::Duplication { links, ppm, kinds } => {
+            LinkFaultSpec::Duplication { links, ppm, kinds } => {
                 format!("{} of the {} arrive twice {time}", percent(ppm), self.messages(*links, kinds))
             }
-            LinkFault::Loss { links, ppm, kinds } => {
+            LinkFaultSpec::Loss { links, ppm, kinds } => {
                 format!("{} of the {} are lost {time}", percent(ppm), self.messages(*links, kinds))
             }
-            LinkFault::Reordering { links, ppm, kinds } => {
+            LinkFaultSpec::Reordering { links, ppm, kinds } => {
                 format!("{} of the {} are reordered {time}", percent(ppm), self.messages(*links, kinds))
             }
-            LinkFault::Swizzle { cut, restore, .. } => {
-                let plain = LinkFault::Swizzle {
+            LinkFaultSpec::Swizzle { cut, restore, .. } => {
+                let plain = LinkFaultSpec::Swizzle {
                     cut: cut.clone(),
                     restore: restore.clone(),
                     clients: ClientSide::Follow,
                 };
                 format!("the fault \"{}\" is active {time}", FaultSpec::from(plain))
             }
-            LinkFault::Corruption { .. } | LinkFault::Filter { .. } => return None,
+            LinkFaultSpec::Corruption { .. } | LinkFaultSpec::Filter { .. } => return None,
         })
     }
 
@@ -137,60 +137,41 @@ impl FaultFormatter<'_> {
         if kinds.is_empty() { links } else { format!("{links} ({})", kinds.join(", ")) }
     }
 
-    fn process(&self, fault: &ProcessFault) -> String {
+    fn process(&self, fault: &ProcessFaultSpec) -> String {
         let time = &self.time;
         match *fault {
-            ProcessFault::Pause { target } => format!("{} is paused {time}", self.name(target)),
-            ProcessFault::Crash { target, loss: DiskLoss::Nothing } => {
+            ProcessFaultSpec::Pause { target } => format!("{} is paused {time}", self.name(target)),
+            ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing } => {
                 format!("{} crashes, and is down {time}", self.name(target))
             }
-            ProcessFault::Crash { target, .. } => {
+            ProcessFaultSpec::Crash { target, .. } => {
                 format!("{} crashes, loses its unsynced writes, and is down {time}", self.name(target))
             }
-            ProcessFault::CrashAll { loss: DiskLoss::Nothing } => {
+            ProcessFaultSpec::CrashAll { loss: DiskLoss::Nothing } => {
                 format!("all servers crash, and are down {time}")
             }
-            ProcessFault::CrashAll { .. } => {
+            ProcessFaultSpec::CrashAll { .. } => {
                 format!("all servers crash, lose their unsynced writes, and are down {time}")
             }
-            ProcessFault::RollingRestart { loss: DiskLoss::Nothing, .. } => {
+            ProcessFaultSpec::RollingRestart { loss: DiskLoss::Nothing, .. } => {
                 format!("the servers crash and restart one after another {time}")
             }
-            ProcessFault::RollingRestart { .. } => {
+            ProcessFaultSpec::RollingRestart { .. } => {
                 format!("the servers restart one after another {time}, losing their unsynced writes")
             }
-            ProcessFault::CrashLoop { target, .. } => {
+            ProcessFaultSpec::CrashLoop { target, .. } => {
                 format!("{} crashes repeatedly {time}", self.name(target))
             }
-            ProcessFault::Slow { target, .. } => format!("{} runs slowly {time}", self.name(target)),
-            ProcessFault::ClientCrash { client } => format!("client {client} crashes"),
+            ProcessFaultSpec::Slow { target, .. } => format!("{} runs slowly {time}", self.name(target)),
+            ProcessFaultSpec::ClientCrash { client } => format!("client {client} crashes"),
         }
-    }
-
-    fn disk(&self, fault: &DiskFault) -> Option<String> {
-        let time = &self.time;
-        Some(match *fault {
-            DiskFault::BitFlip { target } => format!("one bit on the disk of {} flips", self.name(target)),
-            DiskFault::Wipe { target } => format!("{} loses everything on its disk", self.name(target)),
-            DiskFault::DiskFull { target } => format!("the disk of {} is full {time}", self.name(target)),
-            DiskFault::LoseUnsynced { target, .. } => {
-                format!("{} has slow fsyncs {time}, and a power loss half-way", self.name(target))
-            }
-            DiskFault::TornWrite { target, .. } => format!(
-                "{} has slow fsyncs {time}, and a power loss half-way during a write",
-                self.name(target)
-            ),
-            DiskFault::SlowSync { target, .. } => format!("{} has slow fsyncs {time}", self.name(target)),
-            DiskFault::FailedSync { target } => format!("an fsync on {} may fail {time}", self.name(target)),
-            DiskFault::LyingSync { .. } | DiskFault::Truncate { .. } => return None,
-        })
     }
 }
 
-fn request(fault: &ClusterFault) -> String {
+fn request(fault: &ClusterFaultSpec) -> String {
     let changes = match fault {
-        ClusterFault::Reconfigure { change } => std::slice::from_ref(change),
-        ClusterFault::Storm { changes } => changes,
+        ClusterFaultSpec::Reconfigure { change } => std::slice::from_ref(change),
+        ClusterFaultSpec::Storm { changes } => changes,
     };
     format!("the admin requests: {}", changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
 }

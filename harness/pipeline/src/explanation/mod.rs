@@ -140,7 +140,7 @@ pub(crate) fn find_explanation_against(
     let missed = MissedWrite::from_violation(violation);
     let mut explanation = if violation.is_from(CheckKind::Scenario) {
         scenario::explain_scenario(&run)
-    } else if cfg!(feature = "programs") && config.mode.nodes().has_programs {
+    } else if cfg!(feature = "programs") && config.system().has_programs {
         machines::Failure::new(&run, violation).explain(describe_needs(needed_faults))
     } else {
         explain_nodes(&run, violation, missed)

@@ -10,7 +10,7 @@ use squall_workloads::ScriptedStep;
 use crate::experiment::Experiment;
 use crate::experiment::{ClusterPlan, TestedSystem};
 use squall_engine::nemesis::PlannedFaultSpec;
-use squall_engine::nemesis::{DiskFault, DiskLoss, Fault, ProcessFault, Target};
+use squall_engine::nemesis::{DiskFaultSpec, DiskLoss, FaultSpec, ProcessFaultSpec, Target};
 use squall_engine::sim::{PlannedAction, PlannedEvent, PlannedSchedule};
 use squall_engine::trial::Outcome;
 use squall_engine::trial::Simulator;
@@ -101,10 +101,10 @@ fn plan(origin: &Origin, explanation: &Explanation, attempt: u32) -> RunSpec {
                 let target = Target::Server(step.node.0 - 1);
                 let fault = match disk {
                     DiskAfterCrash::Intact => {
-                        Fault::Process(ProcessFault::Crash { target, loss: DiskLoss::Unsynced })
+                        FaultSpec::Process(ProcessFaultSpec::Crash { target, loss: DiskLoss::Unsynced })
                     }
-                    DiskAfterCrash::Damaged => Fault::Disk(DiskFault::BitFlip { target }),
-                    DiskAfterCrash::Empty => Fault::Disk(DiskFault::Wipe { target }),
+                    DiskAfterCrash::Damaged => FaultSpec::Disk(DiskFaultSpec::BitFlip { target }),
+                    DiskAfterCrash::Empty => FaultSpec::Disk(DiskFaultSpec::Wipe { target }),
                 };
                 let id = (attempt + 1..)
                     .find(|id| plan.faults.iter().all(|fault| fault.id != *id))

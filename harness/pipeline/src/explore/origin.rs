@@ -144,7 +144,7 @@ impl SmallCluster {
 /// Returns the experiment for a plan, or an error if its run cannot be explored.
 pub(super) fn explorable(plan: &RunSpec) -> Result<Experiment, OriginError> {
     require(
-        plan.config.mode.protocol().is_some(),
+        plan.config.mode.description().protocol.is_some(),
         "only the built-in cluster can be copied; for your own nodes, call squall::explore in a test",
     )?;
     let (experiment, workload) = (TestedSystem::built_in().experiment_of(plan)?, &*plan.config.workload);

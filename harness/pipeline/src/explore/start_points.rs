@@ -8,8 +8,7 @@ use squall_workloads::{ClientScript, ScriptedStep};
 
 use crate::clocks::saturated;
 use squall_engine::facts::TraceStep;
-use squall_engine::nemesis::FaultSpec;
-use squall_engine::nemesis::{DiskFault, Fault};
+use squall_engine::nemesis::{DiskFaultSpec, FaultSpec};
 use squall_engine::trial::{RunResult, RunSpec};
 
 use super::operations::parse_operations;
@@ -79,10 +78,7 @@ impl RecordedRun {
     /// Enables the fault kinds that occur in this run: disks that lose records, and clients that give up.
     pub fn add_faults_to(&self, kinds: &mut FaultKinds) {
         let loses_records = |fault: &FaultSpec| {
-            matches!(
-                fault,
-                FaultSpec::Common(Fault::Disk(DiskFault::Wipe { .. } | DiskFault::BitFlip { .. }))
-            )
+            matches!(fault, FaultSpec::Disk(DiskFaultSpec::Wipe { .. } | DiskFaultSpec::BitFlip { .. }))
         };
         kinds.disk_losses |= self.plan.faults.iter().any(|planned| loses_records(&planned.fault));
         if self.outcome.operations.info + self.outcome.operations.fail > 0 {

@@ -23,7 +23,7 @@ use crate::experiment::Experiment;
 use crate::soak::{CoverageTable, Panicked, ReachedEvents, in_parallel_until};
 use squall_engine::sim::Coverage;
 
-use squall_engine::nemesis::{PlannedFaultSpec, Selection};
+use squall_engine::nemesis::{FaultSelection, PlannedFaultSpec};
 use squall_engine::trial::{RunResult, RunSpec};
 use targeting::FaultTargets;
 
@@ -136,7 +136,7 @@ impl GuidedSearch {
         let mut targeted: Vec<PlannedFaultSpec> = (0..draw.range(TARGETED_STEPS))
             .flat_map(|_| self.fault_targets.faults(&topology, &mut draw))
             .collect();
-        if let Ok(selection) = drawn.config.nemesis.parse::<Selection>() {
+        if let Ok(selection) = drawn.config.nemesis.parse::<FaultSelection>() {
             selection.restrict(&mut targeted);
         }
         let parents = parents.map(|(first, second)| (&self.corpus[first].plan, &self.corpus[second].plan));

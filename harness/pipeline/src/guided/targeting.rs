@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use squall_workloads::decide::Draw;
 
 use squall_engine::nemesis::{
-    ClientSide, DiskLoss, Fault, LinkFault, Links, Mode, PARTIES, PartitionFault, ProcessFault, Target,
-    Topology, TriggerPhase,
+    ClientSide, DiskLoss, FaultSpec, LinkFaultSpec, Links, Mode, PARTIES, PartitionFaultSpec,
+    ProcessFaultSpec, Target, TopologySpec, TriggerPhase,
 };
 use squall_engine::nemesis::{PlannedFaultSpec, TriggerSpec};
 
@@ -49,18 +49,18 @@ pub(super) struct FaultTargets {
 impl FaultTargets {
     /// Lists a cluster's protocol steps, including server startup, where recovery begins. Software that reports no
     /// events has no steps, except that servers always have disk events.
-    pub(super) fn new(topology: &Topology) -> Self {
+    pub(super) fn new(topology: &TopologySpec) -> Self {
         let phases = [TriggerPhase::After, TriggerPhase::BeforeSync, TriggerPhase::BeforeSend];
         let start = (!topology.events().is_empty()).then_some(("booted", true));
         let events = topology.events().iter().copied().chain(start);
         let steps_of = |(event, is_rare)| phases.map(|moment| (event, is_rare, moment));
-        let of_disks = SERVER_EVENTS.into_iter().filter(|_| topology.system.traits().has_machines);
+        let of_disks = SERVER_EVENTS.into_iter().filter(|_| topology.system.has_machines);
         let of_disks = of_disks.map(|(event, is_rare)| (event, is_rare, TriggerPhase::After));
         Self { steps: events.flat_map(steps_of).chain(of_disks).collect(), left: Vec::new() }
     }
 
     /// Generates one or two faults at one of the least-targeted steps.
-    pub(super) fn faults(&mut self, topology: &Topology, draw: &mut Draw) -> Vec<PlannedFaultSpec> {
+    pub(super) fn faults(&mut self, topology: &TopologySpec, draw: &mut Draw) -> Vec<PlannedFaultSpec> {
         if self.steps.is_empty() {
             return Vec::new();
         }
@@ -74,7 +74,7 @@ impl FaultTargets {
         let for_ms = draw.range(1..=FAULT_MS_MAX.min(topology.horizon_ms / FAULT_FRACTION).max(1));
         let at_ms = draw.range(0..=topology.horizon_ms.saturating_sub(for_ms) / 2);
         let target = draw_target(topology.mode, draw);
-        let planned = |nth, fault: Fault| {
+        let planned = |nth, fault: FaultSpec| {
             let on = Some(TriggerSpec { moment, nth, ..TriggerSpec::first(event) });
             PlannedFaultSpec { id: 0, at_ms, for_ms, on, fault: fault.into() }
         };
@@ -83,7 +83,7 @@ impl FaultTargets {
             // From this step on, some of the server's messages are lost. A few steps later it crashes.
             choice if choice < (CRASH_PPM + HALF_SENT_PPM).into() => {
                 let ppm = u32::try_from(draw.range(300_000..=900_000)).expect("below a million");
-                let loss = LinkFault::Loss { links: Links::From(target), ppm, kinds: Vec::new() };
+                let loss = LinkFaultSpec::Loss { links: Links::From(target), ppm, kinds: Vec::new() };
                 let later = u32::try_from(draw.range(1..=8)).expect("below 9");
                 vec![planned(nth, loss.into()), planned(nth + later, draw_crash(target, draw))]
             }
@@ -99,17 +99,17 @@ fn draw_target(mode: Mode, draw: &mut Draw) -> Target {
     if is_other { Target::Role { role: *draw.pick(&PARTIES), group: None } } else { Target::Actor }
 }
 
-fn draw_crash(target: Target, draw: &mut Draw) -> Fault {
+fn draw_crash(target: Target, draw: &mut Draw) -> FaultSpec {
     let loss = *draw.pick(&[DiskLoss::Unsynced, DiskLoss::Unsynced, DiskLoss::Torn, DiskLoss::Nothing]);
-    ProcessFault::Crash { target, loss }.into()
+    ProcessFaultSpec::Crash { target, loss }.into()
 }
 
-fn draw_cut_or_pause(target: Target, draw: &mut Draw) -> Fault {
+fn draw_cut_or_pause(target: Target, draw: &mut Draw) -> FaultSpec {
     let clients = ClientSide::Follow;
     match draw.below(4) {
-        0 => PartitionFault::Isolate { target, clients }.into(),
-        1 => PartitionFault::Mute { target, clients }.into(),
-        2 => PartitionFault::Deaf { target, clients }.into(),
-        _ => ProcessFault::Pause { target }.into(),
+        0 => PartitionFaultSpec::Isolate { target, clients }.into(),
+        1 => PartitionFaultSpec::Mute { target, clients }.into(),
+        2 => PartitionFaultSpec::Deaf { target, clients }.into(),
+        _ => ProcessFaultSpec::Pause { target }.into(),
     }
 }

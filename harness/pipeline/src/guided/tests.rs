@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::experiment::tests::experiment;
-use squall_engine::nemesis::{Mode, Target, Topology};
+use squall_engine::nemesis::{Mode, Target, TopologySpec};
 
 /// The flags of a small experiment.
 const SMALL: &str = "--nodes 3 --clients 3 --duration 800ms --simulator event-loop";
@@ -105,7 +105,7 @@ fn an_interrupted_search_is_restored_from_its_runs() {
 #[test]
 fn faults_fall_on_every_step_of_the_protocol_before_any_step_gets_a_second_one() {
     for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup, Mode::Sharded] {
-        let topology = Topology { mode, ..experiment(SMALL).spec(1).config.topology() };
+        let topology = TopologySpec { mode, ..experiment(SMALL).spec(1).config.topology() };
         let mut fault_targets = targeting::FaultTargets::new(&topology);
         let mut draw = Decide::new(1).at("aims", &[]);
         let mut events: BTreeSet<&str> =

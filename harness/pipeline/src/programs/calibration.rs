@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use squall_checker::Verdict;
 use squall_engine::nemesis::{
-    AFTER_CRASH_POINT, ClientSide, DiskLoss, FaultSpec, PartitionFault, PlannedFaultSpec, ProcessFault,
-    Selection, ServerFault, Target, TriggerEvent, TriggerSpec,
+    AFTER_CRASH_POINT, ClientSide, DiskLoss, FaultSelection, FaultSpec, PartitionFaultSpec, PlannedFaultSpec,
+    ProcessFaultSpec, ServerFault, Target, TriggerEvent, TriggerSpec,
 };
 use squall_engine::trial::{
     Actor, OpenSizes, RunContext, RunOptions, RunResult, RunSettings, RunSpec, SeedSettings, Simulator,
@@ -91,7 +91,7 @@ impl Calibration<'_> {
             plan.config.timeout_ms = TIMEOUT_MS.max(cut_ms / 15).min(plan.config.timeout_ms);
             // Nothing after the partition is measured, so the run need not wait for recovery.
             plan.config.recovery_ms = CALM_MS;
-            let isolate = PartitionFault::Isolate { target: Target::Leader, clients: ClientSide::Follow };
+            let isolate = PartitionFaultSpec::Isolate { target: Target::Leader, clients: ClientSide::Follow };
             add_fault(&mut plan, (calm_ms, cut_ms), None, isolate.into());
             self.measure("measures the failover time (calibration)", &plan, failover_in)
         })
@@ -100,7 +100,7 @@ impl Calibration<'_> {
     fn run_survey(&self) -> Survey {
         let server = self.servers() - 1;
         let target = Target::Server(server);
-        let crash = |target| FaultSpec::from(ProcessFault::Crash { target, loss: DiskLoss::Nothing });
+        let crash = |target| FaultSpec::from(ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing });
         // Restart last. Otherwise a slow recovery would overlap the tasks, and its syscalls would be attributed to them.
         let crash_ms = CALM_MS + TASK_MS * self.facts.tasks.len() as u64;
         let failover_ms =
@@ -131,7 +131,7 @@ impl Calibration<'_> {
         let config = &self.settings.config;
         let settings = SeedSettings {
             config: RunSettings { clients: config.nodes.max(2), duration_ms, ..config.clone() },
-            nemesis: Selection::None,
+            nemesis: FaultSelection::NONE,
             steps_per_client: Some(self.settings.steps_per_client.unwrap_or(STEPS)),
             swarm: false,
             open: OpenSizes::default(),

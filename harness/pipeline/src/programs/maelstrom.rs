@@ -8,11 +8,10 @@ use squall_workloads::{Decide, MaelstromTest, MaelstromWorkload};
 
 use crate::experiment::{Experiment, ExperimentError, Runner, TrialSubject};
 use squall_engine::nemesis::PlannedFaultSpec;
-use squall_engine::nemesis::{ClientSide, FAULTS_MAX, PartitionFault, Selection, Target};
+use squall_engine::nemesis::{ClientSide, FAULTS_MAX, FaultSelection, PartitionFaultSpec, Target};
+use squall_engine::systems;
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator, limits};
-use squall_engine::trial::{
-    OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
-};
+use squall_engine::trial::{OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
 
 /// Maelstrom's defaults: the node count, and the test duration and client timeout in milliseconds.
 #[doc(hidden)]
@@ -31,11 +30,11 @@ pub const PARTITION: &str = "partition";
 pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> MaelstromSystem) -> Experiment {
     let is_alone = test.workload() == MaelstromWorkload::Echo && test.pace().is_none();
     let nodes = if is_alone { 1 } else { NODES };
-    let usual = super::config(SystemMode::Maelstrom, nodes, &test);
+    let usual = super::config(systems::MAELSTROM.mode(), nodes, &test);
     let settings = match test.pace() {
         None => SeedSettings {
             config: usual,
-            nemesis: Selection::All,
+            nemesis: FaultSelection::ALL,
             steps_per_client: None,
             swarm: true,
             open: OpenSizes::default(),
@@ -43,7 +42,7 @@ pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> Maelst
         Some(pace) => {
             let of_registers = REGISTER_TIMEOUT_MS.max(REGISTER_TIMEOUT_LATENCIES * pace.latency.mean_ms());
             let config = RunSettings {
-                nemesis: Selection::None.to_string(),
+                nemesis: FaultSelection::NONE.to_string(),
                 clients: nodes,
                 duration_ms: TIME_LIMIT_MS,
                 timeout_ms: if test.workload() == MaelstromWorkload::LinKv {
@@ -59,7 +58,7 @@ pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> Maelst
             };
             SeedSettings {
                 config,
-                nemesis: Selection::None,
+                nemesis: FaultSelection::NONE,
                 steps_per_client: None,
                 swarm: false,
                 open: OpenSizes::default(),
@@ -102,7 +101,7 @@ impl Runner for MaelstromSubject {
         };
         let (config, decide) = (&settings.config, Decide::new(seed));
         let has_partitions = config.nemesis == PARTITION;
-        let nemesis = if has_partitions { Selection::None } else { settings.nemesis.clone() };
+        let nemesis = if has_partitions { FaultSelection::NONE } else { settings.nemesis.clone() };
         let without_steps = SeedSettings { nemesis, steps_per_client: Some(0), ..settings.clone() };
         let mut plan = RunSpec::generate(&without_steps, &self.test, seed);
         let steps =
@@ -155,7 +154,7 @@ fn partitions(config: &RunSettings, interval_s: f64, decide: &Decide) -> Vec<Pla
 }
 
 /// Picks one of Jepsen's partition types at random: a single node, a minority third, a half, or a majorities ring.
-fn partition(nodes: u32, draw: &mut Draw) -> PartitionFault {
+fn partition(nodes: u32, draw: &mut Draw) -> PartitionFaultSpec {
     /// With fewer nodes, a majorities ring would not cut any link.
     const RING_NODES_MIN: u32 = 4;
     let clients = ClientSide::ReachAll;
@@ -163,11 +162,11 @@ fn partition(nodes: u32, draw: &mut Draw) -> PartitionFault {
         0 => 1,
         1 => (nodes - 1) / 3,
         2 => nodes / 2,
-        _ => return PartitionFault::Ring { clients },
+        _ => return PartitionFaultSpec::Ring { clients },
     };
     let mut left: Vec<Target> = (0..nodes).map(Target::Server).collect();
     draw.shuffle(&mut left);
     left.truncate(size.max(1) as usize);
     left.sort_unstable();
-    PartitionFault::Split { left, right: Vec::new(), clients }
+    PartitionFaultSpec::Split { left, right: Vec::new(), clients }
 }

@@ -259,11 +259,11 @@ pub fn experiment_of_build(
     mode: &SystemMode,
     workload: &WorkloadChoice,
 ) -> Result<Experiment, ProgramError> {
-    let programs = match mode {
-        SystemMode::Servers => {
+    let programs = match mode.description() {
+        system if system.has_machines => {
             TestedPrograms::new(Programs::Servers(Path::new(build)), Some(workload), None, false)
         }
-        SystemMode::Maelstrom => {
+        system if system.speaks_maelstrom => {
             let program = shlex::split(build).filter(|program| !program.is_empty());
             let program = program.ok_or_else(|| ProgramError::Command(build.into()))?;
             TestedPrograms::new(Programs::Maelstrom(&program), Some(workload), None, false)

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde_json::json;
-use squall_engine::nemesis::Selection;
+use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings, SystemUnderTest};
 use squall_model::code_coverage::CodeCoverage;
 use squall_programs::ServerSystem;
@@ -127,7 +127,7 @@ impl Runner for ServerRunner {
         self.system_of(plan).run(plan, context)
     }
 
-    fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
+    fn check_selection(&self, selection: &FaultSelection) -> Result<(), InvalidPlan> {
         for fault in selection.named_server_faults() {
             let name = fault.name();
             let lack = match fault.action() {

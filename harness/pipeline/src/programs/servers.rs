@@ -10,8 +10,9 @@ use super::{ClusterFile, ProgramError, ServerSystem, config};
 use crate::experiment::{Experiment, TrialSubject, UnknownName};
 use crate::model_program::ModelCommand;
 use crate::swarm::{system_facts::SystemFacts, write_once};
-use squall_engine::nemesis::Selection;
-use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings, SystemMode};
+use squall_engine::nemesis::FaultSelection;
+use squall_engine::systems;
+use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall_workloads::application::APPLICATION;
 use squall_workloads::choice::WorkloadChoice;
@@ -106,7 +107,7 @@ pub(super) fn experiment_of(
         calibration: Default::default(),
     };
     let open = OpenSizes { clients: steps_per_client.is_none(), duration: !is_in_real_time };
-    let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client, swarm: true, open };
+    let settings = SeedSettings { config, nemesis: FaultSelection::ALL, steps_per_client, swarm: true, open };
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
 }
@@ -175,7 +176,7 @@ fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunSettings
 where
     ServerSystem: SystemUnderTest<W>,
 {
-    let config = config(SystemMode::Servers, ServerSystem::nodes(system), &workload);
+    let config = config(systems::SERVERS.mode(), ServerSystem::nodes(system), &workload);
     let recovery_ms = system.recovery_ms().unwrap_or(config.recovery_ms.max(system.start_period_ms()));
     let timeout_ms = system.timeout_ms().unwrap_or(config.timeout_ms);
     let (config, system) = (

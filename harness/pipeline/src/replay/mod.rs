@@ -138,7 +138,7 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
     system.add_rules_to(&mut plan);
     let directory = record.as_ref().and(path.parent()).map(Path::to_owned);
     let is_of_a_test = plan.config.needs_its_test();
-    let experiment = if plan.config.rules.scripted && system.traits().is_in_squall {
+    let experiment = if plan.config.rules.scripted && system.description().is_in_squall {
         Err(InvalidPlan::Contradiction("the built-in cluster has no scenario".into()).into())
     } else {
         system.experiment_of(&plan)

@@ -6,7 +6,7 @@ use squall_checker::binding::{Annotation, Drawing};
 use squall_checker::judge::OperationCounts;
 
 use super::history_data::history_data;
-use super::html::render_with_notes;
+use super::html::render_page;
 
 /// The spacing of events on the time axis when only their order is known, in microseconds. Must match `EVENT` in the
 /// page's scripts.
@@ -48,5 +48,6 @@ pub fn annotated_page(drawing: &Drawing<'_>) -> String {
     }
     data.meta.simulated_us = times.last().map_or(0, |last| time_us(*last));
     let notes = CallerNotes { is_ordinal: !has_nanoseconds, descriptions, details, annotations };
-    render_with_notes(&data, &serde_json::to_value(notes).expect("plain data"))
+    data.notes = Some(serde_json::to_value(notes).expect("plain data"));
+    render_page(&data)
 }

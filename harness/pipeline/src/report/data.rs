@@ -1,46 +1,21 @@
-//! The report's data model: plain values that are independent of the simulator, the nemesis and the file system.
+//! The parts of a report's data: plain values that are independent of the simulator, the nemesis and the file system.
 //!
 //! [`render`](super::render) turns a [`ReportData`] into a page, omitting sections for which a recorded history has no
 //! data. All times are simulated microseconds since the start of the run.
 
 use serde::{Deserialize, Serialize};
-use squall_checker::{CheckOutcome, OpId, ProcessId, Verdict, Violation};
+use squall_checker::{CheckOutcome, OpId, ProcessId, Verdict};
 
 use crate::explanation::RunEvent;
 use crate::shrink::PlanSize;
-use squall_engine::trial::{Explanation, OperationCounts};
+use squall_engine::trial::OperationCounts;
 
 #[doc(hidden)]
 pub use crate::compat::names::in_report_data::*;
+pub use crate::compat::report_data::ReportData;
 
 /// The schema version of the embedded data, incremented when a field changes its meaning.
 pub const SCHEMA: u32 = 2;
-
-/// All data shown in a run's report.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportData {
-    /// The page header: the configuration, the verdict and the replay command.
-    pub meta: Meta,
-    /// All operations, in the order of invocation. The position of an operation is its [`ReportOperation::id`].
-    pub operations: Vec<ReportOperation>,
-    /// The faults, ordered by start time.
-    pub faults: Vec<FaultSpan>,
-    /// Node events in chronological order. Empty for a recorded history.
-    pub node_events: Vec<NodeMark>,
-    /// The names of the nodes, in the order of their lanes on the page.
-    pub nodes: Vec<String>,
-    /// The failure explanation, or `None` if the run did not fail.
-    #[serde(default)]
-    pub story: Option<Explanation>,
-    /// The sequence diagram of the events around the failure. Absent if the run did not fail or was recorded by another
-    /// tool.
-    #[serde(default)]
-    pub picture: Option<Picture>,
-    /// The violations that checks found. The page draws the first one.
-    pub violations: Vec<Violation>,
-    /// The number of messages by kind.
-    pub statistics: Statistics,
-}
 
 /// The events shown in a failure's sequence diagram.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

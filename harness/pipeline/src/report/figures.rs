@@ -3,7 +3,7 @@
 
 use askama::Template;
 
-use super::html::PlotSection;
+use super::page_data::PlotSection;
 use crate::figures::Figures;
 use squall_checker::SharedSort;
 use squall_engine::trial::Actor;

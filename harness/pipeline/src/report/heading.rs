@@ -4,10 +4,10 @@ use squall_checker::{Violation, ViolationKind};
 
 use squall_engine::trial::run_summary::complaint;
 
-use super::data::ReportData;
+use super::page_data::PageData;
 
 /// Returns the heading, such as `invalid: register is not linearizable (a stale read on key k0)`.
-pub(super) fn heading(data: &ReportData) -> String {
+pub(super) fn heading(data: &PageData) -> String {
     let (verdict, workload) = (data.meta.verdict, &data.meta.workload);
     let Some(violation) = data.violations.first() else { return format!("{verdict}: {workload}") };
     let key = violation.key.iter().filter(|key| !key.is_empty()).map(|key| format!("on key {key}"));

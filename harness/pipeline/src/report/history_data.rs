@@ -8,10 +8,9 @@ use squall_checker::{CheckOutcome, OpId, Value};
 
 use squall_engine::trial::OperationCounts;
 
-use super::data::{
-    CheckSummary, Meta, OperationOutcome, ReportData, ReportOperation, ReportTime, SCHEMA, Statistics,
-};
-use super::html::render;
+use super::data::{CheckSummary, Meta, OperationOutcome, ReportOperation, ReportTime, SCHEMA};
+use super::html::render_page;
+use super::page_data::PageData;
 use super::recorded_faults;
 
 /// The maximum number of node lanes in the timeline.
@@ -19,7 +18,7 @@ const NODES_MAX: usize = 32;
 
 /// Returns the HTML report of a recorded history.
 pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> String {
-    render(&history_data(recorded, judged.model.name(), &judged.outcome, judged.operations))
+    render_page(&history_data(recorded, judged.model.name(), &judged.outcome, judged.operations))
 }
 
 /// The operations whose return value is meaningful even when it is null.
@@ -74,7 +73,7 @@ pub(super) fn history_data(
     model: &str,
     outcome: &CheckOutcome,
     counts: judge::OperationCounts,
-) -> ReportData {
+) -> PageData {
     let (timed, surroundings) = (recorded.is_timed(), recorded.surroundings());
     let operations: Vec<ReportOperation> = (0u32..)
         .zip(recorded.operations())
@@ -95,38 +94,32 @@ pub(super) fn history_data(
     let first = outcome.violations.first().filter(|_| timed);
     let explanation =
         first.and_then(|violation| recorded_faults::explanation(violation, &operations, &faults));
-    ReportData {
-        meta: Meta {
-            schema: SCHEMA,
-            version: env!("CARGO_PKG_VERSION").into(),
-            verdict: outcome.verdict,
-            seed: None,
-            plan_digest: None,
-            trace_digest: None,
-            replay: None,
-            mode: None,
-            workload: model.into(),
-            nemesis: None,
-            bugs: Vec::new(),
-            checks: vec![CheckSummary::from(outcome)],
-            simulated_us: last.unwrap_or(0),
-            counts: OperationCounts {
-                ok: counts.ok as u64,
-                fail: counts.fail as u64,
-                info: counts.info as u64,
-            },
-            messages: None,
-            shrunk_from: None,
-            has_shrunk_run: false,
-            phases: Vec::new(),
-        },
+    let meta = Meta {
+        schema: SCHEMA,
+        version: env!("CARGO_PKG_VERSION").into(),
+        verdict: outcome.verdict,
+        seed: None,
+        plan_digest: None,
+        trace_digest: None,
+        replay: None,
+        mode: None,
+        workload: model.into(),
+        nemesis: None,
+        bugs: Vec::new(),
+        checks: vec![CheckSummary::from(outcome)],
+        simulated_us: last.unwrap_or(0),
+        counts: OperationCounts { ok: counts.ok as u64, fail: counts.fail as u64, info: counts.info as u64 },
+        messages: None,
+        shrunk_from: None,
+        has_shrunk_run: false,
+        phases: Vec::new(),
+    };
+    PageData {
         operations,
         faults,
-        node_events: Vec::new(),
         nodes,
         violations: outcome.violations.clone(),
-        story: explanation,
-        picture: None,
-        statistics: Statistics::default(),
+        explanation,
+        ..PageData::new(meta)
     }
 }

@@ -3,6 +3,7 @@
 //! The content security policy allows only the embedded script and style, identified by hash, and blocks all requests.
 //! The template defines the page structure, and the scripts in `page/` populate it.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 
 use base64::Engine as _;
@@ -15,9 +16,11 @@ use squall_checker::Violation;
 use squall_engine::trial::Explanation;
 
 use super::columns::{Columns, columns};
-use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportData, SCHEMA, Statistics};
+use super::data::{FaultSpan, Meta, NodeMark, Picture, SCHEMA, Statistics};
 use super::heading::heading;
-use super::observations::Observations;
+use super::page_data::PageData;
+use crate::explanation::WritePath;
+use crate::observed::roles::RoleMark;
 
 /// The stylesheet shared by all reports.
 pub(super) const STYLE: &str = include_str!("page/report.css");
@@ -52,18 +55,8 @@ struct Section<'a> {
     markup: &'a str,
 }
 
-/// A section of plots, with its anchor and link text.
-pub(super) struct PlotSection {
-    pub(super) link: &'static [(&'static str, &'static str)],
-    pub(super) markup: String,
-}
-
 /// Returns the sections for which a report has data.
-fn sections<'a>(
-    data: &ReportData,
-    figures: Option<&'a PlotSection>,
-    observations: &Observations,
-) -> Vec<Section<'a>> {
+fn sections(data: &PageData) -> Vec<Section<'_>> {
     let explanation =
         Section { links: &[("story", "How it happened")], markup: include_str!("page/story.html") };
     let picture =
@@ -83,18 +76,18 @@ fn sections<'a>(
         markup: include_str!("page/operations.html"),
     };
     let all = [
-        data.story.is_some().then_some(explanation),
+        data.explanation.is_some().then_some(explanation),
         data.picture.is_some().then_some(picture),
-        observations.write_path.is_some().then_some(write_path),
+        data.write_path.is_some().then_some(write_path),
         (!data.violations.is_empty()).then_some(why),
         data.node_events.iter().any(|event| event.kind == "log").then_some(logs),
         (!data.operations.is_empty()).then_some(operations),
-        figures.map(|plots| Section { links: plots.link, markup: &plots.markup }),
+        data.plots.as_ref().map(|plots| Section { links: plots.link, markup: &plots.markup }),
     ];
     all.into_iter().flatten().collect()
 }
 
-/// The JSON embedded in the page: a [`ReportData`] whose large parts are compressed.
+/// The JSON embedded in the page: a [`PageData`] whose large parts are compressed.
 #[derive(Serialize)]
 struct EmbeddedData<'a> {
     meta: &'a Meta,
@@ -115,14 +108,23 @@ struct LargeParts<'a> {
     faults: &'a [FaultSpan],
     violations: &'a [Violation],
     picture: Option<&'a Picture>,
-    observations: &'a Observations,
+    observations: ProtocolData<'a>,
     /// Descriptions and annotations supplied by a Python or Go test.
     #[serde(skip_serializing_if = "Option::is_none")]
     notes: Option<&'a serde_json::Value>,
 }
 
+/// The data about the servers' protocol, which the page's scripts expect as one object.
+#[derive(Serialize)]
+struct ProtocolData<'a> {
+    roles: Option<&'a [RoleMark]>,
+    has_connections: bool,
+    labels: &'a BTreeMap<usize, String>,
+    write_path: Option<&'a WritePath>,
+}
+
 /// Compresses the large parts of a report. The browser decompresses them.
-fn packed(data: &ReportData, observations: &Observations, notes: Option<&serde_json::Value>) -> String {
+fn packed(data: &PageData) -> String {
     /// Below this size, compression speed matters more than compression ratio.
     const SMALL_BYTES_MAX: usize = 1 << 20;
     let parts = LargeParts {
@@ -131,8 +133,13 @@ fn packed(data: &ReportData, observations: &Observations, notes: Option<&serde_j
         faults: &data.faults,
         violations: &data.violations,
         picture: data.picture.as_ref(),
-        observations,
-        notes,
+        observations: ProtocolData {
+            roles: data.roles.as_deref(),
+            has_connections: data.has_connections,
+            labels: &data.labels,
+            write_path: data.write_path.as_ref(),
+        },
+        notes: data.notes.as_ref(),
     };
     let json = serde_json::to_vec(&parts).expect("plain data");
     let level = if json.len() < SMALL_BYTES_MAX { Compression::fast() } else { Compression::default() };
@@ -142,55 +149,8 @@ fn packed(data: &ReportData, observations: &Observations, notes: Option<&serde_j
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }
 
-/// Renders the report of a run as one HTML file.
-///
-/// ```
-/// use squall_pipeline::report::{ReportData, data::{Meta, SCHEMA, Statistics}, render};
-/// use squall_engine::trial::OperationCounts;
-/// use squall_checker::Verdict;
-///
-/// let page = render(&ReportData {
-///     meta: Meta {
-///         schema: SCHEMA, version: "0.1.0".into(), verdict: Verdict::Vacuous, seed: None, plan_digest: None,
-///         trace_digest: None, replay: None, mode: None, workload: "register".into(), nemesis: None,
-///         bugs: vec![], checks: vec![], simulated_us: 0, counts: OperationCounts::default(), messages: None,
-///         shrunk_from: None, has_shrunk_run: false, phases: vec![],
-///     },
-///     operations: vec![], faults: vec![], node_events: vec![], nodes: vec![], violations: vec![], story: None,
-///     picture: None, statistics: Statistics::default(),
-/// });
-/// assert!(page.starts_with("<!doctype html>"));
-/// ```
-///
-/// # Panics
-///
-/// Panics if the data is inconsistent: the schema is not [`SCHEMA`], the id of an operation is not its position, an operation
-/// completes before its invocation, or a violation names a missing operation.
-pub fn render(data: &ReportData) -> String {
-    render_run(data, None, &Observations::default())
-}
-
-/// Like [`render`], but adds a section of plots and the observations of a simulated run.
-pub(super) fn render_run(
-    data: &ReportData,
-    figures: Option<PlotSection>,
-    observations: &Observations,
-) -> String {
-    page(data, figures, observations, None)
-}
-
-/// Like [`render`], but adds the annotations from a Python or Go test.
-#[cfg(feature = "formats")]
-pub(super) fn render_with_notes(data: &ReportData, notes: &serde_json::Value) -> String {
-    page(data, None, &Observations::default(), Some(notes))
-}
-
-fn page(
-    data: &ReportData,
-    figures: Option<PlotSection>,
-    observations: &Observations,
-    notes: Option<&serde_json::Value>,
-) -> String {
+/// Renders a report as one HTML file. Panics if the data is inconsistent.
+pub(crate) fn render_page(data: &PageData) -> String {
     assert_eq!(data.meta.schema, SCHEMA, "this build renders schema {SCHEMA}");
     for violation in &data.violations {
         let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
@@ -201,13 +161,13 @@ fn page(
     let embedded = EmbeddedData {
         meta: &data.meta,
         heading: heading(data),
-        packed: packed(data, observations, notes),
+        packed: packed(data),
         nodes: &data.nodes,
-        explanation: data.story.as_ref(),
+        explanation: data.explanation.as_ref(),
         statistics: &data.statistics,
     };
     let style = [STYLE, include_str!("page/picture.css")].concat();
-    let sections = sections(data, figures.as_ref(), observations);
+    let sections = sections(data);
     let link = |(anchor, text): &(&str, &str)| format!("    <a href=\"#{anchor}\">{text}</a>\n");
     // Every test binary links this code, so it avoids a template engine. The only user-controlled text is `data`, which
     // is escaped.

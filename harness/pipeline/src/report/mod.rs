@@ -19,7 +19,7 @@ mod history_data;
 mod html;
 #[cfg(feature = "soaks")]
 mod mutants;
-mod observations;
+mod page_data;
 mod perfetto;
 mod picture;
 #[cfg(feature = "formats")]
@@ -28,6 +28,7 @@ mod run_data;
 #[cfg(feature = "soaks")]
 pub mod soak;
 
+pub use crate::compat::report_data::render;
 pub use crate::compat::runs::{report_data, report_page};
 #[cfg(feature = "formats")]
 #[doc(hidden)]
@@ -40,8 +41,11 @@ pub use data::ReportData;
 pub use decoder::decode_messages;
 #[cfg(feature = "formats")]
 pub use history_data::history_page;
-pub use html::{link_to_shrunk_run, render};
+pub use html::link_to_shrunk_run;
+pub(crate) use html::render_page;
 #[cfg(feature = "soaks")]
 pub use mutants::mutants_page;
+pub(crate) use page_data::PageData;
 pub use perfetto::perfetto;
-pub use run_data::{Shrinking, page_data, run_page};
+pub(crate) use run_data::run_data;
+pub use run_data::{Shrinking, run_page};

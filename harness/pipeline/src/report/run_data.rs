@@ -3,27 +3,30 @@
 //! The history contains one line per event. Each invocation becomes an operation, and violations refer to operations by
 //! index.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use squall_checker::{OpId, ProcessId, Violation};
 use squall_model::breach::breach_name;
 
-use crate::explanation::{attempts, fault_in_words, run_events, shown_detail, with_clients, write_path};
+use crate::explanation::{
+    EventType, RunEvent, attempts, fault_in_words, run_events, shown_detail, with_clients, write_path,
+};
+use crate::observed::roles::{are_programs, role_marks};
 use crate::shrink::PlanSize;
-use squall_engine::facts::ServerEvent;
+use squall_engine::facts::{ServerEvent, TraceStep};
 use squall_engine::nemesis::FaultSpec;
 use squall_engine::trial::run_summary::pluralize;
 use squall_engine::trial::{Actor, Explanation, HistoryLine};
 use squall_engine::trial::{FaultEpisode, RunResult, RunSpec};
 
 use super::data::{
-    CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, ReportData,
+    CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, Picture,
     ReportOperation, ReportTime, SCHEMA, Statistics,
 };
 
-use super::html::render_run;
-use super::observations::Observations;
+use super::html::render_page;
+use super::page_data::PageData;
 use super::picture::picture;
 
 /// Whether a run is unshrunk, the input of shrinking or its result.
@@ -45,16 +48,19 @@ pub fn run_page(
     shrinking: Shrinking,
     replay: &str,
 ) -> String {
-    let mut data = page_data(plan, outcome, replay);
-    let mut observations = Observations::new(outcome);
+    let mut data = run_data(plan, outcome, replay);
+    data.has_connections = are_programs(outcome);
+    let has_exact_roles = !data.has_connections
+        && outcome.node_events.iter().any(|event| event.what.kind() == "leader-elected");
+    data.roles = (!has_exact_roles).then(|| role_marks(outcome));
     if let Some(explanation) = &explanation {
         let mut events = run_events(&plan.config, outcome);
         let picture = picture(&plan.config, outcome, &mut events, explanation, &data.operations);
-        observations.add_labels(outcome, &events, &picture);
-        observations.write_path = write_path(&plan.config, outcome);
+        data.labels = labels(outcome, &events, &picture);
+        data.write_path = write_path(&plan.config, outcome);
         data.picture = Some(picture);
     }
-    data.story = explanation;
+    data.explanation = explanation;
     match shrinking {
         Shrinking::None => {}
         Shrinking::Original => data.meta.has_shrunk_run = true,
@@ -66,11 +72,24 @@ pub fn run_page(
         .or_else(|| super::figures::futures_section(outcome));
     #[cfg(not(feature = "programs"))]
     let figures = None;
-    render_run(&data, figures, &observations)
+    data.plots = figures;
+    render_page(&data)
+}
+
+/// Returns the labels of the messages in `picture`, by event id. `events` are all events of the run.
+fn labels(outcome: &RunResult, events: &[RunEvent], picture: &Picture) -> BTreeMap<usize, String> {
+    let shown: BTreeSet<usize> = picture.events.iter().map(|event| event.id).collect();
+    // The messages that servers send have the same order in the trace and among the events.
+    let is_server = |node: &String| outcome.nodes.contains(node);
+    let entries =
+        outcome.trace.iter().filter(|entry| entry.what == TraceStep::Send && is_server(&entry.node));
+    let sends = events.iter().filter(|event| event.event_type == EventType::Send && is_server(&event.node));
+    let pairs = entries.zip(sends).filter(|(_, event)| shown.contains(&event.id));
+    pairs.filter_map(|(entry, event)| Some((event.id, entry.label()?.to_owned()))).collect()
 }
 
 /// Builds the report data for a run. `replay` is the command that replays the plan.
-pub fn page_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> ReportData {
+pub(crate) fn run_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> PageData {
     let config = &plan.config;
     let clients = u64::from(config.clients);
     let mut operations = operations(&outcome.lines, clients);
@@ -78,35 +97,34 @@ pub fn page_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> ReportDat
         operation.attempts = Some(attempts.asked.join(", ")).filter(|asked| !asked.is_empty());
         operation.node = attempts.answered.or(operation.node.take());
     }
-    ReportData {
-        meta: Meta {
-            schema: SCHEMA,
-            version: env!("CARGO_PKG_VERSION").into(),
-            verdict: outcome.verdict(),
-            seed: Some(format!("{:#x}", plan.seed)),
-            plan_digest: None,
-            trace_digest: Some(outcome.digest.clone()),
-            replay: Some(replay.into()),
-            mode: Some(format!("{}, {}", config.mode, pluralize(u64::from(config.nodes), "node"))),
-            workload: config.workload.clone(),
-            nemesis: Some(config.nemesis.clone()),
-            bugs: config.bugs.iter().map(ToString::to_string).collect(),
-            checks: outcome.all_checks().iter().map(CheckSummary::from).collect(),
-            simulated_us: outcome.simulated_us,
-            counts: outcome.operations,
-            messages: Some(outcome.messages.iter().map(|(_, counts)| counts.sent).sum()),
-            shrunk_from: None,
-            has_shrunk_run: false,
-            phases: phases(outcome),
-        },
+    let meta = Meta {
+        schema: SCHEMA,
+        version: env!("CARGO_PKG_VERSION").into(),
+        verdict: outcome.verdict(),
+        seed: Some(format!("{:#x}", plan.seed)),
+        plan_digest: None,
+        trace_digest: Some(outcome.digest.clone()),
+        replay: Some(replay.into()),
+        mode: Some(format!("{}, {}", config.mode, pluralize(u64::from(config.nodes), "node"))),
+        workload: config.workload.clone(),
+        nemesis: Some(config.nemesis.clone()),
+        bugs: config.bugs.iter().map(ToString::to_string).collect(),
+        checks: outcome.all_checks().iter().map(CheckSummary::from).collect(),
+        simulated_us: outcome.simulated_us,
+        counts: outcome.operations,
+        messages: Some(outcome.messages.iter().map(|(_, counts)| counts.sent).sum()),
+        shrunk_from: None,
+        has_shrunk_run: false,
+        phases: phases(outcome),
+    };
+    PageData {
         operations,
         faults: faults(outcome),
         node_events: node_events(outcome),
         nodes: outcome.nodes.clone(),
-        story: None,
-        picture: None,
         violations: outcome.findings.violations().map(|violation| in_words(violation, clients)).collect(),
         statistics: Statistics { messages: messages(outcome) },
+        ..PageData::new(meta)
     }
 }
 

@@ -249,7 +249,7 @@ pub(crate) fn shrink_untested(
     options: &ShrinkOptions<'_>,
 ) -> Option<ShrunkPlan> {
     let experiment = &experiment.in_phase(Phase::Shrinking);
-    let (system, traits) = (experiment.system(), experiment.system().traits());
+    let (system, traits) = (experiment.system(), experiment.system().description());
     let simulators = match traits.reference_simulator {
         Some(second) => vec![system.simulator(), second],
         None => vec![experiment.options().simulator],
@@ -308,7 +308,7 @@ impl<'a> Shrinker<'a> {
             until_breach: CheckKind::named(&cause.check) == Some(CheckKind::Monitor),
             ..experiment.options()
         };
-        let is_slow = experiment.system().traits().is_slow;
+        let is_slow = experiment.system().description().is_slow;
         let candidates =
             CandidateRunner::new(experiment.with_options(run_options), cause.clone(), &outcome, options);
         Some(Self {

@@ -7,8 +7,8 @@
 use squall_workloads::decide::Draw;
 use squall_workloads::{ClientScript, Decide, ScriptedStep};
 
-use squall_engine::nemesis::{ClientSide, Family, Fault, PartitionFault, ProcessFault, Target};
-use squall_engine::nemesis::{FaultSpec, PlannedFaultSpec};
+use squall_engine::nemesis::PlannedFaultSpec;
+use squall_engine::nemesis::{ClientSide, Family, FaultSpec, PartitionFaultSpec, ProcessFaultSpec, Target};
 use squall_engine::trial::RunSpec;
 
 use super::PlanSize;
@@ -113,15 +113,14 @@ fn stand_in_for_all(kept: &mut PlannedFaultSpec, plan: &RunSpec, draw: &mut Draw
     let target = *draw.pick(&[Target::Leader, Target::Follower(0), Target::Server(0)]);
     let clients = *draw.pick(&[ClientSide::ReachAll, ClientSide::Follow]);
     let (cut_ms, connected_ms) = (draw.range(20..=LONGER_MS_MAX), draw.range(1..=100));
-    if let FaultSpec::Common(Fault::Process(
-        ProcessFault::Crash { loss, .. } | ProcessFault::CrashAll { loss },
-    )) = kept.fault
+    if let FaultSpec::Process(ProcessFaultSpec::Crash { loss, .. } | ProcessFaultSpec::CrashAll { loss }) =
+        kept.fault
     {
         kept.fault =
-            ProcessFault::RollingRestart { down_ms: cut_ms.min(kept.for_ms / 3).max(1), loss }.into();
+            ProcessFaultSpec::RollingRestart { down_ms: cut_ms.min(kept.for_ms / 3).max(1), loss }.into();
     } else if kept.fault.family() == Family::Partition {
-        let flapping = PartitionFault::Flapping { target, cut_ms, connected_ms, clients };
-        kept.fault = draw.pick(&[PartitionFault::Isolate { target, clients }, flapping]).clone().into();
+        let flapping = PartitionFaultSpec::Flapping { target, cut_ms, connected_ms, clients };
+        kept.fault = draw.pick(&[PartitionFaultSpec::Isolate { target, clients }, flapping]).clone().into();
     }
 }
 

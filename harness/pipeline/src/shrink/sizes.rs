@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use squall_model::protocols::Mode;
 use squall_workloads::Decide;
 
-use squall_engine::nemesis::{Fault, PRIMARY_BACKUP_NODES_MIN, PartitionFault, SHARDED_NODES_MIN};
-use squall_engine::nemesis::{FaultSpec, PlannedFaultSpec};
+use squall_engine::nemesis::PlannedFaultSpec;
+use squall_engine::nemesis::{FaultSpec, PRIMARY_BACKUP_NODES_MIN, PartitionFaultSpec, SHARDED_NODES_MIN};
 use squall_engine::trial::RunSpec;
 
 use super::edits::{OPERATIONS_FEW, edited, steps, without_steps_at_same_times};
@@ -41,8 +41,7 @@ fn and_with_other_keys(plans: Vec<RunSpec>) -> Vec<RunSpec> {
 pub(super) fn fit_to_scripts(plan: &mut RunSpec) {
     plan.config.clients = u32::try_from(plan.script.len()).expect("few clients");
     for fault in &mut plan.faults {
-        if let FaultSpec::Common(Fault::Partition(PartitionFault::ClientCut { clients, .. })) =
-            &mut fault.fault
+        if let FaultSpec::Partition(PartitionFaultSpec::ClientCut { clients, .. }) = &mut fault.fault
             && clients.iter().any(|client| *client >= plan.config.clients)
         {
             clients.clear();
@@ -79,11 +78,11 @@ pub(super) fn with_fewer_clients(plan: &RunSpec) -> Vec<RunSpec> {
 
 /// Returns plans with fewer servers, smallest first. Faults that targeted removed servers are retargeted.
 pub(super) fn with_fewer_nodes(plan: &RunSpec) -> Vec<RunSpec> {
-    if plan.config.mode.protocol() == Some(Mode::Single) {
+    if plan.config.mode.description().protocol == Some(Mode::Single) {
         return Vec::new();
     }
     let smaller = |nodes: u32| with_nodes(plan, nodes);
-    if plan.config.mode.protocol() == Some(Mode::PrimaryBackup) {
+    if plan.config.mode.description().protocol == Some(Mode::PrimaryBackup) {
         return and_with_other_keys((PRIMARY_BACKUP_NODES_MIN..plan.config.nodes).map(smaller).collect());
     }
     and_with_other_keys((1..plan.config.nodes).step_by(2).map(smaller).collect())
@@ -91,7 +90,7 @@ pub(super) fn with_fewer_nodes(plan: &RunSpec) -> Vec<RunSpec> {
 
 /// Returns copies of a sharded plan with one replica per group, using several RNG keys.
 pub(super) fn without_replication(plan: &RunSpec) -> Vec<RunSpec> {
-    if plan.config.mode.protocol() != Some(Mode::Sharded) || plan.config.tuning.unreplicated {
+    if plan.config.mode.description().protocol != Some(Mode::Sharded) || plan.config.tuning.unreplicated {
         return Vec::new();
     }
     let plan = edited(plan, |plan| {
@@ -113,9 +112,7 @@ pub(super) fn with_nodes(plan: &RunSpec, nodes: u32) -> RunSpec {
         let mut moved: PlannedFaultSpec =
             super::edits::fault_from_json(&value).expect("the same fault of another server");
         // Two servers may now map to the same one, which can only be on one side of the partition.
-        if let FaultSpec::Common(Fault::Partition(PartitionFault::Split { left, right, .. })) =
-            &mut moved.fault
-        {
+        if let FaultSpec::Partition(PartitionFaultSpec::Split { left, right, .. }) = &mut moved.fault {
             let mut seen = BTreeSet::new();
             left.retain(|target| seen.insert(*target));
             right.retain(|target| seen.insert(*target));

@@ -97,9 +97,9 @@ impl<'a> VariantRunner<'a> {
         Self {
             timetable: Timetable::new(&shrunk.plan, &shrunk.outcome),
             chaos_ms: chaos.map_or(0, |(_, at_us)| at_us / 1_000),
-            runs_max: if shrunk.plan.config.mode.nodes().has_programs {
+            runs_max: if shrunk.plan.config.system().has_programs {
                 PROGRAM_RUNS_MAX
-            } else if experiment.system().traits().is_slow {
+            } else if experiment.system().description().is_slow {
                 SLOW_RUNS_MAX
             } else {
                 RUNS_MAX

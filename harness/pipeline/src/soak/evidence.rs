@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use squall_engine::nemesis::catalogue::SelectedName;
-use squall_engine::nemesis::{FaultId, PlannedFaultSpec, Topology};
+use squall_engine::nemesis::FaultName;
+use squall_engine::nemesis::{FaultId, PlannedFaultSpec, TopologySpec};
 use squall_engine::trial::{Counterfactual, Need, RunSpec};
 
 use crate::explanation::PROOF_FILE;
@@ -19,9 +19,9 @@ pub(super) struct Evidence {
     pub(super) faults: Vec<PlannedFaultSpec>,
     pub(super) operations: u64,
     /// The cluster of the original run.
-    pub(super) topology: Topology,
+    pub(super) topology: TopologySpec,
     /// The names whose exclusion avoids a fault without which the plan has passed.
-    pub(super) needed: Vec<SelectedName>,
+    pub(super) needed: Vec<FaultName>,
 }
 
 impl Evidence {
@@ -30,7 +30,7 @@ impl Evidence {
         let topology = read_plan(directory, "plan.json")?.config.topology();
         let directory = if is_shrunk { below(directory, "shrunk").ok()? } else { directory.to_owned() };
         let plan = read_plan(&directory, "plan.json")?;
-        let avoided_by = |is_needed: &dyn Fn(FaultId) -> bool| -> Vec<SelectedName> {
+        let avoided_by = |is_needed: &dyn Fn(FaultId) -> bool| -> Vec<FaultName> {
             let needed = plan.faults.iter().filter(|planned| is_needed(planned.id));
             needed.flat_map(|planned| planned.fault.avoided_by()).collect()
         };
@@ -39,8 +39,8 @@ impl Evidence {
             Some(Counterfactual::Fault { id } | Counterfactual::Moment { id, .. }) => {
                 avoided_by(&|own| own == *id)
             }
-            Some(Counterfactual::Loss { .. }) => vec![SelectedName::Kind("lose-unsynced")],
-            Some(Counterfactual::Stall { .. }) => vec![SelectedName::Kind("slow")],
+            Some(Counterfactual::Loss { .. }) => vec![FaultName::Kind("lose-unsynced")],
+            Some(Counterfactual::Stall { .. }) => vec![FaultName::Kind("slow")],
             _ => Vec::new(),
         };
         // Threads can also stall without a fault.

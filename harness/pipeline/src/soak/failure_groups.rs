@@ -18,8 +18,9 @@ use squall_engine::trial::RunSpec;
 use super::config::SoakConfig;
 use super::evidence::Evidence;
 use super::next_step::NextStep;
-use super::seed_line::SeedLine;
-use super::statistics::{FailureLine, insert_bounded};
+use super::result::FailureLine;
+use super::seed_record::SeedRecord;
+use super::statistics::insert_bounded;
 
 /// The wording of [`OPEN_CAUSE`] in soaks stored by earlier releases.
 const OLD_OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
@@ -143,7 +144,7 @@ struct CauseSeeds {
 
 impl FailureTally {
     /// Counts a seed if it failed.
-    pub(super) fn add(&mut self, line: &SeedLine) {
+    pub(super) fn add(&mut self, line: &SeedRecord) {
         let (Some(cause), Some(violation)) = (line.cause(), line.run.violations.first()) else { return };
         let run = &line.run;
         let failure = FailureLine {
@@ -283,7 +284,7 @@ mod tests {
     use squall_checker::Verdict;
     use squall_engine::trial::record::{RunLine, ViolationLine};
 
-    fn line(seed: u64, kind: &str) -> SeedLine {
+    fn line(seed: u64, kind: &str) -> SeedRecord {
         let experiment = experiment("--clients 2 --ops 2");
         let outcome = experiment.execute(&experiment.spec(1));
         let mut run = RunLine::from_result(experiment.settings(), seed, &outcome, 1, String::new());
@@ -297,7 +298,7 @@ mod tests {
             cycle: None,
             longest_order: Vec::new(),
         }];
-        crate::soak::SeedRecord::new(run, &outcome, 0).line
+        crate::soak::SeedRecord::new(run, &outcome, 0)
     }
 
     fn stored(seed: u64, kind: &str, nemesis: Option<&str>) -> StoredFailure {

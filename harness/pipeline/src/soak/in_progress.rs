@@ -10,7 +10,7 @@ use squall_engine::trial::{RunResult, RunSpec};
 
 use super::SeedResult;
 use super::failure_quota::FailureQuota;
-use super::seed_line::SeedRecord;
+use super::seed_record::SeedRecord;
 use super::shortfall::Shortfall;
 use crate::experiment::{Phase, UNTESTED};
 use crate::explanation::find_explanation;
@@ -58,7 +58,7 @@ impl SeedsInProgress {
     pub(super) fn keep_failure(&self, next: Phase, record: &SeedRecord, plan: &RunSpec, outcome: &RunResult) {
         let failure =
             OpenFailure { next, record: record.clone(), run: Box::new((plan.clone(), outcome.clone())) };
-        self.lock().insert(record.line.run.seed, Some(failure));
+        self.lock().insert(record.run.seed, Some(failure));
     }
 
     /// Drains and returns all seeds. `quota` decides which failures are stored in full.
@@ -75,11 +75,10 @@ impl SeedsInProgress {
                 _ => (&mut abandoned.shortfall.unconfirmed_seeds, UNCONFIRMED),
             };
             seeds.push(seed);
-            record.line.remarks.insert(0, note.into());
+            record.notes.insert(0, note.into());
             run.1.findings.add_notes([note.into()]);
-            record.line.story_name =
-                find_explanation(&run.0.config, &run.1).map(|explanation| explanation.name);
-            let is_stored = record.line.cause().is_some_and(|cause| quota.grant(&cause));
+            record.cause_name = find_explanation(&run.0.config, &run.1).map(|explanation| explanation.name);
+            let is_stored = record.cause().is_some_and(|cause| quota.grant(&cause));
             abandoned.failures.push(SeedResult { record, failure: is_stored.then_some(run) });
         }
         abandoned

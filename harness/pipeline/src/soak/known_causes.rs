@@ -14,7 +14,6 @@ use std::str::FromStr;
 use crate::explanation::{broader_names, name_of_violation};
 
 use super::failure_groups::FailureGroup;
-use squall_engine::nemesis::SystemKind;
 use squall_engine::trial::SystemMode;
 
 /// The maximum edit distance at which an observed cause is suggested for an unmatched line.
@@ -68,7 +67,7 @@ impl KnownCauses {
 fn titles(group: &FailureGroup) -> Vec<String> {
     let of_violation = name_of_violation(&group.check, &group.kind);
     let mut names = vec![group.cause.as_str()];
-    if SystemMode::from_name(&group.mode).kind() != SystemKind::BuiltIn {
+    if !SystemMode::from_name(&group.mode).description().is_protocol_known {
         names.push(&of_violation);
         names.extend(broader_names(&group.cause));
     }

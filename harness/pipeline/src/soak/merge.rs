@@ -18,7 +18,7 @@ use super::config::SoakConfig;
 use super::failure_groups::StoredFailure;
 use super::failure_quota::FailureQuota;
 use super::merged_records::{MergedRecords, RecordsError};
-use super::seed_line::SeedRecord;
+use super::seed_record::SeedRecord;
 use super::seeds::{Seeds, Shard};
 use super::statistics::SoakTally;
 
@@ -161,13 +161,12 @@ pub fn merge_for(
     let stored = copy_failures(sources, into, invocation, &mut tally)?;
     for (seed, position) in positions {
         let mut record = read_line(&sources[position.source], position.offset)?;
-        let line = &mut record.line;
-        line.run.results = stored.get(&seed).map(|failure| failure.folder.clone());
-        let flags = match parse_mode(&line.run.mode) {
+        record.run.results = stored.get(&seed).map(|failure| failure.folder.clone());
+        let flags = match parse_mode(&record.run.mode) {
             Ok(_) => campaign.as_ref().map_err(Clone::clone)?.experiment_for(seed).flags.clone(),
             Err(_) => config.requested.flags(),
         };
-        line.run.replay = match &line.run.results {
+        record.run.replay = match &record.run.results {
             Some(directory) => invocation.replay(directory),
             None => invocation.command(&format!("run{flags} --seed {seed}")),
         };
@@ -192,7 +191,7 @@ impl LineIndex {
     /// Indexes the records of one source. If a seed has several records, the first one wins.
     fn add(&mut self, sources: &[SoakSource], number: usize) -> Result<(), MergeError> {
         let mut take = |offset: u64, text: &str| -> Result<(), String> {
-            let SeedRecord { line, .. } =
+            let line: SeedRecord =
                 serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
             let seed = line.run.seed;
             let Some(known) = self.positions.get(&seed) else {
@@ -201,7 +200,7 @@ impl LineIndex {
             };
             self.repeated += 1;
             let known = read_line(&sources[known.source], known.offset).map_err(|error| error.to_string())?;
-            if !known.line.is_same_run(&line) {
+            if !known.is_same_run(&line) {
                 self.contradictions.insert(seed);
             }
             Ok(())

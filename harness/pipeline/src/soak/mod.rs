@@ -22,7 +22,8 @@ mod merged_records;
 mod next_step;
 mod reached_events;
 mod recovery;
-mod seed_line;
+mod result;
+mod seed_record;
 mod seeds;
 mod shortfall;
 mod speed;
@@ -43,6 +44,7 @@ use squall_engine::trial::record::RunLine;
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 use tested_causes::TestedCauses;
 
+pub use crate::compat::{seed_lines::SeedLine, soak_summary::SoakSummary};
 pub use crate::seed_text::{parse_seed, parse_seeds};
 pub use crate::workers::{JOBS_MAX, cpus, in_parallel, in_parallel_until, map_in_parallel, panic_message};
 pub(crate) use assertions::{SeedAssertions, UnmetAssertion};
@@ -60,11 +62,12 @@ pub use merge::{common_config, config_of, merge_for};
 pub use merged_records::{MergedRecords, RecordsError};
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
-pub use seed_line::{SeedLine, SeedRecord};
+pub use result::{ConfigurationLine, FailureLine, SoakResult};
+pub use seed_record::SeedRecord;
 pub use seeds::{FinishedSeeds, Seeds, Shard};
 pub use shortfall::Shortfall;
 pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
-pub use statistics::{ConfigurationLine, FailureLine, SoakResult, SoakSummary, SoakTally, VerdictCounts};
+pub use statistics::{SoakTally, VerdictCounts};
 pub use usage::CpuTime;
 
 #[doc(hidden)]
@@ -157,7 +160,7 @@ pub fn soak_seeds_until<E: From<Panicked>>(
         let (settings, in_progress) = (Arc::clone(&settings), Arc::clone(&in_progress));
         move |seed: &u64| {
             let result = run_seed(&settings, &tested, &in_progress, *seed);
-            has_failed.fetch_or(result.record.line.run.verdict == Verdict::Invalid, Ordering::Relaxed);
+            has_failed.fetch_or(result.record.run.verdict == Verdict::Invalid, Ordering::Relaxed);
             result
         }
     };
@@ -223,18 +226,18 @@ fn run_seed(
     }
     let can_test = (difference.is_none() || is_snapshot_wrong) && !recorded.uses_snapshots;
     if let Some(difference) = difference {
-        report.record.line.note_difference(&difference.to_string());
+        report.record.note_difference(&difference.to_string());
     }
-    if report.record.line.cause().is_some() {
+    if report.record.cause().is_some() {
         if can_test && experiment.system().has_programs() {
             keep_failure(Phase::Counterfactual, &report.record, &recorded);
         }
         let group = tested.group(experiment, &plan, &mut recorded, can_test);
         let is_example = group.as_ref().is_none_or(|group| !group.is_assumed);
-        report.record.line.story_name = group.map(|group| group.name);
+        report.record.cause_name = group.map(|group| group.name);
         let is_stored = is_example
             && !experiment.system().is_interrupted()
-            && report.record.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
+            && report.record.cause().is_some_and(|cause| settings.quota.grant(&cause));
         report.failure = is_stored.then(|| Box::new((plan, recorded)));
     }
     report
@@ -264,9 +267,9 @@ mod tests {
     }
 
     /// Runs a small soak and returns its records in seed order, with timings cleared.
-    fn lines(jobs: usize, seeds: &Seeds, finished: &FinishedSeeds) -> Vec<SeedLine> {
+    fn lines(jobs: usize, seeds: &Seeds, finished: &FinishedSeeds) -> Vec<SeedRecord> {
         let mut lines = Vec::new();
-        let mut take = |SeedResult { record: SeedRecord { mut line, .. }, .. }| {
+        let mut take = |SeedResult { record: mut line, .. }| {
             assert_eq!(line.differs, None);
             (line.run.elapsed_ms, line.cpu_us) = (0, 0);
             lines.push(line);

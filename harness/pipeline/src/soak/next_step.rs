@@ -4,8 +4,8 @@
 
 use std::cmp::Reverse;
 
-use squall_engine::nemesis::Selection;
-use squall_engine::nemesis::catalogue::SelectedName;
+use squall_engine::nemesis::FaultName;
+use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::run_summary::shell_quote;
 
 use super::config::SoakConfig;
@@ -46,7 +46,7 @@ impl NextStep {
         let needs = if example.needed.contains(&name) { "needs" } else { "may need" };
         let finding = format!("This failure {needs} a fault of the kind {}", name.as_excluded());
         let selection =
-            requested.nemesis.as_deref().unwrap_or("all").parse::<Selection>().ok()?.without(name);
+            requested.nemesis.as_deref().unwrap_or("all").parse::<FaultSelection>().ok()?.without(name);
         if selection.check(&example.topology).is_err() {
             return Some(Self {
                 text: format!("{finding}, and --nemesis selects no other kind."),
@@ -73,8 +73,8 @@ impl NextStep {
 }
 
 /// Returns the exclusion that avoids the example and most of its group, or `None` if nothing singles one out.
-fn fault_to_exclude(example: &Evidence, group: &[&Evidence]) -> Option<SelectedName> {
-    let count_in = |failure: &Evidence, name: &SelectedName| {
+fn fault_to_exclude(example: &Evidence, group: &[&Evidence]) -> Option<FaultName> {
+    let count_in = |failure: &Evidence, name: &FaultName| {
         failure.faults.iter().filter(|planned| planned.fault.avoided_by().contains(name)).count()
     };
     let mut candidates = example.needed.clone();

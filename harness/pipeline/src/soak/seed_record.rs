@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 
-use crate::compat::assertion_notes::StoredSeed;
+use crate::compat::seed_lines::StoredSeed;
 use crate::shrink::Cause;
 use squall_engine::trial::Recovery;
 use squall_engine::trial::RunResult;
@@ -30,9 +30,10 @@ const DIFFERENCE_MAX: usize = 8_000;
 
 /// A seed record: the run summary, plus the statistics needed for the soak summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeedLine {
+#[doc(hidden)]
+#[serde(from = "StoredSeed", into = "StoredSeed")]
+pub struct SeedRecord {
     /// The summary of the run, as `squall run --json` prints it.
-    #[serde(flatten)]
     pub run: RunLine,
     /// The CPU time of the run, in microseconds.
     pub cpu_us: u64,
@@ -42,28 +43,18 @@ pub struct SeedLine {
     /// required operations had succeeded.
     pub recovery_us: Option<(u64, u64)>,
     /// The recovery after each group of overlapping faults, including those during the chaos phase.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub healings: Vec<Recovery>,
     /// The protocol events that occurred, grouped by the fault family that was active at the time.
-    #[serde(default, skip_serializing_if = "ReachedEvents::is_empty")]
     pub reached: ReachedEvents,
     /// True if an injected fault was outside the mode's fault model.
     pub outside_model: bool,
     /// The reasons for an unknown or vacuous verdict, and the limits that were reached.
-    pub remarks: Vec<String>,
+    pub notes: Vec<String>,
     /// The cause identified by the failure explanation, or `None` if there is no explanation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub story_name: Option<String>,
+    pub cause_name: Option<String>,
     /// The difference between two runs of the plan; absent if they were equal or the plan ran once.
     pub differs: Option<String>,
-}
-
-/// A [`SeedLine`], plus the fields that this released type cannot gain.
-#[doc(hidden)]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredSeed", into = "StoredSeed")]
-pub struct SeedRecord {
-    pub line: SeedLine,
+    /// The assertions that the run has met, and those that it has not.
     pub(crate) assertions: SeedAssertions,
 }
 
@@ -77,7 +68,7 @@ impl SeedRecord {
             violation.message = sentence(&violation.message);
         }
         let notes = outcome.findings.notes().into_iter().take(NOTES_MAX).map(|note| sentence(&note));
-        let line = SeedLine {
+        Self {
             run,
             cpu_us,
             families: families(outcome),
@@ -85,19 +76,17 @@ impl SeedRecord {
             healings: outcome.recoveries(),
             reached: ReachedEvents::from_result(outcome),
             outside_model: outcome.outside_model,
-            remarks: notes.collect(),
-            story_name: None,
+            notes: notes.collect(),
+            cause_name: None,
             differs: None,
-        };
-        Self { line, assertions: SeedAssertions::new(outcome.findings.assertions()) }
+            assertions: SeedAssertions::new(outcome.findings.assertions()),
+        }
     }
-}
 
-impl SeedLine {
     /// Returns the name of the cause, or `None` if the run did not fail.
     pub fn cause(&self) -> Option<String> {
         let violation = Cause::from_line(&self.run).filter(|_| self.run.verdict == Verdict::Invalid)?;
-        Some(self.story_name.clone().unwrap_or_else(|| violation.name()))
+        Some(self.cause_name.clone().unwrap_or_else(|| violation.name()))
     }
 
     /// Records that two runs of the plan differed. `difference` describes how.
@@ -147,12 +136,12 @@ mod tests {
             outcome.findings.add_notes(vec!["é".repeat(10_000); 20]);
             let run = RunLine::from_result(experiment.settings(), seed, &outcome, 1, "squall run".into());
             let mut record = SeedRecord::new(run, &outcome, 7);
-            record.line.note_difference(&"x".repeat(10_000));
+            record.note_difference(&"x".repeat(10_000));
             let text = serde_json::to_string(&record).expect("plain data");
             assert!(text.len() < 16_000, "{} bytes", text.len());
             assert!(text.starts_with(r#"{"schema":1,"verdict":"#), "{text}");
             let read: SeedRecord = serde_json::from_str(&text).expect("its own text");
-            assert!(read == record && read.line.is_same_run(&record.line));
+            assert!(read == record && read.is_same_run(&record));
         }
     }
 }

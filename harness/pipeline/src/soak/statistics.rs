@@ -11,23 +11,21 @@ use squall_checker::Verdict;
 use squall_model::protocols::Mode;
 
 use crate::clocks::saturated;
-use crate::code_coverage::CoverageSummary;
 use crate::experiment::{ExperimentConfig, parse_mode};
 use squall_engine::trial::OperationCounts;
 use squall_engine::trial::RunSettings;
 use squall_engine::trial::record::{FaultCounts, SCHEMA};
-use squall_engine::trial::run_summary::pluralize;
 
 use super::activity::ActivityTally;
-use super::assertions::{AssertionTally, UnmetAssertion};
+use super::assertions::AssertionTally;
 use super::campaign::ALL;
 use super::config::SoakConfig;
 use super::coverage::CoverageTable;
-use super::distribution::{Distribution, Percentiles};
+use super::distribution::Distribution;
 use super::failure_groups::{FailureGroup, FailureTally, StoredFailure};
-use super::next_step::NextStep;
-use super::recovery::{RecoveryLine, RecoveryTally};
-use super::seed_line::{SeedLine, SeedRecord};
+use super::recovery::RecoveryTally;
+use super::result::{ConfigurationLine, SoakResult};
+use super::seed_record::SeedRecord;
 use super::shortfall::Shortfall;
 use super::usage::CpuTime;
 
@@ -118,14 +116,14 @@ struct SeedTotals {
 }
 
 impl SeedTotals {
-    fn add(&mut self, line: &SeedLine) {
-        let operations = line.run.operations;
-        self.verdicts.add(line.run.verdict);
+    fn add(&mut self, record: &SeedRecord) {
+        let operations = record.run.operations;
+        self.verdicts.add(record.run.verdict);
         add(&mut self.operations.ok, operations.ok);
         add(&mut self.operations.fail, operations.fail);
         add(&mut self.operations.info, operations.info);
-        add(&mut self.simulated_ms, line.run.simulated_ms);
-        add(&mut self.cpu_us, line.cpu_us);
+        add(&mut self.simulated_ms, record.run.simulated_ms);
+        add(&mut self.cpu_us, record.cpu_us);
         self.completed.add(operations.ok);
     }
 
@@ -157,231 +155,40 @@ pub struct SoakTally {
     common_notes: Option<BTreeSet<String>>,
 }
 
-/// An entry for a failing seed in the soak summary.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FailureLine {
-    /// The seed that failed.
-    pub seed: u64,
-    /// The name of the check that found the violation.
-    pub check: String,
-    /// The name of the anomaly, such as `stale-read`.
-    pub kind: String,
-    /// The description of the first violation, in one sentence.
-    pub message: String,
-    /// The run's results directory, or `None` if the run was not stored.
-    pub results: Option<String>,
-}
-
-/// The results of all seeds that ran one combination of mode and workload.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ConfigurationLine {
-    /// The name of the cluster's mode.
-    pub mode: String,
-    /// The name of the workload.
-    pub workload: String,
-    /// The number of seeds with each verdict.
-    pub verdicts: VerdictCounts,
-    /// The number of operations by outcome, over all seeds.
-    pub operations: OperationCounts,
-    /// The median number of successful operations per seed.
-    pub completed_operations_per_seed_median: u64,
-    /// The simulated time of all runs, in milliseconds.
-    pub simulated_ms: u64,
-    /// The number of seeds that ran per minute of CPU time.
-    pub seeds_per_cpu_minute: f64,
-    /// The 95 % upper confidence bound on the probability that a seed fails. See
-    /// [`VerdictCounts::failure_probability_max`].
-    pub failure_probability_max: Option<f64>,
-}
-
-/// The summary of a soak: `summary.json`, and the last line of `squall soak --json`.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct SoakSummary {
-    /// The schema version of `summary.json`.
-    pub schema: u32,
-    /// The worst verdict, ignoring vacuous seeds up to the tolerated percentage.
-    pub verdict: Verdict,
-    /// The name of the cluster's mode, or `all` for several.
-    pub mode: String,
-    /// The name of the workload, or `all` for several.
-    pub workload: String,
-    /// The selection of faults, as requested.
-    pub nemesis: String,
-    /// The names of the enabled planted bugs.
-    pub bugs: Vec<String>,
-    /// The id of the Squall build that ran the soak.
-    pub build: String,
-    /// The smallest seed that was run.
-    pub seed_first: u64,
-    /// The number of seeds that were run.
-    pub seeds: u64,
-    /// The number of seeds with each verdict.
-    pub verdicts: VerdictCounts,
-    /// The percentage of vacuous seeds.
-    pub vacuous_percent: f64,
-    /// The number of seeds with a fault outside the mode's fault model.
-    pub outside_model: u64,
-    /// The smallest seeds that were found to be nondeterministic.
-    pub not_deterministic: Vec<u64>,
-    /// The number of operations by outcome, over all seeds.
-    pub operations: OperationCounts,
-    /// The number of faults by family, over all seeds.
-    pub faults: BTreeMap<String, FaultCounts>,
-    /// The simulated time of all runs, in milliseconds.
-    pub simulated_ms: u64,
-    /// The wall time of the soak, in milliseconds.
-    pub elapsed_ms: u64,
-    /// The CPU time of the first run of each seed, in milliseconds.
-    pub cpu_ms: u64,
-    /// The simulated time of all runs divided by their CPU time.
-    pub simulated_seconds_per_cpu_second: f64,
-    /// The number of successful operations per minute of CPU time.
-    pub operations_per_cpu_minute: f64,
-    /// The number of seeds that ran per minute of CPU time.
-    pub seeds_per_cpu_minute: f64,
-    /// The median number of successful operations per seed.
-    pub completed_operations_per_seed_median: u64,
-    /// The time from the end of all faults to the first successful operation, in milliseconds.
-    pub recovery_first_ms: Percentiles,
-    /// The time from the end of all faults until every required operation has succeeded, in milliseconds.
-    pub recovery_all_ms: Percentiles,
-    /// Recovery times after each group of faults, by fault family.
-    pub recovery: BTreeMap<String, RecoveryLine>,
-    /// The 95 % upper confidence bound on the probability that a seed fails. See
-    /// [`VerdictCounts::failure_probability_max`].
-    pub failure_probability_max: Option<f64>,
-    /// The lowest-numbered failing seeds, with their violations.
-    pub failures: Vec<FailureLine>,
-    /// The soak's results directory.
-    pub results: String,
-    /// The results by mode and workload.
-    pub configurations: Vec<ConfigurationLine>,
-    /// The failures grouped by cause: the best-explained first, then the most frequent.
-    pub groups: Vec<FailureGroup>,
-    /// Event coverage by fault family, with one table per mode.
-    pub coverage: Vec<CoverageTable>,
-    /// The notes common to all seeds, such as a program assertion that never held.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub common_remarks: Vec<String>,
-}
-
-/// A [`SoakSummary`], plus the fields that this released type cannot gain. It serializes as `summary.json`.
-#[doc(hidden)]
-#[derive(Clone, Debug, Serialize)]
-pub struct SoakResult {
-    #[serde(flatten)]
-    pub summary: SoakSummary,
-    /// The CPU time of all work, including the runs that follow the first one of a seed.
-    pub cpu_time: CpuTime,
-    /// True if the time limit has left seeds that the same command goes on to run.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub can_resume: bool,
-    /// The files of the programs that have changed while the soak ran.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub changed_files: BTreeSet<String>,
-    /// The code of the servers that the seeds have run.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub code_coverage: Option<CoverageSummary>,
-    /// The work that the soak has left undone.
-    #[serde(rename = "incomplete", skip_serializing_if = "Shortfall::is_empty")]
-    pub shortfall: Shortfall,
-    /// True if the soak fails because seeds are missing.
-    #[serde(skip)]
-    pub fails_as_incomplete: bool,
-    /// The assertions that no seed met.
-    #[serde(skip)]
-    pub(crate) unmet_assertions: BTreeSet<UnmetAssertion>,
-    /// True if the soak fails because of unmet assertions.
-    #[serde(skip)]
-    pub fails_for_assertions: bool,
-    /// Advice on how to get past each failure group, by its title.
-    #[serde(skip)]
-    pub(crate) next_steps: BTreeMap<String, NextStep>,
-}
-
-impl SoakResult {
-    /// The prefix of the note that says why [`require_assertions`](Self::require_assertions) failed the soak.
-    pub(crate) const ASSERTIONS_REQUIRED: &str = "--require-assertions fails this soak: ";
-
-    /// Returns a result that has nothing but its summary.
-    pub(crate) fn new(summary: SoakSummary) -> Self {
-        Self {
-            cpu_time: CpuTime::default().covering(summary.cpu_ms),
-            summary,
-            can_resume: false,
-            changed_files: BTreeSet::new(),
-            code_coverage: None,
-            shortfall: Shortfall::default(),
-            fails_as_incomplete: false,
-            unmet_assertions: BTreeSet::new(),
-            fails_for_assertions: false,
-            next_steps: BTreeMap::new(),
-        }
-    }
-
-    /// Returns the failure groups in the order to show them, with known causes last, and the advice for each.
-    pub fn shown_groups(&self) -> impl Iterator<Item = (&FailureGroup, Option<&NextStep>)> {
-        let mut groups: Vec<_> = self.summary.groups.iter().collect();
-        groups.sort_by_key(|group| group.is_known);
-        groups.into_iter().map(|group| (group, self.next_steps.get(&group.title())))
-    }
-
-    /// Makes the verdict at least unknown if requested seeds have no result.
-    pub fn require_complete(&mut self) {
-        if self.shortfall.lacks_seeds() {
-            self.fails_as_incomplete = true;
-            self.summary.verdict = self.summary.verdict.max(Verdict::Unknown);
-            self.summary.failure_probability_max = None;
-        }
-    }
-
-    /// Marks the soak as invalid if any assertion was not met by any seed.
-    pub fn require_assertions(&mut self) {
-        if self.unmet_assertions.is_empty() {
-            return;
-        }
-        self.fails_for_assertions = true;
-        self.summary.verdict = Verdict::Invalid;
-        self.summary.failure_probability_max = None;
-        let count = pluralize(self.unmet_assertions.len() as u64, "assertion");
-        self.summary.common_remarks.push(format!("{}no seed met {count}", Self::ASSERTIONS_REQUIRED));
-    }
-}
-
 impl SoakTally {
     /// Adds the result of a seed to the totals.
     #[doc(hidden)]
-    pub fn add_record(&mut self, SeedRecord { line, assertions }: &SeedRecord) {
-        let run = &line.run;
-        self.all.add(line);
-        self.configurations.entry((run.mode.clone(), run.workload.clone())).or_default().add(line);
-        self.outside_model += u64::from(line.outside_model);
+    pub fn add_record(&mut self, record: &SeedRecord) {
+        let run = &record.run;
+        self.all.add(record);
+        self.configurations.entry((run.mode.clone(), run.workload.clone())).or_default().add(record);
+        self.outside_model += u64::from(record.outside_model);
         add(&mut self.elapsed_ms, run.elapsed_ms);
         self.seed_first = Some(self.seed_first.map_or(run.seed, |first| first.min(run.seed)));
-        for (family, counts) in &line.families {
+        for (family, counts) in &record.families {
             let sum = self.families.entry(family.clone()).or_default();
             add(&mut sum.injected, counts.injected);
             add(&mut sum.effective, counts.effective);
         }
-        if let Some((first, all)) = line.recovery_us {
+        if let Some((first, all)) = record.recovery_us {
             self.recovery_first_us.add(first);
             self.recovery_all_us.add(all);
         }
-        self.recovery.add(&line.healings);
+        self.recovery.add(&record.healings);
         if let Ok(mode) = parse_mode(&run.mode) {
-            self.coverage.entry(mode).or_insert_with(|| CoverageTable::new(mode)).add(line.reached);
+            self.coverage.entry(mode).or_insert_with(|| CoverageTable::new(mode)).add(record.reached);
         }
-        if line.differs.is_some() {
+        if record.differs.is_some() {
             self.add_not_deterministic(run.seed);
         }
-        self.failures.add(line);
-        if let Some(activity) = line.reached.servers {
+        self.failures.add(record);
+        if let Some(activity) = record.reached.servers {
             self.activity.add(activity);
         }
-        self.assertions.add(assertions);
+        self.assertions.add(&record.assertions);
         match &mut self.common_notes {
-            Some(common) => common.retain(|note| line.remarks.contains(note)),
-            first => *first = Some(line.remarks.iter().cloned().collect()),
+            Some(common) => common.retain(|note| record.notes.contains(note)),
+            first => *first = Some(record.notes.iter().cloned().collect()),
         }
     }
 
@@ -423,7 +230,8 @@ impl SoakTally {
         Duration::from_millis(self.elapsed_ms)
     }
 
-    /// Returns the [summary](Self::summary) together with the assertions that no seed has met.
+    /// Returns the summary of all seeds so far. `elapsed` is the wall time of the soak, `stored` holds the failures that are
+    /// stored in full, and `results` is the directory of the soak.
     #[doc(hidden)]
     pub fn result(
         &self,
@@ -432,22 +240,6 @@ impl SoakTally {
         stored: &[StoredFailure],
         results: &Path,
     ) -> SoakResult {
-        let summary = self.summary(config, elapsed, stored, results);
-        let next_step =
-            |group: &FailureGroup| Some((group.title(), self.failures.next_step(config, group, stored)?));
-        let next_steps = summary.groups.iter().filter_map(next_step).collect();
-        SoakResult { next_steps, unmet_assertions: self.assertions.unmet(), ..SoakResult::new(summary) }
-    }
-
-    /// Returns the summary of all seeds so far. `elapsed` is the wall time of the soak, `stored` holds the failures that are
-    /// stored in full, and `results` is the directory of the soak.
-    pub fn summary(
-        &self,
-        config: &SoakConfig,
-        elapsed: Duration,
-        stored: &[StoredFailure],
-        results: &Path,
-    ) -> SoakSummary {
         let (all, requested) = (&self.all, &config.requested);
         let verdicts = all.verdicts;
         let one = |name: fn(&(String, String)) -> &String| {
@@ -456,7 +248,11 @@ impl SoakTally {
             names.dedup();
             if let [name] = names[..] { name.clone() } else { ALL.to_owned() }
         };
-        SoakSummary {
+        let groups = self.failures.groups(stored);
+        let next_step =
+            |group: &FailureGroup| Some((group.title(), self.failures.next_step(config, group, stored)?));
+        let next_steps = groups.iter().filter_map(next_step).collect();
+        SoakResult {
             schema: SCHEMA,
             verdict: verdicts.verdict(config.vacuous_percent_max),
             mode: one(|(mode, _)| mode),
@@ -486,18 +282,30 @@ impl SoakTally {
             failures: self.failures.first().to_vec(),
             results: results.display().to_string(),
             configurations: self.configurations.iter().map(configuration_line).collect(),
-            groups: self.failures.groups(stored),
+            groups,
             coverage: self.coverage.values().cloned().collect(),
-            common_remarks: self
-                .common_notes
-                .iter()
-                .flatten()
-                .cloned()
-                .chain(self.assertions.unmet().iter().map(ToString::to_string))
-                .chain(self.activity.snapshot_warning())
-                .chain(self.activity.note().filter(|_| verdicts.unknown < verdicts.all()))
-                .collect(),
+            common_notes: self.notes(),
+            cpu_time: CpuTime::default().covering(self.cpu_ms()),
+            can_resume: false,
+            changed_files: BTreeSet::new(),
+            code_coverage: None,
+            shortfall: Shortfall::default(),
+            fails_as_incomplete: false,
+            unmet_assertions: self.assertions.unmet(),
+            fails_for_assertions: false,
+            next_steps,
         }
+    }
+
+    /// Returns the notes that all seeds have, and those about the soak as a whole.
+    fn notes(&self) -> Vec<String> {
+        let verdicts = self.all.verdicts;
+        let of_seeds = self.common_notes.iter().flatten().cloned();
+        of_seeds
+            .chain(self.assertions.unmet().iter().map(ToString::to_string))
+            .chain(self.activity.snapshot_warning())
+            .chain(self.activity.note().filter(|_| verdicts.unknown < verdicts.all()))
+            .collect()
     }
 }
 

@@ -33,7 +33,7 @@ impl CpuTime {
 
     /// Raises the total to `seeds_ms`, the sum of the seeds' own records. Those are all that earlier releases stored, and
     /// they are more recent than `usage.json` after a SIGKILL.
-    pub(super) fn covering(mut self, seeds_ms: u64) -> Self {
+    pub(crate) fn covering(mut self, seeds_ms: u64) -> Self {
         let lacking_ms = seeds_ms.saturating_sub(self.total_ms);
         if lacking_ms > 0 {
             self.add(&Self { total_ms: lacking_ms, phases_ms: [(Phase::Seeds, lacking_ms)].into() });

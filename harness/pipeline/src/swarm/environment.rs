@@ -4,8 +4,8 @@
 
 use std::ops::Range;
 
-use squall_engine::nemesis::catalogue::SelectedName;
-use squall_engine::nemesis::{DiskFault, LinkFault, Links, ProcessFault, Target, log_uniform};
+use squall_engine::nemesis::FaultName;
+use squall_engine::nemesis::{DiskFaultSpec, LinkFaultSpec, Links, ProcessFaultSpec, Target, log_uniform};
 
 use super::seed::Seed;
 use super::triggers::Event;
@@ -36,7 +36,7 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
             at_ms,
             for_ms,
             None,
-            LinkFault::Delay { links: Links::Servers, min_ms: 0, max_ms, kinds: Vec::new() },
+            LinkFaultSpec::Delay { links: Links::Servers, min_ms: 0, max_ms, kinds: Vec::new() },
         );
     }
     if seed.allows("slow-sync")
@@ -44,7 +44,7 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
     {
         for target in nodes.clone().map(Target::Server) {
             let sync_ms = log_uniform(&mut draw, 4..=SYNC_MS_MAX);
-            seed.add(at_ms, for_ms, None, DiskFault::SlowSync { target, sync_ms });
+            seed.add(at_ms, for_ms, None, DiskFaultSpec::SlowSync { target, sync_ms });
         }
     }
     if !needs_load
@@ -62,7 +62,7 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
                 at_ms,
                 for_ms,
                 None,
-                LinkFault::Delay { links, min_ms: max_ms / 2, max_ms, kinds: Vec::new() },
+                LinkFaultSpec::Delay { links, min_ms: max_ms / 2, max_ms, kinds: Vec::new() },
             );
         }
     }
@@ -75,12 +75,12 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
             }
         }
     }
-    let can_stall = seed.topology.system.traits().has_programs && seed.allows("slow");
+    let can_stall = seed.topology.system.has_programs && seed.allows("slow");
     let has_stalls = can_stall && (seed.has(weights::STALLS) || needs_load || stalls_at_functions(seed));
     if has_stalls {
         let cost_us = *draw.pick(&STALLS_US);
         for target in nodes.map(Target::Server) {
-            seed.add(at_ms, for_ms, None, ProcessFault::Slow { target, cost_us });
+            seed.add(at_ms, for_ms, None, ProcessFaultSpec::Slow { target, cost_us });
         }
     }
     if seed.has(weights::OTHER_FAULTS) || seed.faults.is_empty() {
@@ -91,8 +91,8 @@ pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) ->
 
 /// Returns true if the seed stalls threads at function entries.
 pub(super) fn stalls_at_functions(seed: &Seed<'_>) -> bool {
-    let is_listed = seed.settings.nemesis.listed().contains(&SelectedName::Kind("slow"));
-    let has_servers = seed.facts.allows_rules && seed.topology.system.traits().has_machines;
+    let is_listed = seed.settings.nemesis.listed().contains(&FaultName::Kind("slow"));
+    let has_servers = seed.facts.allows_rules && seed.topology.system.has_machines;
     is_listed && has_servers && seed.has(weights::STALLS_AT_FUNCTIONS)
 }
 

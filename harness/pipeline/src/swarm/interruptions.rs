@@ -1,7 +1,7 @@
 //! Interruptions: crashes and disk faults that are over before the cluster replaces the server.
 
 use squall_engine::nemesis::{
-    AFTER_NEW_CRASH_POINT, DiskLoss, Family, FaultSpec, ProcessFault, Target, TriggerSpec,
+    AFTER_NEW_CRASH_POINT, DiskLoss, Family, FaultSpec, ProcessFaultSpec, Target, TriggerSpec,
 };
 use squall_workloads::decide::Draw;
 
@@ -70,9 +70,11 @@ impl Interruptions {
         let mut fault: FaultSpec = match (event, kind) {
             // An early reply does harm only if the power fails.
             (Event::ReplyDuringSync, "crash-all") => {
-                ProcessFault::CrashAll { loss: DiskLoss::Unsynced }.into()
+                ProcessFaultSpec::CrashAll { loss: DiskLoss::Unsynced }.into()
             }
-            (Event::ReplyDuringSync, _) => ProcessFault::Crash { target, loss: DiskLoss::Unsynced }.into(),
+            (Event::ReplyDuringSync, _) => {
+                ProcessFaultSpec::Crash { target, loss: DiskLoss::Unsynced }.into()
+            }
             (Event::SyncAfterStall | Event::Value, _) => seed.fault("crash", target, draw),
             (_, kind) => seed.fault(kind, target, draw),
         };
@@ -94,13 +96,13 @@ impl Interruptions {
 
     /// Restarts a server at a given time.
     pub(super) fn restart(&mut self, seed: &mut Seed<'_>, at_ms: u64, target: Target) {
-        seed.add(at_ms, self.down_ms(seed), None, ProcessFault::Crash { target, loss: seed.loss });
+        seed.add(at_ms, self.down_ms(seed), None, ProcessFaultSpec::Crash { target, loss: seed.loss });
     }
 
     /// Crashes a server after each new kind of crash point, so that it gets one step further with every restart. This
     /// suits work that is too expensive to provoke for a single crash.
     pub(super) fn add_stepwise(&mut self, seed: &mut Seed<'_>, at_ms: u64, server: Option<Target>) {
-        let crash = ProcessFault::Crash { target: Target::Actor, loss: seed.loss };
+        let crash = ProcessFaultSpec::Crash { target: Target::Actor, loss: seed.loss };
         for nth in 1..=STEPWISE_CRASHES {
             let trigger = TriggerSpec { of: server, nth, ..TriggerSpec::first(AFTER_NEW_CRASH_POINT) };
             seed.add(at_ms, self.down_ms(seed), Some(trigger), crash.clone());

@@ -32,7 +32,7 @@ mod triggers;
 mod weights;
 pub(crate) mod write_once;
 
-use squall_engine::nemesis::{Selection, SystemKind};
+use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::limits::WAIT_MS_MAX;
 use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::Workload;
@@ -58,16 +58,11 @@ const MESSAGES_PER_MS: u64 = 1;
 
 /// Generates a seed's plan for a Rust system or for Maelstrom programs.
 pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> RunSpec<W::Step> {
-    // The built-in cluster has fault patterns of its own, and turmoil supports too few faults.
-    let is_supported = !matches!(settings.config.mode.kind(), SystemKind::BuiltIn | SystemKind::Own);
+    let system = settings.config.system();
     // The engine's plans have no faults at disk events, so Rust nodes that run as processes always get rounds.
-    let has_rounds =
-        settings.config.mode.nodes().has_machines || Choices { seed }.has(weights::WITHOUT_MACHINES);
-    if is_supported && settings.nemesis != Selection::None && has_rounds {
-        let facts = SystemFacts {
-            allows_rules: settings.config.mode.kind() == SystemKind::Program,
-            ..SystemFacts::default()
-        };
+    let has_rounds = system.has_machines || Choices { seed }.has(weights::WITHOUT_MACHINES);
+    if system.has_swarm_plans && settings.nemesis != FaultSelection::NONE && has_rounds {
+        let facts = SystemFacts { allows_rules: system.speaks_maelstrom, ..SystemFacts::default() };
         plan_with(&facts, &Unmeasured, settings, workload, seed)
     } else {
         RunSpec::generate(settings, workload, seed)
@@ -85,7 +80,7 @@ pub(crate) fn plan_with<W: Workload>(
     if !settings.swarm {
         return RunSpec::generate(settings, workload, seed);
     }
-    if settings.nemesis == Selection::None {
+    if settings.nemesis == FaultSelection::NONE {
         let mut plan = RunSpec::generate(settings, workload, seed);
         clients::gather_in_bursts(&mut plan, 0);
         return plan;
@@ -139,7 +134,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
     let has_stalls =
         environment::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), &rounds.events);
 
-    let mut sized = SeedSettings { nemesis: Selection::None, ..seed.settings.clone() };
+    let mut sized = SeedSettings { nemesis: FaultSelection::NONE, ..seed.settings.clone() };
     let config = &mut sized.config;
     (config.clients, config.duration_ms) = (seed.topology.clients, duration_ms);
     let aftermath_ms =
@@ -147,7 +142,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
     // A cluster that must bootstrap again gets the longest timeout, and a slow one gets time for another failover.
     let extra_ms = if age.boot_ms.is_some() { WAIT_MS_MAX } else { aftermath_ms + seed.failover_ms };
     config.recovery_ms = (config.recovery_ms + extra_ms).min(WAIT_MS_MAX.max(config.recovery_ms));
-    if seed.facts.allows_rules && seed.topology.system.traits().has_machines {
+    if seed.facts.allows_rules && seed.topology.system.has_machines {
         config.workload_settings.large_values = age.bulk == 0 && seed.has(weights::LARGE_VALUES);
         config.rules.from_boot = age.boot_ms.is_some();
         config.rules.durable_boot =

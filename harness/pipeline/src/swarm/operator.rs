@@ -1,6 +1,8 @@
 //! The operator, who runs maintenance tasks and actions such as upgrades.
 
-use squall_engine::nemesis::{Action, DiskFault, FaultSpec, SYNC_BEGUN, ServerFault, Target, TriggerSpec};
+use squall_engine::nemesis::{
+    Action, DiskFaultSpec, FaultSpec, SYNC_BEGUN, ServerFault, Target, TriggerSpec,
+};
 use squall_workloads::decide::Draw;
 
 use super::seed::Seed;
@@ -85,7 +87,7 @@ impl Operator {
             nth: passed,
             ..TriggerSpec::first(SYNC_BEGUN)
         });
-        seed.add(at_ms, 2 * ATTEMPT_MS, trigger, DiskFault::FailedSync { target });
+        seed.add(at_ms, 2 * ATTEMPT_MS, trigger, DiskFaultSpec::FailedSync { target });
         for attempt_ms in [at_ms, at_ms + ATTEMPT_MS] {
             seed.add(
                 attempt_ms,

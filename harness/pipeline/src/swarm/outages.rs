@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use squall_engine::nemesis::{
-    DiskFault, Fault, FaultSpec, LinkFault, Links, PartitionFault, ProcessFault, Target, TriggerSpec,
+    DiskFaultSpec, FaultSpec, LinkFaultSpec, Links, PartitionFaultSpec, ProcessFaultSpec, Target, TriggerSpec,
 };
 use squall_engine::trial::limits::WAIT_MS_MAX;
 use squall_workloads::decide::Draw;
@@ -193,7 +193,7 @@ impl Outages {
             for peer in seed.peers(server) {
                 let (from, to) = if is_outward { (server, peer) } else { (peer, server) };
                 let max_ms = seed.duration_ms(100..=399, draw).min(HANG_MS_MAX);
-                let delay = LinkFault::Delay {
+                let delay = LinkFaultSpec::Delay {
                     links: Links::Between { from, to },
                     min_ms: max_ms,
                     max_ms,
@@ -212,16 +212,14 @@ impl Outages {
         let mut part_ms = || (hang_ms / self.draw.range(2..=8)).max(1);
         match &mut fault {
             // An fsync that has started hangs for its full delay, even after the fault has ended.
-            FaultSpec::Common(Fault::Disk(DiskFault::SlowSync { sync_ms, .. })) => {
+            FaultSpec::Disk(DiskFaultSpec::SlowSync { sync_ms, .. }) => {
                 (*sync_ms, for_ms) = (hang_ms, for_ms.min(seed.unit_ms));
             }
 
-            FaultSpec::Common(Fault::Partition(PartitionFault::Flapping {
-                cut_ms, connected_ms, ..
-            })) => {
+            FaultSpec::Partition(PartitionFaultSpec::Flapping { cut_ms, connected_ms, .. }) => {
                 (*cut_ms, *connected_ms) = (part_ms(), part_ms());
             }
-            FaultSpec::Common(Fault::Process(ProcessFault::CrashLoop { up_ms, .. })) => *up_ms = part_ms(),
+            FaultSpec::Process(ProcessFaultSpec::CrashLoop { up_ms, .. }) => *up_ms = part_ms(),
             _ => {}
         }
         (fault, for_ms)
@@ -231,8 +229,8 @@ impl Outages {
 /// Returns how long a fault can still affect the servers after it has ended, in milliseconds.
 pub(super) fn aftermath_ms(fault: &FaultSpec) -> u64 {
     match fault {
-        FaultSpec::Common(Fault::Disk(DiskFault::SlowSync { sync_ms, .. })) => *sync_ms,
-        FaultSpec::Common(Fault::Link(LinkFault::Delay { max_ms, .. })) => *max_ms,
+        FaultSpec::Disk(DiskFaultSpec::SlowSync { sync_ms, .. }) => *sync_ms,
+        FaultSpec::Link(LinkFaultSpec::Delay { max_ms, .. }) => *max_ms,
         _ => 0,
     }
 }

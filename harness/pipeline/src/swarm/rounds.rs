@@ -5,7 +5,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use squall_engine::nemesis::{DiskLoss, ProcessFault, Target, TriggerSpec};
+use squall_engine::nemesis::{DiskLoss, ProcessFaultSpec, Target, TriggerSpec};
 use squall_engine::trial::limits::DURATION_MS_MAX;
 use squall_workloads::decide::Draw;
 
@@ -163,7 +163,7 @@ impl Rounds {
             return later_ms.min(DURATION_MS_MAX);
         }
         if seed.allows("crash-all") && seed.has(weights::FINAL_RESTART) {
-            let restart = ProcessFault::CrashAll { loss: seed.loss };
+            let restart = ProcessFaultSpec::CrashAll { loss: seed.loss };
             // The moment after a reply is the one at which the fewest servers have stored the write.
             if Event::Reply.is_possible(seed) && seed.loss != DiskLoss::Nothing {
                 let trigger = Event::Reply.trigger(seed, None, &mut self.draw).map(|trigger| TriggerSpec {

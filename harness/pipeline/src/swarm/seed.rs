@@ -3,9 +3,9 @@
 use std::ops::RangeInclusive;
 
 use squall_checker::SharedSort;
-use squall_engine::nemesis::catalogue::FaultKind;
+use squall_engine::nemesis::FaultKindSpec;
 use squall_engine::nemesis::{
-    DiskLoss, FAULTS_MAX, Family, Fault, FaultSpec, PlannedFaultSpec, ProcessFault, Target, Topology,
+    DiskLoss, FAULTS_MAX, Family, FaultSpec, PlannedFaultSpec, ProcessFaultSpec, Target, TopologySpec,
     TriggerSpec, log_uniform,
 };
 use squall_engine::trial::SeedSettings;
@@ -29,9 +29,9 @@ pub(super) struct Seed<'a> {
     pub(super) settings: &'a SeedSettings,
     pub(super) facts: &'a SystemFacts,
     pub(super) measurements: &'a dyn Measurements,
-    pub(super) topology: Topology,
+    pub(super) topology: TopologySpec,
     /// The fault kinds that the user's selection allows.
-    pub(super) kinds: Vec<&'static FaultKind>,
+    pub(super) kinds: Vec<&'static FaultKindSpec>,
     /// The unit of most durations, in milliseconds. It is usually the failover time.
     pub(super) unit_ms: u64,
     /// The measured failover time in milliseconds, or 0 if there is none.
@@ -143,16 +143,15 @@ impl<'a> Seed<'a> {
     pub(super) fn fault(&self, name: &str, target: Target, draw: &mut Draw) -> FaultSpec {
         let kind = self.kinds.iter().find(|kind| kind.name == name).expect("the kind is allowed");
         let mut fault = kind.sample(draw, &self.topology);
-        if let Fault::Process(
-            ProcessFault::Crash { loss, .. }
-            | ProcessFault::CrashAll { loss }
-            | ProcessFault::CrashLoop { loss, .. }
-            | ProcessFault::RollingRestart { loss, .. },
+        if let FaultSpec::Process(
+            ProcessFaultSpec::Crash { loss, .. }
+            | ProcessFaultSpec::CrashAll { loss }
+            | ProcessFaultSpec::CrashLoop { loss, .. }
+            | ProcessFaultSpec::RollingRestart { loss, .. },
         ) = &mut fault
         {
             *loss = self.loss;
         }
-        let mut fault = FaultSpec::Common(fault);
         if let [only] = &mut fault.targets_mut()[..]
             && name != "leader-alone"
         {
@@ -177,9 +176,7 @@ impl<'a> Seed<'a> {
         let Self { mut faults, topology, choices, .. } = self;
         faults.retain_mut(|planned| {
             planned.for_ms = planned.for_ms.min(duration_ms.saturating_sub(planned.at_ms));
-            if let FaultSpec::Common(Fault::Process(ProcessFault::RollingRestart { down_ms, .. })) =
-                &mut planned.fault
-            {
+            if let FaultSpec::Process(ProcessFaultSpec::RollingRestart { down_ms, .. }) = &mut planned.fault {
                 *down_ms = (planned.for_ms / u64::from(topology.servers)).min(*down_ms);
                 return *down_ms > 0;
             }
@@ -190,7 +187,7 @@ impl<'a> Seed<'a> {
         let mut draw = choices.draw("swarm.roles");
         for (id, planned) in (1..).zip(&mut faults) {
             planned.id = id;
-            if !topology.system.traits().has_leader {
+            if !topology.system.has_leader {
                 replace_roles(&mut planned.fault, below(topology.servers, &mut draw), topology.servers);
             }
         }

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use squall_engine::nemesis::{Action, PlannedFaultSpec, Target, read_plan};
-use squall_engine::trial::{OpenSizes, RunSettings, SystemMode};
+use squall_engine::systems;
+use squall_engine::trial::{OpenSizes, RunSettings};
 use squall_workloads::append;
 
 use super::survey::Survey;
@@ -26,7 +27,7 @@ impl Measurements for Known {
 
 fn settings(nodes: u32, selection: &str) -> SeedSettings {
     let config =
-        RunSettings { mode: SystemMode::Servers, nodes, recovery_ms: 10_000, ..RunSettings::default() };
+        RunSettings { mode: systems::SERVERS.mode(), nodes, recovery_ms: 10_000, ..RunSettings::default() };
     SeedSettings {
         config,
         nemesis: selection.parse().unwrap(),
@@ -92,7 +93,7 @@ fn sizes_that_the_user_has_set_are_kept() {
 #[test]
 fn each_fault_can_be_selected_alone() {
     let topology = settings(5, "all").config.topology();
-    let kinds = squall_engine::nemesis::catalogue::KINDS.iter().filter(|kind| kind.fits(&topology));
+    let kinds = squall_engine::nemesis::catalogue::KINDS.iter().filter(|kind| kind.fits(&topology.into()));
     let of_operator = ["maintain", "stop", "rejoin"].map(|name| (name, name));
     for (selection, name) in kinds.map(|kind| (kind.name, kind.fault.name())).chain(of_operator) {
         let all = plans(&settings(5, selection), Failover::AfterMs(300), 20);
@@ -150,9 +151,12 @@ fn no_ingredient_of_any_generator_uses_an_excluded_fault() {
         assert_eq!(settings.nemesis.to_string().parse().as_ref(), Ok(&settings.nemesis));
         let mut all = plans(&settings, Failover::AfterMs(300), 40);
         (settings.open, settings.steps_per_client) = (OpenSizes::default(), Some(1));
-        for mode in
-            [RunSettings::default().mode, SystemMode::Hosted, SystemMode::SansIo, SystemMode::Maelstrom]
-        {
+        for mode in [
+            RunSettings::default().mode,
+            systems::HOSTED.mode(),
+            systems::SANS_IO.mode(),
+            systems::MAELSTROM.mode(),
+        ] {
             settings.config.mode = mode;
             all.extend((0..20).map(|_| plan(&settings, &append(3), draw.u64()).with_json_steps()));
         }
@@ -231,7 +235,9 @@ fn faults_survive_the_text_format_and_the_released_type() {
 
 #[test]
 fn rust_systems_and_maelstrom_programs_get_readers_and_only_what_they_support() {
-    for mode in [SystemMode::Hosted, SystemMode::SansIo, SystemMode::Servers, SystemMode::Maelstrom] {
+    for mode in
+        [systems::HOSTED.mode(), systems::SANS_IO.mode(), systems::SERVERS.mode(), systems::MAELSTROM.mode()]
+    {
         let mut settings = SeedSettings { open: OpenSizes::default(), ..settings(3, "all") };
         settings.config.mode = mode.clone();
         let all: Vec<_> = (0..40).map(|seed| plan(&settings, &append(3), seed).with_json_steps()).collect();
@@ -241,9 +247,9 @@ fn rust_systems_and_maelstrom_programs_get_readers_and_only_what_they_support() 
         assert!(all.iter().filter(has_reader).count() > 10);
         assert_eq!(
             count(&all, |planned| planned.on.is_some()) > 0,
-            matches!(mode, SystemMode::SansIo | SystemMode::Servers)
+            [systems::SANS_IO.mode(), systems::SERVERS.mode()].contains(&mode)
         );
-        if mode == SystemMode::Maelstrom {
+        if mode == systems::MAELSTROM.mode() {
             assert_eq!(count(&all, |planned| planned.fault.targets().contains(&Target::Leader)), 0);
             assert_eq!(count(&all, |planned| planned.fault.name().starts_with("crash")), 0);
         } else {

@@ -73,22 +73,22 @@ impl Event {
 
     /// Returns true if the system reports the event, and the selected faults can make use of it.
     pub(super) fn is_possible(self, seed: &Seed<'_>) -> bool {
-        let traits = seed.topology.system.traits();
+        let system = seed.topology.system;
         match self {
             Self::AnyTime => true,
             Self::Value => seed.facts.is_application && seed.participants() > 1 && seed.allows("crash"),
-            Self::Election => seed.has_spare && (seed.facts.reports_leader || traits.names_own_events),
+            Self::Election => seed.has_spare && (seed.facts.reports_leader || system.names_own_events),
             Self::Reply => {
-                traits.has_machines && seed.settings.steps_per_client.is_none() || traits.names_own_events
+                system.has_machines && seed.settings.steps_per_client.is_none() || system.names_own_events
             }
-            Self::Sync | Self::OperatorDone => traits.has_machines,
+            Self::Sync | Self::OperatorDone => system.has_machines,
             Self::ReplyDuringSync => {
                 let may_lose_power =
                     seed.settings.nemesis.limit_loss(DiskLoss::Unsynced) != DiskLoss::Nothing;
-                traits.has_machines && seed.allows("crash") && may_lose_power
+                system.has_machines && seed.allows("crash") && may_lose_power
             }
-            Self::Rename | Self::CrashPoint => traits.has_machines && seed.allows("crash"),
-            Self::SyncAfterStall => traits.has_machines && seed.allows("crash") && seed.allows("slow"),
+            Self::Rename | Self::CrashPoint => system.has_machines && seed.allows("crash"),
+            Self::SyncAfterStall => system.has_machines && seed.allows("crash") && seed.allows("slow"),
         }
     }
 
@@ -104,7 +104,7 @@ impl Event {
         activity: Option<&Activity>,
         draw: &mut Draw,
     ) -> Option<TriggerSpec> {
-        let has_machines = seed.topology.system.traits().has_machines;
+        let has_machines = seed.topology.system.has_machines;
         let (name, nth_max) = match self {
             Self::AnyTime => return None,
             Self::CrashPoint => return Some(crash_point(seed, activity, draw)),

@@ -1,7 +1,7 @@
 //! Variants of disk faults. Real disks fail in several ways, so each fault's variant is chosen at random from the
 //! plan's key.
 
-use squall_engine::nemesis::{DiskEffect, FaultId};
+use squall_engine::nemesis::{DiskEffectSpec, FaultId};
 use squall_tracer::{DiskConditions, FailingSyncs, Fullness};
 use squall_workloads::Decide;
 
@@ -27,18 +27,16 @@ pub(crate) struct DiskFaults {
 
 impl DiskFaults {
     /// Chooses a variant for each disk effect. If `decide` is `None`, uses the first variant.
-    pub(crate) fn new(effects: &[(FaultId, DiskEffect)], decide: Option<Decide>) -> Self {
-        let mut all = Self::default();
+    pub(crate) fn new(effects: &[(FaultId, DiskEffectSpec)], decide: Option<Decide>) -> Self {
+        let mut all = Self { conditions: DiskEffectSpec::conditions(effects), restarting: None };
         for &(fault, effect) in effects {
             let fault = u64::from(fault);
             match effect {
-                DiskEffect::SlowSync { delay_ms } => all.conditions.sync_delay_ns += delay_ms * 1_000_000,
-                DiskEffect::LyingSync => all.conditions.syncs_lie = true,
-                DiskEffect::Full => {
+                DiskEffectSpec::Full => {
                     all.conditions.fullness =
                         Some(choose(&[Fullness::NoByte, Fullness::NoBlock], decide, fault));
                 }
-                DiskEffect::FailedSync => {
+                DiskEffectSpec::FailedSync => {
                     let forms = [SyncFailure::Lasting, SyncFailure::Single, SyncFailure::SingleWithRestart];
                     let (failing, restarting) = match choose(&forms, decide, fault) {
                         SyncFailure::Lasting => (FailingSyncs::All, None),
@@ -47,7 +45,7 @@ impl DiskFaults {
                     };
                     (all.conditions.failing_syncs, all.restarting) = (Some(failing), restarting);
                 }
-                DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe => {}
+                _ => {}
             }
         }
         all

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
 
 use squall_engine::facts::{ChangedBy, ServerEventKind, WaitReason};
-use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId, VALUE_RECEIVED};
+use squall_engine::nemesis::{Action, DiskEffectSpec, DiskLoss, FaultId, FaultSpec, VALUE_RECEIVED};
 use squall_engine::nemesis::{ServerFault, TriggerEvent};
 use squall_engine::sim::{MachineEvents, Pause, ServerMachines, Timing};
 use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
@@ -316,7 +316,8 @@ impl Hardware {
     }
 }
 
-impl ServerMachines for Hardware {
+impl Hardware {
+    /// Returns true if the cluster file has the command for an operator fault, and adds a note otherwise.
     fn supports_server_fault(&self, fault: &ServerFault) -> bool {
         let (is_possible, command) = match fault {
             ServerFault::Maintain { task, .. } => {
@@ -334,11 +335,14 @@ impl ServerMachines for Hardware {
         }
         is_possible
     }
+}
 
-    fn supports(&self, fault: &Fault) -> bool {
-        match fault.family() {
-            Family::Disk => self.file_system.is_some() && self.run.real_time.is_none(),
-            Family::Clock => self.run.real_time.is_none(),
+impl ServerMachines for Hardware {
+    fn supports(&self, fault: &FaultSpec) -> bool {
+        match fault {
+            FaultSpec::Server(fault) => self.supports_server_fault(fault),
+            FaultSpec::Disk(_) => self.file_system.is_some() && self.run.real_time.is_none(),
+            FaultSpec::Clock(_) => self.run.real_time.is_none(),
             _ => true,
         }
     }
@@ -347,7 +351,7 @@ impl ServerMachines for Hardware {
         self.run.real_time.is_none()
     }
 
-    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]) {
+    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffectSpec)]) {
         let faults = DiskFaults::new(effects, (!self.rules.has_legacy_semantics).then_some(self.decide()));
         self.change(server, |own| own.disk = faults);
     }
@@ -391,10 +395,10 @@ impl ServerMachines for Hardware {
             .collect()
     }
 
-    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
+    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffectSpec) -> Option<String> {
         let corruption = match effect {
-            DiskEffect::BitFlip => FileCorruption::BitFlip,
-            DiskEffect::Truncate { records } => FileCorruption::LostWrites(records),
+            DiskEffectSpec::BitFlip => FileCorruption::BitFlip,
+            DiskEffectSpec::Truncate { records } => FileCorruption::LostWrites(records),
             _ => FileCorruption::Wipe,
         };
         let node = server as u64 + 1;

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use squall_checker::Spec;
 use squall_engine::released_run_functions;
+use squall_engine::systems;
 use squall_engine::trial::own_process::SystemOutline;
-use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemMode, SystemUnderTest};
+use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemUnderTest};
 use squall_workloads::Workload;
 
 use crate::ServerSystem;
@@ -31,7 +32,7 @@ pub struct ProcessSystem {
 
 impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<W> for ProcessSystem {
     fn mode(&self) -> String {
-        SystemMode::Servers.into()
+        systems::SERVERS.name.into()
     }
 
     fn nodes(&self) -> u32 {
@@ -68,6 +69,6 @@ impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<
     }
 
     fn default_simulator(&self) -> Simulator {
-        Simulator::EventLoop
+        systems::SERVERS.simulator
     }
 }

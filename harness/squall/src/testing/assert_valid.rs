@@ -62,10 +62,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Does what the environment variables ask for, or runs the seeds. Returns the panic message if these do not pass.
     fn execute(&self) -> Option<String> {
         let (system, statics) = (self.tested_system(), StaticVariables::now());
-        let is_in_this_process = self.settings.config.mode.traits().is_of_a_test;
+        let is_in_this_process = self.settings.config.system().is_of_a_test;
         let seeds = self.stored_seed().or_else(environment::seeds).unwrap_or_else(|| self.seeds.clone());
         let mut stopped = None;
-        if !system.traits().is_in_squall && !system.has_programs() {
+        if !system.description().is_in_squall && !system.has_programs() {
             // Some libraries consume random numbers once per process. This warm-up run triggers that, both here and in
             // replays.
             let first = with_progress(&self.rules.activity, |stage| {
@@ -202,7 +202,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             .node_events
             .iter()
             .any(|event| matches!(event.what, ServerEventKind::LockWait { .. }));
-        let advice = match run.outcome.first_violation().filter(|_| !system.traits().is_in_squall) {
+        let advice = match run.outcome.first_violation().filter(|_| !system.description().is_in_squall) {
             Some(first) if first.is_from(CheckKind::Start) => {
                 "\nIf the system only starts slowly, raise .start_timeout(…)."
             }
@@ -211,8 +211,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             }
             _ => "",
         };
-        let has_caveats = run.plan.config.mode.traits().has_simulated_descriptors
-            && run.outcome.verdict() == Verdict::Invalid;
+        let has_caveats =
+            run.plan.config.system().has_simulated_descriptors && run.outcome.verdict() == Verdict::Invalid;
         let notes = if has_caveats { notes(&run.outcome) } else { String::new() };
         let advice = scenario_failure(&run.outcome) + &notes + advice + &advice_on_files(&run.outcome);
         match run.plan.check() {

@@ -23,10 +23,11 @@ use squall_checker::Verdict;
 use squall_workloads::Workload;
 
 use squall_engine::facts::GapCause;
-use squall_engine::nemesis::{Selection, SelectionError};
+use squall_engine::nemesis::{FaultSelection, SelectionError};
+use squall_engine::systems;
 use squall_engine::trial::own_process::Assignment;
 use squall_engine::trial::{
-    EnabledBug, OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
+    EnabledBug, OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings,
 };
 use squall_engine::trial::{Outcome, outside_runtime};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules};
@@ -73,7 +74,7 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
     };
     let settings = SeedSettings {
         config,
-        nemesis: Selection::All,
+        nemesis: FaultSelection::ALL,
         steps_per_client: None,
         swarm: true,
         open: OpenSizes::default(),
@@ -255,9 +256,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     #[must_use]
     pub fn simulator(mut self, simulator: Simulator) -> Self {
         (self.options.simulator, self.has_simulator) = (simulator, true);
-        if SystemMode::from(self.system.mode()) == SystemMode::Hosted {
-            let is_hosted = simulator == Simulator::Tokio;
-            self.settings.config.mode = if is_hosted { SystemMode::Hosted } else { SystemMode::Turmoil };
+        if self.system.mode() == systems::HOSTED.name {
+            let is_hosted = simulator == systems::HOSTED.simulator;
+            self.settings.config.mode =
+                if is_hosted { systems::HOSTED.mode() } else { systems::TURMOIL.mode() };
         }
         self
     }

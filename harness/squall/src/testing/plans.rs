@@ -4,11 +4,10 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use squall_engine::nemesis::{Selection, ServerNames};
+use squall_engine::nemesis::{FaultSelection, ServerNames};
+use squall_engine::systems;
 use squall_engine::trial::scenario::{Scenario, ScenarioError, ScenarioFunction};
-use squall_engine::trial::{
-    Plan, RunSettings, RunSpec, SeedSettings, Simulator, SystemMode, SystemUnderTest,
-};
+use squall_engine::trial::{Plan, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest};
 use squall_pipeline::experiment::PlanText;
 use squall_pipeline::{replay, swarm};
 use squall_workloads::Workload;
@@ -90,7 +89,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             Ok(plan) => Box::new(plan),
             Err(error) => panic!("{error}"),
         };
-        if plan.config.mode == SystemMode::Turmoil && !self.has_simulator {
+        if plan.config.mode == systems::TURMOIL.mode() && !self.has_simulator {
             self = self.simulator(Simulator::Turmoil);
         }
         self.pinned = Some(PinnedPlan::Stored { path: text.path, plan });
@@ -116,7 +115,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 
     pub(super) fn spec(&self, seed: u64) -> RunSpec<W::Step> {
         let SeedSettings { config, nemesis, .. } = &self.settings;
-        let has_faults = *nemesis != Selection::None || matches!(self.pinned, Some(PinnedPlan::Faults(_)));
+        let has_faults =
+            *nemesis != FaultSelection::NONE || matches!(self.pinned, Some(PinnedPlan::Faults(_)));
         assert!(
             !(config.rules.scripted && has_faults),
             "a scenario injects its own faults; remove .nemesis(…) or the list of faults from its trial"
@@ -129,7 +129,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             Some(PinnedPlan::Faults(text)) => {
                 let named = RunSettings { names: ServerNames(self.system.server_names()), ..config.clone() };
                 let faults = text.faults(&named).unwrap_or_else(|error| panic!("{error}"));
-                let settings = SeedSettings { nemesis: Selection::None, ..self.settings.clone() };
+                let settings = SeedSettings { nemesis: FaultSelection::NONE, ..self.settings.clone() };
                 let mut plan = swarm::plan(&settings, &self.workload, seed);
                 plan.replace_faults(&faults);
                 (plan.config.nemesis, plan.limits.may_leave) = (format!("plan {}", text.file_name()), true);

@@ -5,8 +5,9 @@ use std::io::Write;
 use std::sync::Arc;
 
 use squall_checker::Spec;
+use squall_engine::systems;
 use squall_engine::trial::own_process::Assignment;
-use squall_engine::trial::{RunOptions, Simulator, SystemMode, SystemUnderTest, outside_runtime};
+use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, outside_runtime};
 use squall_pipeline::programs::{ProcessSystem, WITHOUT_CHECKS};
 use squall_workloads::Workload;
 
@@ -58,7 +59,7 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
             mutants,
             ..
         } = self;
-        settings.config.mode = SystemMode::Servers;
+        settings.config.mode = systems::SERVERS.mode();
         settings.config.rules.rust_nodes = true;
         Trial {
             system: Arc::new(system),

@@ -17,7 +17,7 @@ use squall_workloads::decide::Draw;
 use squall_workloads::key_value::{Function, KeyValueStep};
 
 use super::*;
-use crate::nemesis::{Selection, read_plan};
+use crate::nemesis::{FaultSelection, read_plan};
 use crate::trial::{EnabledBug, OpenSizes, SeedSettings};
 
 const KEYS: u32 = 2;
@@ -126,7 +126,7 @@ impl Group {
         };
         let settings = SeedSettings {
             config,
-            nemesis: Selection::None,
+            nemesis: FaultSelection::NONE,
             steps_per_client: Some(u32::try_from(self.duration_ms / 10).unwrap()),
             swarm: true,
             open: OpenSizes::default(),

@@ -6,22 +6,26 @@ use serde::{Deserialize, Serialize};
 use squall_workloads::decide::Draw;
 use strum::{EnumIter, IntoStaticStr};
 
-use super::{Fault, FaultDefinition};
+use super::FaultDefinition;
+use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::ServiceImpact;
-use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, length_ms};
-use crate::nemesis::model::{Guarantees, Mode, Tolerance, Topology};
+use crate::nemesis::fault_spec::FaultSpec;
+use crate::nemesis::model::{Guarantees, Mode, Tolerance, TopologySpec};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
-use crate::nemesis::surface::ClockChange;
+use crate::nemesis::surface::ClockChangeSpec;
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{CLOCK_MS_MAX, DRIFT_PPM_MAX, FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
+
+pub use crate::compat::fault_families::ClockFault;
 
 /// Clock skew on one server. When the fault ends, a jump is reverted but accumulated drift remains.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-pub enum ClockFault {
+#[doc(hidden)]
+pub enum ClockFaultSpec {
     /// A server's clock is offset by a fixed amount.
     ClockJump {
         /// The server whose clock is skewed.
@@ -56,7 +60,7 @@ const DRAWN_DRIFT_PPM_MAX: u64 = 100_000;
 /// The maximum generated clock jump, in milliseconds.
 const DRAWN_JUMP_MS_MAX: u64 = 20_000;
 
-impl ClockFault {
+impl ClockFaultSpec {
     /// Generates a large skew of the same kind for `server`. Returns `None` if this kind cannot last for a whole run.
     pub(in crate::nemesis) fn draw_lasting(&self, server: u32, random: &mut Draw) -> Option<Self> {
         let (target, sign) = (Target::Server(server), draw_sign(random));
@@ -77,9 +81,9 @@ impl ClockFault {
     }
 }
 
-impl FaultDefinition for ClockFault {
-    fn kinds(&self) -> Vec<FaultKind> {
-        let kind = |name, summary, draw| FaultKind::new(self, name, 1, summary, draw);
+impl FaultDefinition for ClockFaultSpec {
+    fn kinds(&self) -> Vec<FaultKindSpec> {
+        let kind = |name, summary, draw| FaultKindSpec::new(self, name, 1, summary, draw);
         vec![match self {
             Self::ClockJump { .. } => {
                 kind("clock-jump", "one server's clock is offset by a fixed amount", |draw| {
@@ -151,7 +155,7 @@ impl FaultDefinition for ClockFault {
         false
     }
 
-    fn impact(&self, _for_ms: u64, _topology: &Topology) -> ServiceImpact {
+    fn impact(&self, _for_ms: u64, _topology: &TopologySpec) -> ServiceImpact {
         ServiceImpact::NONE
     }
 
@@ -159,17 +163,19 @@ impl FaultDefinition for ClockFault {
         let clock = |target: &Target, change| SurfaceCall::Clock { server: target.server(), change };
         match self {
             Self::ClockJump { target, by_ms } => {
-                at_once([clock(target, ClockChange::Offset { by_ms: *by_ms })])
+                at_once([clock(target, ClockChangeSpec::Offset { by_ms: *by_ms })])
             }
-            Self::ClockDrift { target, ppm } => at_once([clock(target, ClockChange::Drift { ppm: *ppm })]),
+            Self::ClockDrift { target, ppm } => {
+                at_once([clock(target, ClockChangeSpec::Drift { ppm: *ppm })])
+            }
             Self::ClockStrobe { target, by_ms, period_ms } => {
-                let jump = [clock(target, ClockChange::Offset { by_ms: *by_ms })];
+                let jump = [clock(target, ClockChangeSpec::Offset { by_ms: *by_ms })];
                 alternate(for_ms, (*period_ms, &jump), (*period_ms, &[SurfaceCall::Lift]))
             }
         }
     }
 
-    fn for_whole_run(&self) -> Option<Fault> {
+    fn for_whole_run(&self) -> Option<FaultSpec> {
         let is_steady = !matches!(self, Self::ClockStrobe { .. });
         is_steady.then(|| self.clone().into())
     }

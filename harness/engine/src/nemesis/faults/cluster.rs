@@ -6,13 +6,16 @@ use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
 use super::FaultDefinition;
+use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::{ServiceImpact, cost_of_one_ms};
-use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
-use crate::nemesis::model::{SHARD_GROUPS, SHARDS, Topology};
+use crate::nemesis::model::{SHARD_GROUPS, SHARDS, TopologySpec};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall};
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
+use crate::systems::Capability;
+
+pub use crate::compat::fault_families::ClusterFault;
 
 /// A configuration change in a sharded cluster. Groups are numbered from 1, shards from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -52,7 +55,8 @@ impl Display for ClusterChange {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-pub enum ClusterFault {
+#[doc(hidden)]
+pub enum ClusterFaultSpec {
     /// The operator changes the configuration once: a group joins or leaves, or a shard moves.
     Reconfigure {
         /// The configuration change to apply.
@@ -65,9 +69,9 @@ pub enum ClusterFault {
     },
 }
 
-impl FaultDefinition for ClusterFault {
-    fn kinds(&self) -> Vec<FaultKind> {
-        let kind = |name, summary, draw| FaultKind::new(self, name, 1, summary, draw);
+impl FaultDefinition for ClusterFaultSpec {
+    fn kinds(&self) -> Vec<FaultKindSpec> {
+        let kind = |name, summary, draw| FaultKindSpec::new(self, name, 1, summary, draw);
         match self {
             Self::Reconfigure { .. } => vec![
                 kind("join", "a group joins, and gets some of the shards", |draw| {
@@ -100,7 +104,7 @@ impl FaultDefinition for ClusterFault {
         if changes.is_empty() {
             return Err(check.problem("the fault's list `changes` is empty: name at least one change"));
         }
-        if !check.topology.mode.traits().has_groups {
+        if !check.topology.protocol().has_groups {
             return Err(check.problem("only mode sharded has groups that join and leave"));
         }
         let group = |group: u32| check.number("group", group.into(), 1, SHARD_GROUPS.into());
@@ -114,7 +118,11 @@ impl FaultDefinition for ClusterFault {
         })
     }
 
-    fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
+    fn capability(&self) -> Capability {
+        Capability::Groups
+    }
+
+    fn impact(&self, for_ms: u64, topology: &TopologySpec) -> ServiceImpact {
         ServiceImpact::slows(cost_of_one_ms(None, for_ms, topology))
     }
 
@@ -148,7 +156,7 @@ fn draw_change(draw: &mut FaultSampler<'_>, change: MakeChange) -> ClusterChange
 
 fn draw_reconfigure(draw: &mut FaultSampler<'_>, change: MakeChange) -> SampledFault {
     let change = draw_change(draw, change);
-    draw.lasting(ClusterFault::Reconfigure { change }, SHORTEST_MS..=SHORTEST_MS)
+    draw.lasting(ClusterFaultSpec::Reconfigure { change }, SHORTEST_MS..=SHORTEST_MS)
 }
 
 fn draw_storm(draw: &mut FaultSampler<'_>) -> SampledFault {
@@ -159,5 +167,5 @@ fn draw_storm(draw: &mut FaultSampler<'_>) -> SampledFault {
         let kind = *draw.random.pick(&kinds);
         changes.push(draw_change(draw, kind));
     }
-    draw.lasting(ClusterFault::Storm { changes }, 200..=2_000)
+    draw.lasting(ClusterFaultSpec::Storm { changes }, 200..=2_000)
 }

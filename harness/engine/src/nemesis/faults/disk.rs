@@ -5,25 +5,31 @@
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
+use squall_durability::{DiskConditions, FailingSyncs, Fullness};
 use strum::{EnumIter, IntoStaticStr};
 
-use super::process::{DiskLoss, ProcessFault};
-use super::{Downtime, Fault, FaultDefinition};
+use super::process::{DiskLoss, ProcessFaultSpec};
+use super::{Downtime, FaultDefinition};
+use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::{ServiceImpact, cost_of_one_ms, cost_of_slowness_ms};
-use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
-use crate::nemesis::model::{Guarantees, Mode, NOT_GUARANTEED, Tolerance, Topology};
+use crate::nemesis::fault_spec::FaultSpec;
+use crate::nemesis::model::{Guarantees, Mode, NOT_GUARANTEED, Tolerance, TopologySpec};
+use crate::nemesis::planned::FaultId;
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall};
-use crate::nemesis::surface::DiskEffect;
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{FaultCheck, PlanError, RECORDS_MAX};
 use crate::nemesis::words::FaultField;
+use crate::systems::{Capability, SystemDescription};
+
+pub use crate::compat::fault_families::DiskFault;
 
 /// A disk fault on one server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-pub enum DiskFault {
+#[doc(hidden)]
+pub enum DiskFaultSpec {
     /// Slows down fsyncs. Halfway through the fault, the server crashes and loses its unsynced writes.
     LoseUnsynced {
         /// The server whose disk is slow.
@@ -82,9 +88,103 @@ pub enum DiskFault {
     },
 }
 
-impl DiskFault {
+/// An effect on a server's disk. It lasts until the fault ends, unless it is a [corruption](Self::is_corruption).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum DiskEffectSpec {
+    /// Every fsync takes longer.
+    SlowSync {
+        /// The extra latency of each fsync, in milliseconds.
+        delay_ms: u64,
+    },
+    /// Fsyncs fail with an I/O error. Built-in servers and sans-IO nodes stop instead, and stay down.
+    FailedSync,
+    /// Every fsync reports success without making data durable, so a crash loses the records that it covered.
+    LyingSync,
+    /// Writes fail with `ENOSPC`. Built-in servers and sans-IO nodes stop instead, and stay down.
+    Full,
+    /// One bit of a record that was synced flips.
+    BitFlip,
+    /// The last synced records are lost.
+    Truncate {
+        /// The maximum number of records to lose.
+        records: u32,
+    },
+    /// All records of the disk are lost.
+    Wipe,
+}
+
+impl DiskEffectSpec {
+    /// Returns true if the effect is applied once, while the server is down, and becomes visible when it reboots.
+    pub(crate) fn is_corruption(self) -> bool {
+        matches!(self, Self::BitFlip | Self::Truncate { .. } | Self::Wipe)
+    }
+
+    /// Returns true if the server may lose data after a successful fsync.
+    pub(crate) fn takes_synced_data(self) -> bool {
+        self.is_corruption() || self == Self::LyingSync
+    }
+
+    /// Returns true if the server gets I/O errors, after which it may stop until the fault ends.
+    pub fn causes_errors(self) -> bool {
+        matches!(self, Self::FailedSync | Self::Full)
+    }
+
+    /// Returns the combined state of a disk under the lasting effects of these faults.
+    pub fn conditions(effects: &[(FaultId, Self)]) -> DiskConditions {
+        let mut conditions = DiskConditions::default();
+        for &(_, effect) in effects {
+            match effect {
+                Self::SlowSync { delay_ms } => conditions.sync_delay_ns += delay_ms * 1_000_000,
+                Self::FailedSync => conditions.failing_syncs = Some(FailingSyncs::All),
+                Self::LyingSync => conditions.syncs_lie = true,
+                Self::Full => conditions.fullness = Some(Fullness::NoByte),
+                Self::BitFlip | Self::Truncate { .. } | Self::Wipe => {}
+            }
+        }
+        conditions
+    }
+}
+
+impl DiskFaultSpec {
+    /// Describes the fault in an explanation, or returns `None` if its line in a plan does that as well. `time` says how
+    /// long the fault lasts, as in `for 200 ms`.
+    pub fn in_words(&self, server: &str, time: &str) -> Option<String> {
+        Some(match self {
+            Self::BitFlip { .. } => format!("one bit on the disk of {server} flips"),
+            Self::Wipe { .. } => format!("{server} loses everything on its disk"),
+            Self::DiskFull { .. } => format!("the disk of {server} is full {time}"),
+            Self::LoseUnsynced { .. } => {
+                format!("{server} has slow fsyncs {time}, and a power loss half-way")
+            }
+            Self::TornWrite { .. } => {
+                format!("{server} has slow fsyncs {time}, and a power loss half-way during a write")
+            }
+            Self::SlowSync { .. } => format!("{server} has slow fsyncs {time}"),
+            Self::FailedSync { .. } => format!("an fsync on {server} may fail {time}"),
+            Self::LyingSync { .. } | Self::Truncate { .. } => return None,
+        })
+    }
+
+    /// Returns true if the server gets I/O errors, after which it may stop until the fault ends.
+    pub fn causes_errors(&self) -> bool {
+        matches!(self, Self::FailedSync { .. } | Self::DiskFull { .. })
+    }
+
+    /// Returns true if the fault may make its server lose unsynced writes.
+    pub(in crate::nemesis) fn ends_in_power_loss(&self) -> bool {
+        match self {
+            Self::LoseUnsynced { .. }
+            | Self::TornWrite { .. }
+            | Self::LyingSync { .. }
+            | Self::FailedSync { .. }
+            | Self::DiskFull { .. } => true,
+            Self::SlowSync { .. } | Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => false,
+        }
+    }
+
     /// Returns the server whose disk the fault affects.
-    fn target(&self) -> Target {
+    pub fn target(&self) -> Target {
         match self {
             Self::LoseUnsynced { target, .. }
             | Self::TornWrite { target, .. }
@@ -99,9 +199,9 @@ impl DiskFault {
     }
 }
 
-impl FaultDefinition for DiskFault {
-    fn kinds(&self) -> Vec<FaultKind> {
-        let kind = |name, summary, draw| FaultKind::new(self, name, 1, summary, draw);
+impl FaultDefinition for DiskFaultSpec {
+    fn kinds(&self) -> Vec<FaultKindSpec> {
+        let kind = |name, summary, draw| FaultKindSpec::new(self, name, 1, summary, draw);
         vec![match self {
             Self::LoseUnsynced { .. } => kind(
                 "lose-unsynced",
@@ -151,7 +251,9 @@ impl FaultDefinition for DiskFault {
             | Self::SlowSync { target, sync_ms } => {
                 vec![Field::Target(target), Field::Word("by"), Field::Time(sync_ms)]
             }
-            Self::Truncate { target, records } => vec![Field::Target(target), Field::ByRecords(records)],
+            Self::Truncate { target, records } => {
+                vec![Field::Target(target), Field::Word("by"), Field::Count(records, "records")]
+            }
             Self::LyingSync { target }
             | Self::FailedSync { target }
             | Self::BitFlip { target }
@@ -178,7 +280,7 @@ impl FaultDefinition for DiskFault {
     }
 
     fn tolerance(&self, guarantees: Guarantees) -> Tolerance {
-        let protocol = guarantees.mode.traits();
+        let protocol = SystemDescription::of_protocol(guarantees.mode);
         match self {
             Self::LyingSync { .. } if guarantees.survives.lying_sync => Tolerance::Minority,
             // The proofs of the built-in protocols assume that synced records are kept.
@@ -204,10 +306,14 @@ impl FaultDefinition for DiskFault {
         // These faults take effect at the next write, and the view service writes only after another fault.
         let shows_at_write =
             matches!(self, Self::SlowSync { .. } | Self::FailedSync { .. } | Self::DiskFull { .. });
-        !mode.traits().has_diskless_replicas || !shows_at_write
+        !SystemDescription::of_protocol(mode).has_diskless_replicas || !shows_at_write
     }
 
-    fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
+    fn capability(&self) -> Capability {
+        if matches!(self, Self::Truncate { .. }) { Capability::Records } else { Capability::Disk }
+    }
+
+    fn impact(&self, for_ms: u64, topology: &TopologySpec) -> ServiceImpact {
         let Self::SlowSync { sync_ms, .. } = self else {
             return ServiceImpact::total(cost_of_one_ms(Some(self.target()), for_ms, topology));
         };
@@ -223,22 +329,25 @@ impl FaultDefinition for DiskFault {
         let crash_at_once = (0, SurfaceCall::Crash { server, loss: DiskLoss::Nothing });
         match self {
             Self::LoseUnsynced { sync_ms, .. } => {
-                vec![disk(DiskEffect::SlowSync { delay_ms: *sync_ms }), crash_half_way(DiskLoss::Unsynced)]
+                vec![
+                    disk(DiskEffectSpec::SlowSync { delay_ms: *sync_ms }),
+                    crash_half_way(DiskLoss::Unsynced),
+                ]
             }
             Self::TornWrite { sync_ms, .. } => {
-                vec![disk(DiskEffect::SlowSync { delay_ms: *sync_ms }), crash_half_way(DiskLoss::Torn)]
+                vec![disk(DiskEffectSpec::SlowSync { delay_ms: *sync_ms }), crash_half_way(DiskLoss::Torn)]
             }
             Self::LyingSync { .. } => {
-                vec![disk(DiskEffect::LyingSync), crash_half_way(DiskLoss::Unsynced)]
+                vec![disk(DiskEffectSpec::LyingSync), crash_half_way(DiskLoss::Unsynced)]
             }
-            Self::FailedSync { .. } => vec![disk(DiskEffect::FailedSync)],
-            Self::SlowSync { sync_ms, .. } => vec![disk(DiskEffect::SlowSync { delay_ms: *sync_ms })],
-            Self::DiskFull { .. } => vec![disk(DiskEffect::Full)],
-            Self::BitFlip { .. } => vec![crash_at_once, disk(DiskEffect::BitFlip)],
+            Self::FailedSync { .. } => vec![disk(DiskEffectSpec::FailedSync)],
+            Self::SlowSync { sync_ms, .. } => vec![disk(DiskEffectSpec::SlowSync { delay_ms: *sync_ms })],
+            Self::DiskFull { .. } => vec![disk(DiskEffectSpec::Full)],
+            Self::BitFlip { .. } => vec![crash_at_once, disk(DiskEffectSpec::BitFlip)],
             Self::Truncate { records, .. } => {
-                vec![crash_at_once, disk(DiskEffect::Truncate { records: *records })]
+                vec![crash_at_once, disk(DiskEffectSpec::Truncate { records: *records })]
             }
-            Self::Wipe { .. } => vec![crash_at_once, disk(DiskEffect::Wipe)],
+            Self::Wipe { .. } => vec![crash_at_once, disk(DiskEffectSpec::Wipe)],
         }
     }
 
@@ -255,15 +364,15 @@ impl FaultDefinition for DiskFault {
         Some((self.target(), downtime))
     }
 
-    fn for_whole_run(&self) -> Option<Fault> {
+    fn for_whole_run(&self) -> Option<FaultSpec> {
         let Self::SlowSync { target, sync_ms } = self else { return None };
         Some(Self::SlowSync { target: *target, sync_ms: (*sync_ms).min(30) }.into())
     }
 
-    fn milder(&self) -> Vec<Fault> {
-        let crash = |target, loss| vec![ProcessFault::Crash { target, loss }.into()];
+    fn milder(&self) -> Vec<FaultSpec> {
+        let crash = |target, loss| vec![ProcessFaultSpec::Crash { target, loss }.into()];
         match self {
-            Self::FailedSync { target } => vec![ProcessFault::Pause { target: *target }.into()],
+            Self::FailedSync { target } => vec![ProcessFaultSpec::Pause { target: *target }.into()],
             Self::BitFlip { target } | Self::Wipe { target } => crash(*target, DiskLoss::Nothing),
             Self::LoseUnsynced { target, .. } => crash(*target, DiskLoss::Unsynced),
             Self::TornWrite { target, sync_ms } => {
@@ -281,7 +390,7 @@ impl FaultDefinition for DiskFault {
 fn draw_disk(
     draw: &mut FaultSampler<'_>,
     range_ms: RangeInclusive<u64>,
-    fault: fn(Target, u64) -> DiskFault,
+    fault: fn(Target, u64) -> DiskFaultSpec,
 ) -> SampledFault {
     let (target, sync_ms) = draw_target_and_sync(draw);
     draw.lasting(fault(target, sync_ms), range_ms)
@@ -290,22 +399,22 @@ fn draw_disk(
 /// Samples a target server and an extra fsync latency in milliseconds, even if the fault does not use them.
 fn draw_target_and_sync(draw: &mut FaultSampler<'_>) -> (Target, u64) {
     let target =
-        if draw.topology.mode.traits().has_diskless_replicas { Target::Server(0) } else { draw.target() };
+        if draw.topology.protocol().has_diskless_replicas { Target::Server(0) } else { draw.target() };
     (target, draw.length_ms(5..=60) << draw.style.doublings)
 }
 
 fn draw_truncate(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (target, _) = draw_target_and_sync(draw);
     let records = small(draw.random.range(1..=10));
-    draw.lasting(DiskFault::Truncate { target, records }, SHORTEST_MS..=600)
+    draw.lasting(DiskFaultSpec::Truncate { target, records }, SHORTEST_MS..=600)
 }
 
 fn draw_wipe(draw: &mut FaultSampler<'_>) -> SampledFault {
-    if !draw.topology.mode.traits().has_diskless_replicas {
-        return draw_disk(draw, SHORTEST_MS..=600, |target, _| DiskFault::Wipe { target });
+    if !draw.topology.protocol().has_diskless_replicas {
+        return draw_disk(draw, SHORTEST_MS..=600, |target, _| DiskFaultSpec::Wipe { target });
     }
     // The primary and the backup have no disk, so a wipe clears their memory.
     let target = Target::Server(1 + small(draw.random.below(u64::from(draw.topology.servers - 1))));
     draw.length_ms(5..=60);
-    draw.lasting(DiskFault::Wipe { target }, SHORTEST_MS..=600)
+    draw.lasting(DiskFaultSpec::Wipe { target }, SHORTEST_MS..=600)
 }

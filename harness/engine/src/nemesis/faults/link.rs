@@ -7,23 +7,28 @@ use squall_model::protocols::message_kinds;
 use squall_workloads::decide::PPM_ALWAYS;
 use strum::{EnumIter, IntoStaticStr};
 
-use super::{Fault, FaultDefinition};
+use super::FaultDefinition;
+use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::{Outage, ServiceImpact, cost_of_slowness_ms};
-use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
-use crate::nemesis::model::Topology;
+use crate::nemesis::fault_spec::FaultSpec;
+use crate::nemesis::model::TopologySpec;
 use crate::nemesis::steps::{self, Endpoints, FaultStep, SurfaceCall, at_once};
-use crate::nemesis::surface::{Endpoint, LinkEffect};
+use crate::nemesis::surface::{Endpoint, LinkEffectSpec};
 use crate::nemesis::target::{ClientSide, Links, Target};
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
+use crate::systems::Capability;
+
+pub use crate::compat::fault_families::LinkFault;
 
 /// A fault that affects the messages on a set of links. `ppm` is a probability in parts per million. `kinds` restricts
 /// the fault to those message kinds; empty means all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-pub enum LinkFault {
+#[doc(hidden)]
+pub enum LinkFaultSpec {
     /// Some messages are lost at random.
     Loss {
         /// The links on which messages are lost.
@@ -99,9 +104,8 @@ const OUTAGE_LOSS_PPM: u32 = 400_000;
 /// The average extra message delay at which elections fail, in milliseconds.
 const OUTAGE_DELAY_MS: u64 = 150;
 
-impl LinkFault {
+impl LinkFaultSpec {
     /// Returns true if the fault is severe enough to stop healthy servers while it lasts.
-    #[doc(hidden)]
     pub fn can_cause_outage(&self) -> bool {
         match self {
             Self::Loss { ppm, .. } | Self::Corruption { ppm, .. } => *ppm >= OUTAGE_LOSS_PPM,
@@ -112,9 +116,10 @@ impl LinkFault {
     }
 }
 
-impl FaultDefinition for LinkFault {
-    fn kinds(&self) -> Vec<FaultKind> {
-        let kind = |name, servers_min, summary, draw| FaultKind::new(self, name, servers_min, summary, draw);
+impl FaultDefinition for LinkFaultSpec {
+    fn kinds(&self) -> Vec<FaultKindSpec> {
+        let kind =
+            |name, servers_min, summary, draw| FaultKindSpec::new(self, name, servers_min, summary, draw);
         match self {
             Self::Loss { .. } => vec![kind("loss", 1, "messages are lost", |draw| {
                 draw_share(draw, 1, |links, ppm, kinds| Self::Loss { links, ppm, kinds })
@@ -203,7 +208,7 @@ impl FaultDefinition for LinkFault {
         }
     }
 
-    fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
+    fn impact(&self, for_ms: u64, topology: &TopologySpec) -> ServiceImpact {
         // A fault on one server's links affects only some operations, unless that server is the leader.
         let share = |links: &Links| {
             let is_of_leader = matches!(links, Links::From(Target::Leader) | Links::To(Target::Leader));
@@ -237,37 +242,46 @@ impl FaultDefinition for LinkFault {
     }
 
     fn steps(&self, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep> {
-        let none = LinkEffect::default();
+        let none = LinkEffectSpec::default();
         let (links, kinds, effect) = match self {
-            Self::Loss { links, ppm, kinds } => (links, kinds, LinkEffect { loss_ppm: *ppm, ..none }),
+            Self::Loss { links, ppm, kinds } => (links, kinds, LinkEffectSpec { loss_ppm: *ppm, ..none }),
             Self::Duplication { links, ppm, kinds } => {
-                (links, kinds, LinkEffect { duplicate_ppm: *ppm, ..none })
+                (links, kinds, LinkEffectSpec { duplicate_ppm: *ppm, ..none })
             }
             Self::Reordering { links, ppm, kinds } => {
-                (links, kinds, LinkEffect { reorder_ppm: *ppm, ..none })
+                (links, kinds, LinkEffectSpec { reorder_ppm: *ppm, ..none })
             }
             Self::Delay { links, min_ms, max_ms, kinds } => {
-                (links, kinds, LinkEffect { delay_min_ms: *min_ms, delay_max_ms: *max_ms, ..none })
+                (links, kinds, LinkEffectSpec { delay_min_ms: *min_ms, delay_max_ms: *max_ms, ..none })
             }
             Self::Corruption { links, ppm, kinds } => {
-                (links, kinds, LinkEffect { corrupt_ppm: *ppm, ..none })
+                (links, kinds, LinkEffectSpec { corrupt_ppm: *ppm, ..none })
             }
-            Self::Filter { links, kinds } => (links, kinds, LinkEffect { loss_ppm: PPM_ALWAYS, ..none }),
+            Self::Filter { links, kinds } => (links, kinds, LinkEffectSpec { loss_ppm: PPM_ALWAYS, ..none }),
             Self::Swizzle { cut, restore, clients } => {
                 return swizzle(cut, restore, *clients, for_ms, endpoints);
             }
         };
-        let effect = LinkEffect { kinds: kinds.clone(), ..effect };
+        let effect = LinkEffectSpec { kinds: kinds.clone(), ..effect };
         let (senders, receivers) = ends(*links, endpoints);
         let call = |(from, to)| SurfaceCall::Link { from, to, effect: effect.clone() };
         at_once(steps::links(&senders, &receivers).map(call))
     }
 
-    fn is_basic(&self) -> bool {
-        matches!(self, Self::Swizzle { .. }) || matches!(self, Self::Delay { kinds, .. } if kinds.is_empty())
+    fn capability(&self) -> Capability {
+        match self {
+            Self::Swizzle { .. } => Capability::Basic,
+            Self::Delay { kinds, .. } if kinds.is_empty() => Capability::Basic,
+            Self::Filter { .. } => Capability::MessageKinds,
+            Self::Loss { .. }
+            | Self::Duplication { .. }
+            | Self::Reordering { .. }
+            | Self::Delay { .. }
+            | Self::Corruption { .. } => Capability::Hosts,
+        }
     }
 
-    fn for_whole_run(&self) -> Option<Fault> {
+    fn for_whole_run(&self) -> Option<FaultSpec> {
         let mut fault = self.clone();
         match &mut fault {
             Self::Loss { links, ppm, kinds } | Self::Corruption { links, ppm, kinds } => {
@@ -286,7 +300,7 @@ impl FaultDefinition for LinkFault {
         Some(fault.into())
     }
 
-    fn milder(&self) -> Vec<Fault> {
+    fn milder(&self) -> Vec<FaultSpec> {
         let Self::Corruption { links, ppm, kinds } = self else { return Vec::new() };
         vec![Self::Loss { links: *links, ppm: *ppm, kinds: kinds.clone() }.into()]
     }
@@ -372,14 +386,14 @@ fn draw_message_kinds(draw: &mut FaultSampler<'_>, ppm: u32, links: Links) -> Ve
     let mut kinds = vec![first.to_owned(), second.to_owned()];
     kinds.sort_unstable();
     kinds.dedup();
-    if is_some && draw.topology.system.traits().is_protocol_known { kinds } else { Vec::new() }
+    if is_some && draw.topology.system.is_protocol_known { kinds } else { Vec::new() }
 }
 
 /// Generates a fault that affects 1 to 8 % of messages, multiplied by `factor` and, for some seeds, by 2 or 4.
 fn draw_share(
     draw: &mut FaultSampler<'_>,
     factor: u64,
-    fault: fn(Links, u32, Vec<String>) -> LinkFault,
+    fault: fn(Links, u32, Vec<String>) -> LinkFaultSpec,
 ) -> SampledFault {
     let (links, kinds) = draw_links(draw);
     let ppm = small((draw.random.range(10_000..=80_000) * factor) << draw.style.doublings);
@@ -390,7 +404,7 @@ fn draw_delay(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (links, kinds) = draw_links(draw);
     let max_ms = draw.length_ms(4..=60) << draw.style.doublings;
     let min_ms = draw.random.below(max_ms);
-    draw.lasting(LinkFault::Delay { links, min_ms, max_ms, kinds }, LINK_FAULT_MS)
+    draw.lasting(LinkFaultSpec::Delay { links, min_ms, max_ms, kinds }, LINK_FAULT_MS)
 }
 
 fn draw_slow_direction(draw: &mut FaultSampler<'_>) -> SampledFault {
@@ -398,13 +412,13 @@ fn draw_slow_direction(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (target, is_outward) = (draw.target(), draw.random.chance(600_000));
     let links = if is_outward { Links::From(target) } else { Links::To(target) };
     let max_ms = draw.length_ms(10..=100) << draw.style.doublings;
-    draw.lasting(LinkFault::Delay { links, min_ms: max_ms / 2, max_ms, kinds: Vec::new() }, LINK_FAULT_MS)
+    draw.lasting(LinkFaultSpec::Delay { links, min_ms: max_ms / 2, max_ms, kinds: Vec::new() }, LINK_FAULT_MS)
 }
 
 fn draw_filter(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (links, _) = draw_links(draw);
     let kinds = draw_message_kinds(draw, PPM_ALWAYS, links);
-    draw.lasting(LinkFault::Filter { links, kinds }, SHORTEST_MS..=600)
+    draw.lasting(LinkFaultSpec::Filter { links, kinds }, SHORTEST_MS..=600)
 }
 
 fn draw_swizzle(draw: &mut FaultSampler<'_>) -> SampledFault {
@@ -417,5 +431,5 @@ fn draw_swizzle(draw: &mut FaultSampler<'_>) -> SampledFault {
     let mut restore = cut.clone();
     draw.random.shuffle(&mut restore);
     let clients = draw.client_side();
-    draw.lasting(LinkFault::Swizzle { cut, restore, clients }, 200..=1_500)
+    draw.lasting(LinkFaultSpec::Swizzle { cut, restore, clients }, 200..=1_500)
 }

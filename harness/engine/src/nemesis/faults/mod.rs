@@ -1,7 +1,7 @@
 //! Fault definitions, one module per family.
 //!
-//! To add a fault, add a variant to its family's enum and fix the compile errors; no `match` on a fault has a wildcard
-//! arm. Then add the fault to `one_of_each` in the nemesis tests.
+//! To add a fault, add a variant to its family's enum and fix the compile errors; no `match` on a fault in this directory
+//! has a wildcard arm. The enums whose names end in `Spec` are internal, and may grow.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -13,25 +13,20 @@ pub mod partition;
 pub mod process;
 pub(super) mod server;
 
-use serde::de::value::EnumAccessDeserializer;
-use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, VariantAccess};
-use serde::{Deserialize, Deserializer, Serialize};
-use strum::{IntoEnumIterator, IntoStaticStr};
+use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use super::budget::ServiceImpact;
-use super::catalogue::FaultKind;
-use super::model::{Guarantees, Limits, Mode, Tolerance, Topology};
-
+use super::catalogue::FaultKindSpec;
+use super::fault_spec::FaultSpec;
+use super::model::{Guarantees, Mode, Tolerance, TopologySpec};
 use super::steps::{Endpoints, FaultStep};
 use super::target::Target;
 use super::validate::{FaultCheck, PlanError};
 use super::words::FaultField;
-use clock::ClockFault;
-use cluster::ClusterFault;
-use disk::DiskFault;
-use link::LinkFault;
-use partition::PartitionFault;
-use process::ProcessFault;
+use crate::systems::Capability;
+
+pub use crate::compat::fault_families::Fault;
 
 /// A group of faults that act on the same part of the system. A family can be selected as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
@@ -75,28 +70,10 @@ impl Family {
     }
 }
 
-/// A fault of any family. In JSON, an object whose only key is the fault's name: `{"pause": {"target": "leader"}}`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
-#[serde(untagged)]
-pub enum Fault {
-    /// A network partition between servers, or between clients and servers.
-    Partition(PartitionFault),
-    /// A fault that affects the messages on a set of links.
-    Link(LinkFault),
-    /// A crash, a pause or a slow server.
-    Process(ProcessFault),
-    /// Clock skew on one server.
-    Clock(ClockFault),
-    /// A disk fault on one server.
-    Disk(DiskFault),
-    /// A reconfiguration of a sharded cluster.
-    Cluster(ClusterFault),
-}
-
 /// Everything that the nemesis needs to know about a fault. The default methods suit most faults.
 pub(super) trait FaultDefinition {
     /// Returns the names that select this fault, each with a random generator. Never empty.
-    fn kinds(&self) -> Vec<FaultKind>;
+    fn kinds(&self) -> Vec<FaultKindSpec>;
 
     /// Returns the keywords and parameters that follow the fault's name in plan syntax, in order.
     fn fields(&mut self) -> Vec<FaultField<'_>>;
@@ -105,7 +82,7 @@ pub(super) trait FaultDefinition {
     fn check(&self, check: &FaultCheck<'_>) -> Result<(), PlanError>;
 
     /// Estimates the fault's impact on the service over `for_ms` milliseconds.
-    fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact;
+    fn impact(&self, for_ms: u64, topology: &TopologySpec) -> ServiceImpact;
 
     /// Returns the steps that inject the fault over `for_ms` milliseconds. Roles must already be resolved to servers.
     fn steps(&self, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep>;
@@ -125,19 +102,23 @@ pub(super) trait FaultDefinition {
         None
     }
 
-    /// Returns true if the fault needs only partitions, crashes and network-wide delays. A user's system under turmoil
-    /// supports only these faults.
-    fn is_basic(&self) -> bool {
+    /// Returns what the simulation of a system must be able to do to inject the fault.
+    fn capability(&self) -> Capability {
+        Capability::Hosts
+    }
+
+    /// Returns true if neither `all` nor the fault's family selects it, so that the user must name it.
+    fn is_opt_in(&self) -> bool {
         false
     }
 
     /// Returns a version of the fault that is mild enough to last for the whole run, if there is one.
-    fn for_whole_run(&self) -> Option<Fault> {
+    fn for_whole_run(&self) -> Option<FaultSpec> {
         None
     }
 
     /// Returns milder faults for the shrinker to try instead of this one, mildest first.
-    fn milder(&self) -> Vec<Fault> {
+    fn milder(&self) -> Vec<FaultSpec> {
         Vec::new()
     }
 }
@@ -153,155 +134,4 @@ pub(super) enum Downtime {
     Full,
     /// Like [`Full`](Self::Full), but the server's disk also loses synced records.
     FullAndCorrupted,
-}
-
-macro_rules! families {
-    ($($family:ident($fault:ident)),*) => {
-        $(impl From<$fault> for Fault {
-            fn from(fault: $fault) -> Self {
-                Self::$family(fault)
-            }
-        })*
-
-        impl Fault {
-            /// Returns one instance of every fault, with default parameters, in listing order.
-            pub(super) fn one_of_each() -> Vec<Self> {
-                let mut faults = Vec::new();
-                $(faults.extend($fault::iter().map(Self::from));)*
-                faults
-            }
-
-            /// The name of the fault in plans, JSON and reports, such as `crash`.
-            pub fn name(&self) -> &'static str {
-                match self {
-                    $(Self::$family(fault) => fault.into(),)*
-                }
-            }
-
-            /// The family to which the fault belongs.
-            pub fn family(&self) -> Family {
-                match self {
-                    $(Self::$family(_) => Family::$family,)*
-                }
-            }
-
-            /// Returns the fault's family-specific definition.
-            pub(super) fn definition(&self) -> &dyn FaultDefinition {
-                match self {
-                    $(Self::$family(fault) => fault,)*
-                }
-            }
-
-            /// Returns the keywords and parameters that follow the fault's name in plan syntax, in order.
-            pub(super) fn fields(&mut self) -> Vec<FaultField<'_>> {
-                match self {
-                    $(Self::$family(fault) => fault.fields(),)*
-                }
-            }
-
-            /// Deserializes the fields of a fault whose family is known.
-            pub(super) fn deserialize_as<'de, D: Deserializer<'de>>(family: Family, fields: D) -> Result<Self, D::Error> {
-                match family {
-                    $(Family::$family => $fault::deserialize(fields).map(Self::from),)*
-                }
-            }
-        }
-    };
-}
-
-families! {
-    Partition(PartitionFault), Link(LinkFault), Process(ProcessFault), Clock(ClockFault), Disk(DiskFault),
-    Cluster(ClusterFault)
-}
-
-impl Fault {
-    /// Looks up a fault by its plan name and returns it with default parameters, or `None` if the name is unknown.
-    pub(super) fn from_name(name: &str) -> Option<Self> {
-        Self::one_of_each().into_iter().find(|fault| fault.name() == name)
-    }
-
-    /// Returns the fault's target servers, by role or index, in plan syntax order.
-    pub fn targets(&self) -> Vec<Target> {
-        self.clone().targets_mut().into_iter().map(|target| *target).collect()
-    }
-
-    /// Returns mutable references to the fault's target servers.
-    pub(super) fn targets_mut(&mut self) -> Vec<&mut Target> {
-        self.fields().into_iter().flat_map(FaultField::into_targets).collect()
-    }
-
-    /// Returns true if the fault needs only partitions, crashes and network-wide delays, so that a user's system under
-    /// turmoil supports it.
-    pub fn is_basic(&self) -> bool {
-        self.definition().is_basic()
-    }
-
-    /// Returns true if the fault alone can change what clients observe on this cluster.
-    pub(super) fn can_act(&self, topology: &Topology) -> bool {
-        // A user's software may write no files and use only TCP, which masks duplication and corruption.
-        let is_hidden = matches!(
-            self,
-            Self::Disk(_) | Self::Link(LinkFault::Duplication { .. } | LinkFault::Corruption { .. })
-        );
-        let is_of_disk = matches!(self, Self::Disk(_));
-        let traits = topology.system.traits();
-        self.definition().can_act(topology.mode)
-            && !(is_hidden && traits.may_hide_faults)
-            && !(is_of_disk && traits.has_machines)
-    }
-
-    /// Returns true if the fault kills a server, which then restarts without its in-memory state.
-    pub(super) fn restarts_servers(&self) -> bool {
-        matches!(
-            self,
-            Self::Process(
-                ProcessFault::Crash { .. }
-                    | ProcessFault::CrashLoop { .. }
-                    | ProcessFault::CrashAll { .. }
-                    | ProcessFault::RollingRestart { .. }
-            )
-        )
-    }
-
-    /// Returns true if the fault is protocol-independent: it does not refer to message kinds, records or groups.
-    pub fn suits_any_software(&self) -> bool {
-        !matches!(
-            self,
-            Self::Link(LinkFault::Filter { .. }) | Self::Disk(DiskFault::Truncate { .. }) | Self::Cluster(_)
-        )
-    }
-
-    /// Returns true if a replica group can survive this fault only by relying on the other replicas' copies of the
-    /// data.
-    pub fn needs_replication(&self) -> bool {
-        self.definition().tolerance(Limits::inside(Mode::Sharded).guarantees()) == Tolerance::Minority
-    }
-
-    /// Returns milder faults for the shrinker to try instead of this one, mildest first.
-    pub fn milder(&self) -> Vec<Self> {
-        self.definition().milder()
-    }
-}
-
-/// Returns a deserializer that recombines a fault's already consumed name with its remaining fields.
-pub(super) fn named_fields<'de, V: VariantAccess<'de>>(
-    name: String,
-    fields: V,
-) -> impl Deserializer<'de, Error = V::Error> {
-    EnumAccessDeserializer::new(NamedFields { name, fields })
-}
-
-/// A fault's already consumed name, and its fields that remain to be deserialized.
-struct NamedFields<V> {
-    name: String,
-    fields: V,
-}
-
-impl<'de, V: VariantAccess<'de>> EnumAccess<'de> for NamedFields<V> {
-    type Error = V::Error;
-    type Variant = V;
-
-    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, V), V::Error> {
-        Ok((seed.deserialize(self.name.into_deserializer())?, self.fields))
-    }
 }

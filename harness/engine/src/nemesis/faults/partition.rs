@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
-use super::{Fault, FaultDefinition};
+use super::FaultDefinition;
+use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::{ELECTION_MS, Outage, ServiceImpact, cost_of_one_ms};
-use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
-use crate::nemesis::model::Topology;
+use crate::nemesis::fault_spec::FaultSpec;
+use crate::nemesis::model::TopologySpec;
 use crate::nemesis::steps::{
     Endpoints, FaultStep, SurfaceCall, alternate, at_once, cut_both_ways, cut_one_way,
 };
@@ -15,12 +16,16 @@ use crate::nemesis::surface::Endpoint;
 use crate::nemesis::target::{ClientSide, Target};
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
+use crate::systems::Capability;
+
+pub use crate::compat::fault_families::PartitionFault;
 
 /// A network partition between servers, or between clients and servers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-pub enum PartitionFault {
+#[doc(hidden)]
+pub enum PartitionFaultSpec {
     /// One server is isolated from all others, in both directions.
     Isolate {
         /// The server to isolate.
@@ -87,9 +92,10 @@ pub enum PartitionFault {
     },
 }
 
-impl FaultDefinition for PartitionFault {
-    fn kinds(&self) -> Vec<FaultKind> {
-        let kind = |name, servers_min, summary, draw| FaultKind::new(self, name, servers_min, summary, draw);
+impl FaultDefinition for PartitionFaultSpec {
+    fn kinds(&self) -> Vec<FaultKindSpec> {
+        let kind =
+            |name, servers_min, summary, draw| FaultKindSpec::new(self, name, servers_min, summary, draw);
         match self {
             Self::Isolate { .. } => vec![
                 kind("isolate", 2, "one server is isolated from the others", |draw| {
@@ -209,7 +215,7 @@ impl FaultDefinition for PartitionFault {
         }
     }
 
-    fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
+    fn impact(&self, for_ms: u64, topology: &TopologySpec) -> ServiceImpact {
         match self {
             Self::Isolate { target, .. }
             | Self::Deaf { target, .. }
@@ -237,8 +243,7 @@ impl FaultDefinition for PartitionFault {
                 let all = if clients.is_empty() { 1 } else { u64::from(topology.clients) };
                 let cut = clients.len().max(1) as u64;
                 let cost_ms = for_ms * cut / all / if server.is_some() { 2 } else { 1 };
-                let is_total =
-                    clients.is_empty() && (server.is_none() || !topology.mode.traits().is_replicated);
+                let is_total = clients.is_empty() && (server.is_none() || !topology.protocol().is_replicated);
                 if is_total { ServiceImpact::total(cost_ms) } else { ServiceImpact::slows(cost_ms) }
             }
         }
@@ -288,11 +293,11 @@ impl FaultDefinition for PartitionFault {
         })
     }
 
-    fn is_basic(&self) -> bool {
-        !matches!(self, Self::ClientCut { .. })
+    fn capability(&self) -> Capability {
+        if matches!(self, Self::ClientCut { .. }) { Capability::Hosts } else { Capability::Basic }
     }
 
-    fn milder(&self) -> Vec<Fault> {
+    fn milder(&self) -> Vec<FaultSpec> {
         let reach_all = ClientSide::ReachAll;
         let milder = match self {
             Self::Isolate { target, clients } => {
@@ -321,7 +326,7 @@ impl FaultDefinition for PartitionFault {
             | Self::Ring { .. }
             | Self::ClientCut { .. } => Vec::new(),
         };
-        milder.into_iter().map(Fault::from).collect()
+        milder.into_iter().map(FaultSpec::from).collect()
     }
 }
 
@@ -356,15 +361,18 @@ fn draw_side_and_target(draw: &mut FaultSampler<'_>) -> (ClientSide, Target) {
 }
 
 /// Generates a partition whose only parameters are the clients' side and at most one server.
-fn draw_cut(draw: &mut FaultSampler<'_>, fault: fn(Target, ClientSide) -> PartitionFault) -> SampledFault {
+fn draw_cut(
+    draw: &mut FaultSampler<'_>,
+    fault: fn(Target, ClientSide) -> PartitionFaultSpec,
+) -> SampledFault {
     let (clients, target) = draw_side_and_target(draw);
     draw.lasting(fault(target, clients), CUT_MS)
 }
 
 /// Creates a partition between `left` and all other servers, listing both sides explicitly.
-fn split(left: Vec<Target>, clients: ClientSide, topology: &Topology) -> PartitionFault {
+fn split(left: Vec<Target>, clients: ClientSide, topology: &TopologySpec) -> PartitionFaultSpec {
     let right = (0..topology.servers).map(Target::Server).filter(|target| !left.contains(target)).collect();
-    PartitionFault::Split { left, right, clients }
+    PartitionFaultSpec::Split { left, right, clients }
 }
 
 /// Picks `count` distinct random servers, sorted by index. `count` must be less than the cluster size.
@@ -398,20 +406,20 @@ fn draw_minority(draw: &mut FaultSampler<'_>) -> SampledFault {
         return draw.lasting(split(left, clients, draw.topology), CUT_MS);
     }
     let left = std::iter::once(Target::Leader).chain((0..minority - 1).map(Target::Follower)).collect();
-    draw.lasting(PartitionFault::Split { left, right: Vec::new(), clients }, CUT_MS)
+    draw.lasting(PartitionFaultSpec::Split { left, right: Vec::new(), clients }, CUT_MS)
 }
 
 fn draw_flapping(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (clients, target) = draw_side_and_target(draw);
     let (cut_ms, connected_ms) = (draw.length_ms(30..=400), draw.length_ms(30..=400));
-    draw.lasting(PartitionFault::Flapping { target, cut_ms, connected_ms, clients }, CUT_MS)
+    draw.lasting(PartitionFaultSpec::Flapping { target, cut_ms, connected_ms, clients }, CUT_MS)
 }
 
 fn draw_client_cut(draw: &mut FaultSampler<'_>) -> SampledFault {
     draw_side_and_target(draw);
     if draw.random.chance(200_000) {
         // Partitioning all clients stops the service, so keep it short.
-        let all = PartitionFault::ClientCut { clients: Vec::new(), server: None };
+        let all = PartitionFaultSpec::ClientCut { clients: Vec::new(), server: None };
         return draw.lasting(all, SHORTEST_MS..=400);
     }
     let count = draw.topology.clients;
@@ -420,5 +428,5 @@ fn draw_client_cut(draw: &mut FaultSampler<'_>) -> SampledFault {
     clients.truncate(small(draw.random.range(1..=u64::from(count).div_ceil(2))) as usize);
     clients.sort_unstable();
     let server = draw.random.chance(400_000).then(|| draw.target());
-    draw.lasting(PartitionFault::ClientCut { clients, server }, SHORTEST_MS..=1_500)
+    draw.lasting(PartitionFaultSpec::ClientCut { clients, server }, SHORTEST_MS..=1_500)
 }

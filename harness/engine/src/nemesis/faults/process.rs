@@ -3,15 +3,19 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
-use super::{Downtime, Fault, FaultDefinition};
+use super::{Downtime, FaultDefinition};
+use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::{ELECTION_MS, ServiceImpact, cost_of_one_ms};
-use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
-use crate::nemesis::model::{Guarantees, NOT_GUARANTEED, Tolerance, Topology};
+use crate::nemesis::fault_spec::FaultSpec;
+use crate::nemesis::model::{Guarantees, NOT_GUARANTEED, Tolerance, TopologySpec};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{COST_US_MAX, FaultCheck, PlanError, SPAN_MS_MAX};
 use crate::nemesis::words::FaultField;
+use crate::systems::{Capability, SystemDescription};
+
+pub use crate::compat::fault_families::ProcessFault;
 
 /// The choices for the maximum thread stall in a slow program, in microseconds.
 const STALLS_US: [u64; 3] = [3_000, 30_000, 300_000];
@@ -33,7 +37,8 @@ pub enum DiskLoss {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-pub enum ProcessFault {
+#[doc(hidden)]
+pub enum ProcessFaultSpec {
     /// One server crashes, and starts again when the fault ends.
     Crash {
         /// The server that crashes.
@@ -84,9 +89,10 @@ pub enum ProcessFault {
     },
 }
 
-impl FaultDefinition for ProcessFault {
-    fn kinds(&self) -> Vec<FaultKind> {
-        let kind = |name, servers_min, summary, draw| FaultKind::new(self, name, servers_min, summary, draw);
+impl FaultDefinition for ProcessFaultSpec {
+    fn kinds(&self) -> Vec<FaultKindSpec> {
+        let kind =
+            |name, servers_min, summary, draw| FaultKindSpec::new(self, name, servers_min, summary, draw);
         vec![match self {
             Self::Crash { .. } => kind("crash", 1, "one server crashes and restarts", |draw| {
                 let (target, loss) = draw_target_and_loss(draw);
@@ -120,7 +126,7 @@ impl FaultDefinition for ProcessFault {
             Self::Slow { .. } => {
                 kind("slow", 1, "one server takes longer for each message and timer", |draw| {
                     let (target, _) = draw_target_and_loss(draw);
-                    let cost_us = if draw.topology.system.traits().has_programs {
+                    let cost_us = if draw.topology.system.has_programs {
                         *draw.random.pick(&STALLS_US)
                     } else {
                         draw.length_ms(100..=600) << draw.style.doublings
@@ -172,12 +178,12 @@ impl FaultDefinition for ProcessFault {
 
     fn tolerance(&self, guarantees: Guarantees) -> Tolerance {
         // The primary and the backup keep their state in memory: it is lost when both are down.
-        let loses_state =
-            guarantees.mode.traits().has_diskless_replicas && matches!(self, Self::CrashAll { .. });
+        let loses_state = SystemDescription::of_protocol(guarantees.mode).has_diskless_replicas
+            && matches!(self, Self::CrashAll { .. });
         if loses_state { Tolerance::Never(NOT_GUARANTEED) } else { Tolerance::Always }
     }
 
-    fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
+    fn impact(&self, for_ms: u64, topology: &TopologySpec) -> ServiceImpact {
         match self {
             Self::Crash { target, .. } | Self::CrashLoop { target, .. } | Self::Pause { target } => {
                 ServiceImpact::total(cost_of_one_ms(Some(*target), for_ms, topology))
@@ -188,7 +194,7 @@ impl FaultDefinition for ProcessFault {
             Self::Slow { cost_us, .. } => {
                 let servers = u64::from(topology.servers);
                 // Only a small fraction of a program's system calls stall.
-                let is_program = topology.system.traits().has_programs;
+                let is_program = topology.system.has_programs;
                 let cost_us = if is_program { cost_us / 100 } else { *cost_us };
                 ServiceImpact::slows(for_ms * (cost_us / 20).min(100) / 100 / servers.div_ceil(2))
             }
@@ -230,16 +236,20 @@ impl FaultDefinition for ProcessFault {
         }
     }
 
-    fn is_basic(&self) -> bool {
-        !matches!(self, Self::Pause { .. } | Self::Slow { .. })
+    fn capability(&self) -> Capability {
+        if matches!(self, Self::Pause { .. } | Self::Slow { .. }) {
+            Capability::Hosts
+        } else {
+            Capability::Basic
+        }
     }
 
-    fn for_whole_run(&self) -> Option<Fault> {
+    fn for_whole_run(&self) -> Option<FaultSpec> {
         let Self::Slow { target, cost_us } = self else { return None };
         Some(Self::Slow { target: *target, cost_us: (*cost_us).min(500) }.into())
     }
 
-    fn milder(&self) -> Vec<Fault> {
+    fn milder(&self) -> Vec<FaultSpec> {
         let crash = |target, loss| vec![Self::Crash { target, loss }.into()];
         match self {
             Self::Crash { target, loss: DiskLoss::Nothing } => vec![Self::Pause { target: *target }.into()],
@@ -282,5 +292,5 @@ fn draw_rolling_restart(draw: &mut FaultSampler<'_>) -> SampledFault {
     let for_ms = draw.fault_ms(servers * 60..=servers * 350);
     // Each server's share of the duration may be shorter than the sampled downtime.
     let down_ms = down_ms.min((for_ms / servers).max(1));
-    (ProcessFault::RollingRestart { down_ms, loss }.into(), for_ms)
+    (ProcessFaultSpec::RollingRestart { down_ms, loss }.into(), for_ms)
 }

@@ -7,13 +7,14 @@ use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoEnumIterator, IntoStaticStr};
 
 use super::FaultDefinition;
+use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::{Outage, ServiceImpact, cost_of_one_ms};
-use crate::nemesis::catalogue::FaultKind;
-use crate::nemesis::model::Topology;
+use crate::nemesis::model::TopologySpec;
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall};
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
+use crate::systems::Capability;
 
 /// An operator action on one of the user's servers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
@@ -136,7 +137,7 @@ impl ServerFault {
 impl FaultDefinition for ServerFault {
     /// Returns no kinds. The available operator faults depend on the cluster file, so the server plan generator adds
     /// them.
-    fn kinds(&self) -> Vec<FaultKind> {
+    fn kinds(&self) -> Vec<FaultKindSpec> {
         Vec::new()
     }
 
@@ -153,7 +154,7 @@ impl FaultDefinition for ServerFault {
     }
 
     fn check(&self, check: &FaultCheck<'_>) -> Result<(), PlanError> {
-        if check.topology.system.traits().has_machines {
+        if check.topology.system.can(self.capability()) {
             return Ok(());
         }
         Err(check.problem(format!(
@@ -162,7 +163,11 @@ impl FaultDefinition for ServerFault {
         )))
     }
 
-    fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
+    fn capability(&self) -> Capability {
+        Capability::Operator
+    }
+
+    fn impact(&self, for_ms: u64, topology: &TopologySpec) -> ServiceImpact {
         let stopped = match self {
             Self::Transfer { .. } | Self::Maintain { .. } => 0,
             Self::Stop { .. } | Self::Rejoin { .. } | Self::Upgrade { .. } => 1,

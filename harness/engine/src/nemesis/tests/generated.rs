@@ -35,9 +35,14 @@ fn ten_seconds() -> Topology {
     topology(Mode::Paxos, 5, 8, 10_000)
 }
 
+fn spec(fault: &Fault) -> FaultSpec {
+    fault.clone().into()
+}
+
 /// Returns true if the fault is outside the mode's fault model.
 fn is_outside(fault: &Fault, topology: &Topology) -> bool {
-    matches!(fault.definition().tolerance(topology.guarantees()), Tolerance::Never(_))
+    let guarantees = TopologySpec::from(topology).guarantees();
+    matches!(spec(fault).definition().tolerance(guarantees), Tolerance::Never(_))
 }
 
 #[test]
@@ -46,7 +51,7 @@ fn plans_of_all_are_valid_effective_and_spare_the_service() {
         for seed in 0..SEEDS / 4 {
             let faults = plan("all", seed, &topology);
             assert_eq!(validate(&faults, &topology), Ok(()), "seed {seed}");
-            let acts = |planned: &PlannedFault| planned.fault.definition().can_act(topology.mode);
+            let acts = |planned: &PlannedFault| spec(&planned.fault).definition().can_act(topology.mode);
             assert!(faults.iter().any(acts), "seed {seed} of {topology:?} cannot act");
             let most = (topology.horizon_ms * 15 / 10_000).max(1) as usize + 1;
             assert!(faults.len() <= most, "seed {seed}: {} faults", faults.len());
@@ -152,12 +157,12 @@ fn programs_have_no_roles_and_crash_only_if_a_user_selects_that() {
                 planned.fault.targets().iter().any(|target| !matches!(target, Target::Server(_)))
             };
             assert!(
-                !faults.iter().any(|planned| has_role(planned) || planned.fault.restarts_servers()),
+                !faults.iter().any(|planned| has_role(planned) || spec(&planned.fault).restarts_servers()),
                 "{faults:?}"
             );
         }
         let crashes = plan("crash", 1, &topology);
-        assert!(crashes.iter().all(|planned| planned.fault.restarts_servers()) && !crashes.is_empty());
+        assert!(crashes.iter().all(|planned| spec(&planned.fault).restarts_servers()) && !crashes.is_empty());
     }
 }
 
@@ -330,7 +335,7 @@ fn no_pattern_is_too_rare() {
     let mut counts: BTreeMap<&str, u64> =
         crate::nemesis::patterns::PATTERNS.iter().map(|pattern| (pattern.name, 0)).collect();
     for seed in 0..SEEDS {
-        for name in generate::patterns_of(&Selection::All, &Decide::new(seed), &topology) {
+        for name in generate::patterns_of(&FaultSelection::ALL, &Decide::new(seed), &(&topology).into()) {
             *counts.get_mut(name).expect("the pattern is known") += 1;
         }
     }
@@ -344,7 +349,7 @@ fn most_seeds_leave_most_of_the_time_for_work() {
         .map(|seed| {
             plan("all", seed, &topology)
                 .iter()
-                .map(|planned| budget::cost_ms(&planned.clone().into(), &topology))
+                .map(|planned| budget::cost_ms(&planned.clone().into(), &(&topology).into()))
                 .sum()
         })
         .collect();
@@ -385,7 +390,7 @@ fn some_seeds_have_triggers_and_every_plan_has_a_timed_fault() {
     for seed in 0..SEEDS {
         let faults = plan("all", seed, &topology);
         let acts = |planned: &PlannedFault| {
-            planned.on.is_none() && planned.fault.definition().can_act(topology.mode)
+            planned.on.is_none() && spec(&planned.fault).definition().can_act(topology.mode)
         };
         assert!(faults.iter().any(acts), "seed {seed}: an event may never come");
         let triggers: Vec<&Trigger> = faults.iter().filter_map(|planned| planned.on.as_ref()).collect();

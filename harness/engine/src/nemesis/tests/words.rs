@@ -41,13 +41,14 @@ fn planned() -> impl Strategy<Value = PlannedFault> {
     (ids, 0..10_000_000_u64, 1..10_000_000_u64, trigger(), 0..37_usize, any::<u64>(), target()).prop_map(
         |(id, at_ms, for_ms, on, which, seed, target)| {
             let all = one_of_each();
-            let mut fault = match all.get(which) {
+            let mut fault = FaultSpec::from(match all.get(which) {
                 Some(known) => known.fault.clone(),
                 None => drawn(seed),
-            };
+            });
             if let Some(first) = fault.targets_mut().into_iter().next() {
                 *first = target;
             }
+            let fault = Fault::from(fault);
             PlannedFault { id, at_ms, for_ms, on, fault }
         },
     )

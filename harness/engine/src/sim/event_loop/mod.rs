@@ -7,7 +7,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use crate::nemesis::Surface;
+use crate::nemesis::FaultSurface;
 
 use super::world::frame::Datagram;
 use super::world::server::Server;

@@ -17,7 +17,7 @@ use squall_workloads::Decide;
 use tokio::sync::Notify;
 
 use crate::facts::{ServerEvent, ServerEventKind};
-use crate::nemesis::{DiskEffect, FaultId, Surface};
+use crate::nemesis::{DiskEffectSpec, FaultId, FaultSurface};
 
 use super::clock::Clock;
 use super::coverage::{CoverageRecorder, ServerSnapshot};
@@ -71,7 +71,7 @@ struct ServerState {
     paused_by: Vec<FaultId>,
     /// The faults that slow the server down, each with a factor n: the server runs only every nth step.
     slowed_by: Vec<(FaultId, u64)>,
-    disk_faults: Vec<(FaultId, DiskEffect)>,
+    disk_faults: Vec<(FaultId, DiskEffectSpec)>,
     /// When to restart the server after it exited on a disk error.
     restart_at: Option<Micros>,
     /// True if a fault may have destroyed synced data on the disk.

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 
 use siphasher::sip128::Hasher128;
+use squall_host::Loss;
 use squall_host::hosts::DiskCorruption;
-use squall_host::{DiskFaults, Loss};
 use squall_libc_shim::LockWait;
 use squall_model::node::Micros;
 
 use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{
-    ClockChange, DiskEffect, DiskLoss, Endpoint, Family, Fault, FaultId, LinkEffect, Surface, Target,
+    ClockChangeSpec, DiskEffectSpec, DiskLoss, Endpoint, Family, FaultId, FaultSpec, FaultSurface,
+    LinkEffectSpec, Target,
 };
 use crate::sim::coverage::Coverage;
 use crate::sim::lost_message::LostMessage;
@@ -34,17 +35,8 @@ impl TokioWorld {
 
     /// Applies the combined effect of all active disk faults to a server's disk.
     fn apply_disk_faults(&mut self, server: usize) {
-        let mut faults = DiskFaults::default();
-        for (_, effect) in &self.servers[server].disk_faults {
-            match effect {
-                DiskEffect::SlowSync { delay_ms } => faults.sync_delay_ms += delay_ms,
-                DiskEffect::FailedSync => faults.syncs_fail = true,
-                DiskEffect::LyingSync => faults.syncs_lie = true,
-                DiskEffect::Full => faults.is_full = true,
-                DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe => {}
-            }
-        }
-        self.hosts.set_disk_faults(server, faults);
+        let conditions = DiskEffectSpec::conditions(&self.servers[server].disk_faults);
+        self.hosts.set_disk_conditions(server, conditions);
     }
 
     pub(super) fn add_node_event(&mut self, server: usize, what: ServerEventKind) {
@@ -84,7 +76,7 @@ impl TokioWorld {
     }
 }
 
-impl Surface for TokioWorld {
+impl FaultSurface for TokioWorld {
     fn servers(&self) -> usize {
         self.servers.len()
     }
@@ -100,24 +92,15 @@ impl Surface for TokioWorld {
     /// Falls back to the first server if the system reports no leader, since that server often is the leader.
     fn locate(&self, target: Target) -> Option<usize> {
         let leader = self.leader().unwrap_or(0);
-        match target {
-            Target::Server(server) => Some(server as usize),
-            Target::Leader => Some(leader),
-            Target::Follower(nth) => {
-                let others: Vec<usize> = (0..self.servers()).filter(|other| *other != leader).collect();
-                (!others.is_empty()).then(|| others[nth as usize % others.len()])
-            }
-            Target::Role { role, group } => self.holder(role, group),
-            Target::Actor => None,
-        }
+        target.locate(self.servers(), Some(leader), &|role, group| self.holder(role, group))
     }
 
     fn is_up(&self, server: usize) -> bool {
         self.hosts.is_up(server)
     }
 
-    fn supports(&self, fault: &Fault) -> bool {
-        fault.suits_any_software()
+    fn supports(&self, fault: &FaultSpec) -> bool {
+        crate::systems::HOSTED.can(fault.capability())
     }
 
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
@@ -128,7 +111,7 @@ impl Surface for TokioWorld {
         self.links.borrow_mut().network.hold(fault, from, to);
     }
 
-    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
+    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         self.links.borrow_mut().network.degrade(fault, from, to, effect);
     }
 
@@ -191,21 +174,18 @@ impl Surface for TokioWorld {
         self.count(fault);
     }
 
-    fn clock(&mut self, fault: FaultId, server: usize, change: ClockChange) {
+    fn clock(&mut self, fault: FaultId, server: usize, change: ClockChangeSpec) {
         self.servers[server].clock.change(fault, self.now, change);
         self.count(fault);
     }
 
-    fn disk(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
+    fn disk(&mut self, fault: FaultId, server: usize, effect: DiskEffectSpec) {
         self.servers[server].is_corrupt |= effect.takes_synced_data();
         let corruption = match effect {
-            DiskEffect::BitFlip => DiskCorruption::BitFlip,
-            DiskEffect::Wipe => DiskCorruption::Wipe,
-            DiskEffect::Truncate { .. } => return, // A file has no records.
-            DiskEffect::SlowSync { .. }
-            | DiskEffect::FailedSync
-            | DiskEffect::LyingSync
-            | DiskEffect::Full => {
+            DiskEffectSpec::BitFlip => DiskCorruption::BitFlip,
+            DiskEffectSpec::Wipe => DiskCorruption::Wipe,
+            DiskEffectSpec::Truncate { .. } => return, // A file has no records.
+            _ => {
                 self.servers[server].disk_faults.push((fault, effect));
                 return self.apply_disk_faults(server);
             }
@@ -255,8 +235,8 @@ impl RecordedWorld for TokioWorld {
         self.coverage.take()
     }
 
-    fn digest(&self) -> u128 {
-        self.links.borrow().digest.finish128().as_u128()
+    fn digest(&self) -> Option<u128> {
+        Some(self.links.borrow().digest.finish128().as_u128())
     }
 
     fn node_events(&self) -> Vec<ServerEvent> {

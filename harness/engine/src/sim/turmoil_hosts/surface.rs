@@ -4,19 +4,21 @@
 //! their combined effect. All clients share one host, which only a scenario's faults affect. They address
 //! it as the server after the last one.
 
-use std::rc::Rc;
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use squall_model::vec_map::{VecMap, VecSet};
 use tokio::sync::Notify;
 
-use crate::nemesis::{DiskLoss, Endpoint, Fault, FaultId, LinkEffect, Surface};
+use crate::nemesis::{DiskLoss, Endpoint, FaultId, FaultSpec, FaultSurface, LinkEffectSpec};
+use crate::sim::{CLIENTS, RecordedWorld};
 
-use crate::sim::simulation::{CLIENTS, Simulation};
+use super::Turmoil;
 
-/// The effects of active faults, which are kept from step to step.
+/// The effects of active faults.
 #[derive(Debug, Default)]
-pub(crate) struct TurmoilFaults {
+struct TurmoilFaults {
     cuts: VecMap<(usize, usize), VecSet<FaultId>>,
     holds: Vec<(FaultId, usize, usize)>,
     delays: VecMap<(usize, usize), VecMap<FaultId, u64>>,
@@ -25,21 +27,38 @@ pub(crate) struct TurmoilFaults {
     effective: VecMap<FaultId, u64>,
 }
 
-/// The `Surface` for a user's system under turmoil. It borrows the simulation, so it is recreated every step.
-pub(crate) struct TurmoilSurface<'a> {
-    pub(crate) simulation: &'a mut Simulation,
-    pub(crate) faults: &'a mut TurmoilFaults,
+/// The hosts of a user's system under turmoil. They record nothing.
+pub(crate) struct TurmoilWorld {
+    /// The simulation, which must end with its owner and not with this world.
+    simulation: Weak<RefCell<turmoil::Sim<'static>>>,
+    faults: TurmoilFaults,
     /// The turmoil host name of each server.
-    pub(crate) names: &'a [String],
-    pub(crate) leader: Option<usize>,
+    names: Vec<String>,
+    /// Returns true if the system reports the server as its leader.
+    is_leader: Box<dyn Fn(usize) -> bool>,
     /// One signal per client. Notifying it crashes the client.
-    pub(crate) crash_signals: &'a [Rc<Notify>],
+    crash_signals: Vec<Rc<Notify>>,
     /// The longest latency of a message without faults, in milliseconds.
-    pub(crate) latency_max_ms: u64,
+    latency_max_ms: u64,
 }
 
-impl<'a> TurmoilSurface<'a> {
-    fn host(&self, index: usize) -> &'a str {
+impl TurmoilWorld {
+    pub(crate) fn new(
+        turmoil: &Turmoil,
+        names: Vec<String>,
+        is_leader: Box<dyn Fn(usize) -> bool>,
+        crash_signals: Vec<Rc<Notify>>,
+        latency_max_ms: u64,
+    ) -> Self {
+        let (simulation, faults) = (Rc::downgrade(&turmoil.0), TurmoilFaults::default());
+        Self { simulation, faults, names, is_leader, crash_signals, latency_max_ms }
+    }
+
+    fn simulation(&self) -> Rc<RefCell<turmoil::Sim<'static>>> {
+        self.simulation.upgrade().expect("faults are injected while the simulation runs")
+    }
+
+    fn host(&self, index: usize) -> &str {
         self.names.get(index).map_or(CLIENTS, String::as_str)
     }
 
@@ -47,11 +66,11 @@ impl<'a> TurmoilSurface<'a> {
     fn restore_links(&mut self) {
         for (_, from, to) in &self.faults.holds {
             let (from, to) = (self.host(*from), self.host(*to));
-            self.simulation.turmoil_mut().hold(from, to);
+            self.simulation().borrow_mut().hold(from, to);
         }
         for ((from, to), _) in self.faults.cuts.iter().filter(|(_, cuts)| !cuts.is_empty()) {
             let (from, to) = (self.host(*from), self.host(*to));
-            self.simulation.turmoil_mut().partition_oneway(from, to);
+            self.simulation().borrow_mut().partition_oneway(from, to);
         }
     }
 
@@ -60,7 +79,7 @@ impl<'a> TurmoilSurface<'a> {
         let ended: Vec<_> = self.faults.holds.extract_if(.., |(by, ..)| *by == fault).collect();
         for (_, from, to) in ended {
             let (from, to) = (self.host(from), self.host(to));
-            self.simulation.turmoil_mut().release(from, to);
+            self.simulation().borrow_mut().release(from, to);
         }
         self.restore_links();
     }
@@ -68,7 +87,7 @@ impl<'a> TurmoilSurface<'a> {
     fn set_delay(&mut self, from: usize, to: usize) {
         let extra: u64 = self.faults.delays.get(&(from, to)).map_or(0, |delays| delays.values().sum());
         let latency = Duration::from_millis(self.latency_max_ms + extra);
-        self.simulation.turmoil_mut().set_link_max_message_latency(
+        self.simulation().borrow_mut().set_link_max_message_latency(
             self.names[from].as_str(),
             self.names[to].as_str(),
             latency,
@@ -80,7 +99,13 @@ impl<'a> TurmoilSurface<'a> {
     }
 }
 
-impl Surface for TurmoilSurface<'_> {
+impl RecordedWorld for TurmoilWorld {
+    fn has_one_client_host(&self) -> bool {
+        true
+    }
+}
+
+impl FaultSurface for TurmoilWorld {
     fn servers(&self) -> usize {
         self.names.len()
     }
@@ -90,15 +115,15 @@ impl Surface for TurmoilSurface<'_> {
     }
 
     fn leader(&self) -> Option<usize> {
-        self.leader
+        (0..self.servers()).find(|server| (self.is_leader)(*server))
     }
 
     fn is_up(&self, server: usize) -> bool {
         !self.faults.down.contains(&server)
     }
 
-    fn supports(&self, fault: &Fault) -> bool {
-        fault.is_basic()
+    fn supports(&self, fault: &FaultSpec) -> bool {
+        crate::systems::TURMOIL.can(fault.capability())
     }
 
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
@@ -106,7 +131,7 @@ impl Surface for TurmoilSurface<'_> {
         let cuts = self.faults.cuts.entry((from, to)).or_default();
         if cuts.insert(fault) && cuts.len() == 1 {
             let (from, to) = (self.host(from), self.host(to));
-            self.simulation.turmoil_mut().partition_oneway(from, to);
+            self.simulation().borrow_mut().partition_oneway(from, to);
             self.count(fault);
         }
     }
@@ -118,7 +143,7 @@ impl Surface for TurmoilSurface<'_> {
         self.count(fault);
     }
 
-    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
+    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         let (Endpoint::Server(from), Endpoint::Server(to)) = (from, to) else { return };
         self.faults.delays.entry((from, to)).or_default().insert(fault, effect.delay_max_ms);
         self.set_delay(from, to);
@@ -127,14 +152,14 @@ impl Surface for TurmoilSurface<'_> {
 
     fn crash(&mut self, fault: FaultId, server: usize, _loss: DiskLoss) {
         if self.faults.down.insert(server) {
-            self.simulation.turmoil_mut().crash(self.names[server].as_str());
+            self.simulation().borrow_mut().crash(self.names[server].as_str());
             self.count(fault);
         }
     }
 
     fn start(&mut self, server: usize) {
         if self.faults.down.remove(&server) {
-            self.simulation.turmoil_mut().bounce(self.names[server].as_str());
+            self.simulation().borrow_mut().bounce(self.names[server].as_str());
         }
     }
 
@@ -152,7 +177,7 @@ impl Surface for TurmoilSurface<'_> {
         }
         for (from, to) in repaired {
             let (from, to) = (self.host(from), self.host(to));
-            self.simulation.turmoil_mut().repair_oneway(from, to);
+            self.simulation().borrow_mut().repair_oneway(from, to);
         }
         if !self.faults.holds.is_empty() {
             self.release(fault);

@@ -5,6 +5,7 @@
 //! is a torn write, and is truncated when the disk is opened.
 
 use crc32fast::hash as checksum;
+use squall_durability::DiskConditions;
 use squall_model::node::Stored;
 
 use crate::nemesis::DiskLoss;
@@ -24,18 +25,7 @@ pub(crate) struct Disk {
     unsynced_ends: Vec<usize>,
     syncs: u64,
     capacity: usize,
-    faults: DiskFaults,
-}
-
-/// The active faults on a disk.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct DiskFaults {
-    /// Fsyncs report success but make nothing durable.
-    pub(crate) syncs_lie: bool,
-    /// Every write fails, as on a full disk.
-    pub(crate) writes_fail: bool,
-    /// Every fsync fails.
-    pub(crate) syncs_fail: bool,
+    faults: DiskConditions,
 }
 
 /// A failed write or fsync, which stops the node.
@@ -51,12 +41,12 @@ impl Disk {
             unsynced_ends: Vec::new(),
             syncs: 0,
             capacity,
-            faults: DiskFaults::default(),
+            faults: DiskConditions::default(),
         }
     }
 
     /// Replaces the disk's active faults.
-    pub(crate) fn set_faults(&mut self, faults: DiskFaults) {
+    pub(crate) fn set_faults(&mut self, faults: DiskConditions) {
         self.faults = faults;
     }
 
@@ -68,7 +58,7 @@ impl Disk {
     /// Appends a record, which the next fsync makes durable.
     pub(crate) fn append(&mut self, record: &[u8]) -> Result<(), DiskFailed> {
         let end = self.bytes.len() + HEADER_BYTES + record.len();
-        if self.faults.writes_fail || end + MARKER_BYTES > self.capacity {
+        if self.faults.fullness.is_some() || end + MARKER_BYTES > self.capacity {
             return Err(DiskFailed);
         }
         write_record(&mut self.bytes, record);
@@ -78,7 +68,7 @@ impl Disk {
 
     /// Syncs the disk: all records that were written before survive a crash.
     pub(crate) fn sync(&mut self) -> Result<(), DiskFailed> {
-        if self.faults.syncs_fail {
+        if self.faults.failing_syncs.is_some() {
             return Err(DiskFailed);
         }
         self.syncs += 1;
@@ -129,7 +119,10 @@ impl Disk {
     /// Replaces the whole content atomically and durably, like writing, syncing and renaming a new file.
     pub(crate) fn replace(&mut self, records: &[Vec<u8>]) -> Result<(), DiskFailed> {
         let bytes: usize = records.iter().map(|record| record.len() + HEADER_BYTES).sum();
-        if self.faults.writes_fail || self.faults.syncs_fail || bytes + MARKER_BYTES > self.capacity {
+        if self.faults.fullness.is_some()
+            || self.faults.failing_syncs.is_some()
+            || bytes + MARKER_BYTES > self.capacity
+        {
             return Err(DiskFailed);
         }
         self.bytes.clear();
@@ -362,7 +355,7 @@ mod tests {
     #[test]
     fn records_of_a_lying_sync_are_lost_in_a_crash() {
         let mut disk = disk(&[b"a"]);
-        disk.set_faults(DiskFaults { syncs_lie: true, ..DiskFaults::default() });
+        disk.set_faults(DiskConditions { syncs_lie: true, ..DiskConditions::default() });
         disk.sync().unwrap();
         disk.crash(DiskLoss::Unsynced, |_| 0);
         assert!(disk.open().is_empty());
@@ -391,7 +384,10 @@ mod tests {
     fn writes_to_a_full_disk_and_syncs_of_a_failing_one_return_errors() {
         let mut disk = Disk::new(64);
         assert_eq!(disk.append(&[0; 64]), Err(DiskFailed));
-        disk.set_faults(DiskFaults { syncs_fail: true, ..DiskFaults::default() });
+        disk.set_faults(DiskConditions {
+            failing_syncs: Some(squall_durability::FailingSyncs::All),
+            ..DiskConditions::default()
+        });
         assert_eq!(disk.sync(), Err(DiskFailed));
     }
 

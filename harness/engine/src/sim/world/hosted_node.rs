@@ -14,10 +14,10 @@ use squall_model::node::{
 use squall_model::running::RunningNode;
 use squall_workloads::Decide;
 
-use crate::nemesis::{DiskEffect, DiskLoss, Endpoint, FaultId, TriggerPhase};
+use crate::nemesis::{DiskEffectSpec, DiskLoss, Endpoint, FaultId, TriggerPhase};
 
 use super::armed_triggers::ArmedTriggers;
-use super::disk::{Disk, DiskFailed, DiskFaults};
+use super::disk::{Disk, DiskFailed};
 use super::schedule::{Schedule, WorldAction};
 use super::server::{HostableNode, RecordCodec};
 use super::timers::Timers;
@@ -81,7 +81,7 @@ pub(crate) struct HostedNode<N: HostableNode> {
     /// The extra fsync latency from each fault, in milliseconds.
     pub(crate) sync_delays_ms: Vec<(FaultId, u64)>,
     /// The active disk faults.
-    pub(crate) disk_faults: Vec<(FaultId, DiskEffect)>,
+    pub(crate) disk_faults: Vec<(FaultId, DiskEffectSpec)>,
     /// The fault that crashed the node.
     pub(crate) crashed_by: Option<FaultId>,
     busy_until: Micros,
@@ -256,13 +256,8 @@ impl<N: HostableNode> HostedNode<N> {
 
     /// Applies the active faults to the disk, unless the fault model currently protects the node.
     pub(crate) fn apply_disk_faults(&mut self) {
-        let is_active =
-            |kind: DiskEffect| !self.is_protected && self.disk_faults.iter().any(|(_, fault)| *fault == kind);
-        self.disk.set_faults(DiskFaults {
-            syncs_lie: is_active(DiskEffect::LyingSync),
-            writes_fail: is_active(DiskEffect::Full),
-            syncs_fail: is_active(DiskEffect::FailedSync),
-        });
+        let effects = if self.is_protected { &[] } else { self.disk_faults.as_slice() };
+        self.disk.set_faults(DiskEffectSpec::conditions(effects));
     }
 
     /// Returns the timer for a scheduled expiration, or `None` if it was cancelled or re-armed.

@@ -6,7 +6,7 @@ use squall_model::ids::Slot;
 use squall_model::node::{Effects, Input, Micros, Node, NodeId, Output, Stored, SyncRequest};
 use squall_workloads::Decide;
 
-use crate::nemesis::{DiskEffect, DiskLoss, Endpoint};
+use crate::nemesis::{DiskEffectSpec, DiskLoss, Endpoint};
 
 use super::armed_triggers::ArmedTriggers;
 use super::disk::Disk;
@@ -225,7 +225,7 @@ fn on_ordered_links_no_input_overtakes_the_inbox() {
 #[test]
 fn a_failing_disk_stops_the_node() {
     let mut world = ToyHost::booted();
-    world.node.disk_faults.push((9, DiskEffect::Full));
+    world.node.disk_faults.push((9, DiskEffectSpec::Full));
     world.node.apply_disk_faults();
     assert!(world.receive(2).is_empty());
     assert!(world.node.node.is_none() && world.node.disk_failures == 1);

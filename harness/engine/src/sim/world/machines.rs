@@ -12,8 +12,8 @@ use squall_model::node::{NodeId, Output};
 
 use crate::facts::{DiskError, ServerEventKind, TraceEvent, TraceStep};
 use crate::nemesis::{
-    DiskEffect, DiskLoss, Fault, FaultId, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN,
-    ServerFault, Surface, TriggerPhase,
+    DiskEffectSpec, DiskLoss, FaultId, FaultSpec, FaultSurface, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL,
+    SYNC_BEGUN, ServerFault, TriggerPhase,
 };
 use crate::sim::recorded_world::{Pause, Timing};
 
@@ -27,13 +27,13 @@ const EXIT: &str = ViolationKind::Exit.name();
 /// The machines that the nodes run on, addressed by zero-based index.
 pub trait ServerMachines: Debug + Send + Sync {
     /// Returns true if these machines support the fault.
-    fn supports(&self, fault: &Fault) -> bool;
+    fn supports(&self, fault: &FaultSpec) -> bool;
 
     /// Returns true if a slow node is simulated by stalling its threads, rather than by delaying each input.
     fn can_stall(&self) -> bool;
 
     /// Sets the ongoing fault effects on a server's disk.
-    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]);
+    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffectSpec)]);
 
     /// Sets the fault that stalls a node's threads, and the maximum stall duration in microseconds.
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
@@ -43,10 +43,7 @@ pub trait ServerMachines: Debug + Send + Sync {
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind>;
 
     /// Corrupts the disk of a node that is down. Returns a description, or `None` if there was nothing to corrupt.
-    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
-
-    /// Returns true if the machines support this operator fault.
-    fn supports_server_fault(&self, fault: &ServerFault) -> bool;
+    fn corrupt_disk(&self, server: usize, fault: FaultId, effect: DiskEffectSpec) -> Option<String>;
 
     /// Injects a fault into a server's machine. Returns true if the fault has an effect.
     fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool;
@@ -107,7 +104,7 @@ pub(super) struct MachineFaults {
 
 #[derive(Clone, Debug, Default)]
 struct FaultsOfMachine {
-    disk: Vec<(FaultId, DiskEffect)>,
+    disk: Vec<(FaultId, DiskEffectSpec)>,
     stalls: Vec<(FaultId, u64)>,
     /// The fault that has caused a disk error since the server booted, if any.
     failed_by: Option<FaultId>,
@@ -181,10 +178,15 @@ impl<N: Server> World<N> {
     }
 
     /// Applies an effect to the disk of a machine.
-    pub(super) fn apply_machine_disk_effect(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
+    pub(super) fn apply_machine_disk_effect(
+        &mut self,
+        fault: FaultId,
+        server: usize,
+        effect: DiskEffectSpec,
+    ) {
         let Some(all) = &mut self.machines else { return };
         all.servers[server].is_corrupt |= effect.takes_synced_data();
-        if !matches!(effect, DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe) {
+        if !effect.is_corruption() {
             all.servers[server].disk.push((fault, effect));
             all.apply(server);
         } else if let Some(words) = all.machines.corrupt_disk(server, fault, effect) {
@@ -222,8 +224,8 @@ impl<N: Server> World<N> {
         let (error, further_error) =
             if own.failed_by.is_none() { (report.disk_error, None) } else { (None, report.disk_error) };
         if error.is_some() {
-            let fails = |effect: &DiskEffect| matches!(effect, DiskEffect::FailedSync | DiskEffect::Full);
-            own.failed_by = own.disk.iter().find(|(_, effect)| fails(effect)).map(|(fault, _)| *fault);
+            own.failed_by =
+                own.disk.iter().find(|(_, effect)| effect.causes_errors()).map(|(fault, _)| *fault);
         }
         own.is_corrupt |= report.has_unwritten_pages;
         let failed_by = own.failed_by;

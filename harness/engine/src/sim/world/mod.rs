@@ -14,7 +14,7 @@ use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 use tokio::sync::oneshot;
 
-use crate::nemesis::{DiskLoss, Endpoint, FaultId, Surface};
+use crate::nemesis::{DiskLoss, Endpoint, FaultId, FaultSurface};
 
 use crate::facts::{Finding, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use crate::sim::clock::Clock;

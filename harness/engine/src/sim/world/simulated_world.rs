@@ -14,7 +14,7 @@ use super::hosted_node::HostedNode;
 use super::schedule::WorldAction;
 use super::server::Server;
 use crate::facts::{Finding, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent};
-use crate::nemesis::{DiskLoss, Endpoint, Family, Surface};
+use crate::nemesis::{DiskLoss, Endpoint, Family, FaultSurface};
 use crate::sim::contents::first_difference;
 use crate::sim::coverage::Coverage;
 use crate::sim::lost_message::LostMessage;
@@ -175,10 +175,10 @@ impl<N: Server> RecordedWorld for World<N> {
         self.coverage.set_active_families(families);
     }
 
-    fn digest(&self) -> u128 {
+    fn digest(&self) -> Option<u128> {
         let mut digest = self.digest;
         digest.write(&self.digest_buffer);
-        digest.finish128().as_u128()
+        Some(digest.finish128().as_u128())
     }
 
     fn node_events(&self) -> Vec<ServerEvent> {

@@ -6,14 +6,14 @@ use squall_model::role::Role;
 use super::server::{EventMonitors, Server};
 use crate::facts::ServerEventKind;
 use crate::nemesis::{
-    ClockChange, ClusterChange, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, FiredTrigger, LinkEffect,
-    ServerFault, Surface, TriggerSpec,
+    ClockChangeSpec, ClusterChange, DiskEffectSpec, DiskLoss, Endpoint, FaultId, FaultSpec, FaultSurface,
+    FiredTrigger, LinkEffectSpec, ServerFault, TriggerSpec,
 };
 
 use super::recording::DigestEvent;
 use super::{World, step_context};
 
-impl<N: Server> Surface for World<N> {
+impl<N: Server> FaultSurface for World<N> {
     fn servers(&self) -> usize {
         self.servers.len()
     }
@@ -43,16 +43,15 @@ impl<N: Server> Surface for World<N> {
         N::may_stop(&self.nodes(), server, loses_disk)
     }
 
-    fn supports(&self, fault: &Fault) -> bool {
-        self.machines.as_ref().is_none_or(|all| all.machines.supports(fault))
+    fn supports(&self, fault: &FaultSpec) -> bool {
+        match &self.machines {
+            Some(all) => all.machines.supports(fault),
+            None => crate::systems::PAXOS.can(fault.capability()),
+        }
     }
 
     fn emits_events(&self) -> bool {
         true
-    }
-
-    fn supports_on_machine(&self, fault: &ServerFault) -> bool {
-        self.machines.as_ref().is_some_and(|all| all.machines.supports_server_fault(fault))
     }
 
     fn begin_on_machine(&mut self, id: FaultId, server: usize, fault: &ServerFault) {
@@ -61,7 +60,7 @@ impl<N: Server> Surface for World<N> {
         }
     }
 
-    fn await_trigger(&mut self, fault: FaultId, trigger: &TriggerSpec) {
+    fn arm(&mut self, fault: FaultId, trigger: &TriggerSpec) {
         let server = trigger.of.and_then(|target| self.locate(target));
         self.triggers.arm(fault, trigger, server);
     }
@@ -78,11 +77,11 @@ impl<N: Server> Surface for World<N> {
         fired
     }
 
-    fn let_pass(&self, fault: FaultId) -> u32 {
+    fn counted_events(&self, fault: FaultId) -> u32 {
         self.triggers.events(fault)
     }
 
-    fn let_go(&mut self, fault: FaultId) {
+    fn resume(&mut self, fault: FaultId) {
         for index in 0..self.servers.len() {
             let server = &mut self.servers[index];
             if server.halted_by == Some(fault) {
@@ -100,7 +99,7 @@ impl<N: Server> Surface for World<N> {
         self.network.hold(fault, from, to);
     }
 
-    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
+    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         self.network.degrade(fault, from, to, effect);
     }
 
@@ -163,39 +162,39 @@ impl<N: Server> Surface for World<N> {
         self.add_to_digest(DigestEvent::ClientCrash, client as u64);
     }
 
-    fn clock(&mut self, fault: FaultId, server: usize, change: ClockChange) {
+    fn clock(&mut self, fault: FaultId, server: usize, change: ClockChangeSpec) {
         self.servers[server].clock.change(fault, self.now, change);
         self.add_to_digest(DigestEvent::ClockFault, server as u64);
     }
 
-    fn disk(&mut self, fault: FaultId, index: usize, change: DiskEffect) {
+    fn disk(&mut self, fault: FaultId, index: usize, change: DiskEffectSpec) {
         let server = &mut self.servers[index];
         let mut draw = self.config.decide.at("disk", &[u64::from(server.id.0), u64::from(fault)]);
         match change {
             _ if self.machines.is_some() => self.apply_machine_disk_effect(fault, index, change),
-            DiskEffect::SlowSync { delay_ms } => {
+            DiskEffectSpec::SlowSync { delay_ms } => {
                 server.sync_delays_ms.retain(|(by, _)| *by != fault);
                 server.sync_delays_ms.push((fault, delay_ms));
             }
-            DiskEffect::FailedSync | DiskEffect::Full | DiskEffect::LyingSync => {
-                server.disk_faults.retain(|(by, _)| *by != fault);
-                server.disk_faults.push((fault, change));
-                server.apply_disk_faults();
-            }
-            DiskEffect::BitFlip => {
+            DiskEffectSpec::BitFlip => {
                 if server.disk.flip_bit(|choices| draw.below(choices)) {
                     self.monitors.expect_learner(server.id);
                     self.fault_effects.push(fault);
                 }
             }
-            DiskEffect::Truncate { records } => {
+            DiskEffectSpec::Truncate { records } => {
                 server.disk.truncate(records as usize);
                 self.fault_effects.push(fault);
             }
-            DiskEffect::Wipe => {
+            DiskEffectSpec::Wipe => {
                 server.disk.wipe();
                 self.monitors.expect_learner(server.id);
                 self.fault_effects.push(fault);
+            }
+            _ => {
+                server.disk_faults.retain(|(by, _)| *by != fault);
+                server.disk_faults.push((fault, change));
+                server.apply_disk_faults();
             }
         }
         self.add_to_digest(DigestEvent::DiskEffect, index as u64);

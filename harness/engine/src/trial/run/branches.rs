@@ -1,8 +1,7 @@
 //! The points at which a run branches off from other runs: the end of a shared boot, and the start of a counterfactual
 //! continuation.
 
-use super::Run;
-use crate::facts::Finding;
+use super::{Run, Stop};
 use crate::sim::{Pause, Timing};
 use crate::trial::counterfactual::{Counterfactual, Retiming};
 use crate::trial::phase::RunPhase;
@@ -13,7 +12,7 @@ const QUIESCE_STEPS: u32 = 30;
 
 impl Run {
     /// Finishes the shared boot, if the plan uses one, and switches to the plan's own randomness key and latencies.
-    pub(super) fn end_shared_boot(&mut self) -> Result<(), Vec<Finding>> {
+    pub(super) fn end_shared_boot(&mut self) -> Result<(), Stop> {
         if self.plan.config.rules.boot_key().is_none() {
             return Ok(());
         }
@@ -45,9 +44,8 @@ impl Run {
         }
     }
 
-    /// Lets the servers take a snapshot, or resume from one, after a step. An error ends the run without reporting a
-    /// finding.
-    pub(super) fn offer_snapshot(&self) -> Result<(), Vec<Finding>> {
+    /// Lets the servers take a snapshot, or resume from one, after a step.
+    pub(super) fn offer_snapshot(&self) -> Result<(), Stop> {
         if !self.has_programs {
             return Ok(());
         }
@@ -58,11 +56,11 @@ impl Run {
         })
     }
 
-    fn pause(&self, pause: Pause) -> Result<(), Vec<Finding>> {
-        if self.world.iter().all(|world| world.borrow().pause(pause)) { Ok(()) } else { Err(Vec::new()) }
+    fn pause(&self, pause: Pause) -> Result<(), Stop> {
+        if self.world.borrow().pause(pause) { Ok(()) } else { Err(Stop::StartOver) }
     }
 
     fn set_timing(&self, timing: Timing) {
-        self.world.iter().for_each(|world| world.borrow_mut().set_timing(timing));
+        self.world.borrow_mut().set_timing(timing);
     }
 }

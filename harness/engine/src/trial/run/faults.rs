@@ -4,16 +4,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use squall_model::node::Micros;
 
-use crate::facts::Finding;
-use crate::nemesis::{FaultChange, FaultId, Interpreter, Surface};
-use crate::sim::TurmoilSurface;
+use crate::nemesis::{FaultChange, FaultId, FaultSurface, Interpreter};
 use crate::trial::result::FaultEpisode;
 
-use super::Run;
+use super::{Run, Stop};
 
 impl Run {
     /// Advances the nemesis if it has work due.
-    pub(super) fn tick_nemesis(&mut self, chaos_began: Micros) -> Result<(), Vec<Finding>> {
+    pub(super) fn tick_nemesis(&mut self, chaos_began: Micros) -> Result<(), Stop> {
         let elapsed_ms = (self.now().0 - chaos_began.0) / 1_000;
         if elapsed_ms < self.nemesis_idle_until_ms {
             return Ok(());
@@ -27,14 +25,14 @@ impl Run {
     }
 
     /// Ends all faults at the end of the chaos phase.
-    pub(super) fn end_all_faults(&mut self) -> Result<(), Vec<Finding>> {
+    pub(super) fn end_all_faults(&mut self) -> Result<(), Stop> {
         self.inject(|nemesis, surface| nemesis.heal_all(surface))
     }
 
     /// Starts the plan's explicit schedule, which ends all earlier faults.
-    pub(super) fn begin_schedule(&mut self) -> Result<(), Vec<Finding>> {
-        let (Some(world), Some(schedule)) = (&self.world, &self.plan.schedule) else { return Ok(()) };
-        world.borrow_mut().begin_schedule(schedule);
+    pub(super) fn begin_schedule(&mut self) -> Result<(), Stop> {
+        let Some(schedule) = &self.plan.schedule else { return Ok(()) };
+        self.world.borrow_mut().begin_schedule(schedule);
         let from_ms = schedule.from_ms;
         self.inject(|nemesis, surface| nemesis.heal_before(from_ms, surface))
     }
@@ -42,12 +40,12 @@ impl Run {
     /// Calls `act` on the nemesis and records its actions. Fails if a server panics while being restarted.
     pub(super) fn inject(
         &mut self,
-        act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> Vec<FaultChange>,
-    ) -> Result<(), Vec<Finding>> {
+        act: impl FnOnce(&mut Interpreter, &mut dyn FaultSurface) -> Vec<FaultChange>,
+    ) -> Result<(), Stop> {
         let events = catch_unwind(AssertUnwindSafe(|| self.with_surface(act)));
         // Servers restart at the end of the last step.
         let at = Micros(self.now().0.saturating_sub(1_000));
-        self.record(events.map_err(|_| self.findings_of(self.simulation.take_panics(), at))?);
+        self.record(events.map_err(|_| self.stop_for_panics(self.simulation.take_panics(), at))?);
         Ok(())
     }
 
@@ -61,30 +59,18 @@ impl Run {
         }
     }
 
-    /// Calls `act` with the nemesis and the run's `Surface`: the simulated world if there is one, or else turmoil.
-    pub(super) fn with_surface<R>(&mut self, act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> R) -> R {
-        if let Some(world) = &self.world {
-            return act(&mut self.nemesis, &mut *world.borrow_mut());
-        }
-        let mut surface = TurmoilSurface {
-            simulation: &mut self.simulation,
-            faults: &mut self.turmoil_faults,
-            names: &self.names,
-            leader: self
-                .system
-                .nodes()
-                .iter()
-                .position(|node| self.system.role(node).is_some_and(|role| role == "leader")),
-            crash_signals: &self.clients.crash_signals,
-            latency_max_ms: self.plan.config.latency_max_ms,
-        };
-        act(&mut self.nemesis, &mut surface)
+    /// Calls `act` with the nemesis and the run's `FaultSurface`.
+    pub(super) fn with_surface<R>(
+        &mut self,
+        act: impl FnOnce(&mut Interpreter, &mut dyn FaultSurface) -> R,
+    ) -> R {
+        act(&mut self.nemesis, &mut *self.world.borrow_mut())
     }
 
     fn record(&mut self, events: Vec<FaultChange>) {
-        if let Some(world) = self.world.as_ref().filter(|_| !events.is_empty()) {
+        if !events.is_empty() {
             let families = self.nemesis.active().map(|planned| planned.fault.family()).collect();
-            world.borrow_mut().set_active_families(families);
+            self.world.borrow_mut().set_active_families(families);
         }
         let now = self.now();
         for event in events {

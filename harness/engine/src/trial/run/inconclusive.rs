@@ -36,7 +36,7 @@ impl Run {
 
     /// Describes the test setup error that a violation indicates, if any.
     fn mistake(&self, Violation { check, kind, message, .. }: &Violation) -> Option<String> {
-        let is_own = self.plan.config.mode.traits().starts_itself;
+        let is_own = self.plan.config.system().starts_itself;
         let is_starting = self.phases.last().is_some_and(|(phase, _)| *phase == RunPhase::Start);
         match (CheckKind::named(check), ViolationKind::named(kind)) {
             (Some(CheckKind::Panic), Some(ViolationKind::Error)) if is_own && is_starting => Some(format!(
@@ -55,7 +55,7 @@ impl Run {
                 ))
             }
             (_, Some(ViolationKind::Hang)) => {
-                let (server, port) = self.world.as_ref()?.borrow().unreachable_port()?;
+                let (server, port) = self.world.borrow().unreachable_port()?;
                 let node = self.names.get(server)?;
                 Some(format!(
                     "{node} listens on port {port} of a loopback or IPv6-only address, which other hosts cannot reach. Bind 0.0.0.0:{port}"

@@ -10,11 +10,11 @@ mod hosts;
 mod inconclusive;
 mod names;
 mod scenario;
+mod stop;
 
 use std::cell::RefCell;
 use std::hash::Hasher;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 use squall_checker::{CheckKind, Violation, ViolationKind};
@@ -25,14 +25,13 @@ use squall_workloads::{Client, Workload};
 
 use crate::facts::{Finding, Findings};
 use crate::nemesis::{Endpoint, Interpreter};
-use crate::sim::{Panic, PanicRecorder, RecordedWorld, Simulation, TurmoilFaults};
+use crate::sim::{Panic, RecordedWorld, Simulation};
 
-use super::client_executor::{ClientExecutor, StepWaker};
 use super::connector::{Connector, erased};
 use super::context::RunContext;
 use super::hosted_system::{ConnectClient, HostedSystem};
 use super::operations::{Operations, WorkloadOperations};
-use super::options::{RunOptions, Simulator};
+use super::options::RunOptions;
 use super::phase::RunPhase;
 use super::plan::Minima;
 use super::result::{FaultEpisode, RunResult};
@@ -40,6 +39,7 @@ use super::rules::TrialRules;
 use super::spec::RunSpec;
 use clients::RunClients;
 use scenario::{ScriptedRun, missing_scenario};
+use stop::Stop;
 
 /// How long to wait for startup if the workload has no operation for testing readiness.
 const START_WITHOUT_PING: Micros = Micros::from_millis(200);
@@ -83,12 +83,10 @@ struct Run {
     options: RunOptions,
     trial: TrialRules,
     system: Rc<dyn HostedSystem>,
-    world: Option<Rc<RefCell<dyn RecordedWorld>>>,
+    world: Rc<RefCell<dyn RecordedWorld>>,
     simulation: Simulation,
-    turmoil_faults: TurmoilFaults,
     names: Vec<String>,
     clients: RunClients,
-    step_waker: Arc<StepWaker>,
     phases: Vec<(RunPhase, u64)>,
     nemesis: Interpreter,
     /// The nemesis is idle until this many milliseconds into the chaos phase.
@@ -118,47 +116,23 @@ impl Run {
         options: RunOptions,
         trial: TrialRules,
     ) -> Self {
-        // On Squall's hosts, nodes have threads of their own.
-        squall_libc_shim::watch(options.simulator != Simulator::Tokio || trial.has_one_thread);
-        let step_waker = Arc::new(StepWaker::new(options.simulator == Simulator::EventLoop));
-        let before_round = {
-            let system = Rc::clone(&system);
-            Box::new(move || system.before_clients())
-        };
-        let futures = std::mem::take(&mut clients.futures);
-        let futures = match options.simulator {
-            Simulator::Tokio => hosts::on_own_hosts(futures, system.nodes().len()),
-            _ => futures.into_iter().map(|(_, future)| future).collect(),
-        };
-        let executor = ClientExecutor::new(futures, before_round, Arc::clone(&step_waker));
-        let (simulation, world) = match options.simulator {
-            Simulator::Tokio => {
-                let (panics, signals) = (PanicRecorder::start(), &clients.crash_signals);
-                let world = hosts::start_hosts(
-                    &system,
-                    &plan,
-                    executor,
-                    signals,
-                    options.trace,
-                    trial.has_one_thread,
-                );
-                (Simulation::hosts(Rc::clone(&world), panics), Some(world as _))
-            }
-            simulator => {
-                let world = system.world().map(|world| -> Rc<RefCell<dyn RecordedWorld>> { world });
-                (hosts::start_simulation(&system, &plan, executor, simulator), world)
-            }
-        };
+        let (simulation, world) = hosts::Startup {
+            system: &system,
+            plan: &plan,
+            options,
+            has_one_thread: trial.has_one_thread,
+            clients: std::mem::take(&mut clients.futures),
+            crash_signals: &clients.crash_signals,
+        }
+        .start();
         let spared = (clients.spared > 0).then(|| system.nodes().len() - clients.spared);
         Self {
             options,
             trial,
             world,
             simulation,
-            turmoil_faults: TurmoilFaults::default(),
             names: system.nodes().iter().map(|node| plan.config.names.at_start(node.as_str())).collect(),
             clients,
-            step_waker,
             phases: vec![(RunPhase::Start, 0)],
             nemesis: plan.config.counterfactual.iter().fold(
                 Interpreter::new(plan.faults.clone(), plan.limits).sparing(spared),
@@ -173,7 +147,7 @@ impl Run {
             waiting_since: Micros(0),
             warm_up_operations: 0,
             chaos_operations: 0,
-            has_programs: plan.config.mode.nodes().has_programs,
+            has_programs: plan.config.system().has_programs,
             system,
             plan,
         }
@@ -182,7 +156,9 @@ impl Run {
     /// Runs all phases and returns the outcome.
     fn finish(mut self) -> RunResult {
         self.lose_messages();
-        self.findings = self.run_phases().err().unwrap_or_default();
+        if let Err(Stop::Findings(findings)) = self.run_phases() {
+            self.findings = findings;
+        }
         squall_libc_shim::watch(false);
         self.count_fault_effects();
         self.judge()
@@ -190,7 +166,6 @@ impl Run {
 
     /// Registers the individual messages that the plan drops. Entries for nonexistent nodes are ignored.
     fn lose_messages(&self) {
-        let Some(world) = &self.world else { return };
         let endpoint = |name: &String| {
             let client = name.strip_prefix('c').and_then(|number| number.parse().ok());
             let client = client.filter(|index| *index < self.clients.crash_signals.len());
@@ -199,14 +174,14 @@ impl Run {
         };
         for message in &self.plan.lost_messages {
             if let (Some(from), Some(to)) = (endpoint(&message.from), endpoint(&message.to)) {
-                world.borrow_mut().lose_message(from, to, message);
+                self.world.borrow_mut().lose_message(from, to, message);
             }
         }
     }
 
-    fn run_phases(&mut self) -> Result<(), Vec<Finding>> {
+    fn run_phases(&mut self) -> Result<(), Stop> {
         if self.plan.config.rules.scripted && self.clients.scenario.is_none() {
-            return Err(vec![missing_scenario()]);
+            return Err(missing_scenario().into());
         }
         self.run_start()?;
         self.enter(RunPhase::Chaos);
@@ -228,10 +203,10 @@ impl Run {
     }
 
     /// Steps until the system is set up and responds.
-    fn run_start(&mut self) -> Result<(), Vec<Finding>> {
+    fn run_start(&mut self) -> Result<(), Stop> {
         while self.clients.shared.setup.is_pending() {
             if self.now() > self.clients.start_max {
-                return Err(vec![self.clients.shared.setup.timed_out(self.clients.start_max.0 / 1_000)]);
+                return Err(self.clients.shared.setup.timed_out(self.clients.start_max.0 / 1_000).into());
             }
             self.step()?;
         }
@@ -256,7 +231,7 @@ impl Run {
     }
 
     /// Ends all faults, and steps until an operation on every key has succeeded. Returns the time limit for that.
-    fn run_recovery(&mut self) -> Result<Micros, Vec<Finding>> {
+    fn run_recovery(&mut self) -> Result<Micros, Stop> {
         self.end_all_faults()?;
         self.chaos_operations = self.clients.operations.borrow().issued();
         let healed = self.now();
@@ -286,7 +261,7 @@ impl Run {
         if self.faults.is_empty() { "without any fault" } else { "after all faults had ended" }
     }
 
-    fn run_final_reads(&mut self) -> Result<(), Vec<Finding>> {
+    fn run_final_reads(&mut self) -> Result<(), Stop> {
         let when = self.after_faults();
         let convergence = Micros::from_millis(self.clients.operations.borrow().convergence_ms());
         let began = self.now();
@@ -306,7 +281,7 @@ impl Run {
         )
     }
 
-    fn run_chaos(&mut self) -> Result<(), Vec<Finding>> {
+    fn run_chaos(&mut self) -> Result<(), Stop> {
         let began = self.now();
         self.clients.shared.progress.borrow_mut().chaos_began = began;
         // Startup time does not count as downtime.
@@ -317,7 +292,7 @@ impl Run {
                 self.begin_schedule()?;
             }
             if ms == scheduled.end && self.options.until_end_of_schedule {
-                return Err(Vec::new());
+                return Err(Stop::EndOfSchedule);
             }
             if Some(ms) == self.plan.config.rules.warm_up_ms {
                 self.warm_up_operations = self.clients.operations.borrow().issued();
@@ -336,7 +311,7 @@ impl Run {
     }
 
     /// Checks that operations succeed during chaos as often as the plan requires.
-    fn check_availability(&mut self, chaos_began: Micros) -> Result<(), Vec<Finding>> {
+    fn check_availability(&mut self, chaos_began: Micros) -> Result<(), Stop> {
         let gap_max = Micros::from_millis(self.plan.config.gap_max_ms);
         let (is_idle, last) = {
             let progress = self.clients.shared.progress.borrow();
@@ -351,12 +326,12 @@ impl Run {
             return Ok(());
         }
         let complaint = "no operation succeeded, though the faults left a majority working,";
-        Err(vec![self.hang(CheckKind::Availability, complaint, gap_max)])
+        Err(self.hang(CheckKind::Availability, complaint, gap_max).into())
     }
 
     /// Checks that the service recovers whenever no fault is active, even during the chaos phase. If a client is
     /// waiting, some operation must succeed within the plan's recovery time limit.
-    fn check_recovery(&mut self) -> Result<(), Vec<Finding>> {
+    fn check_recovery(&mut self) -> Result<(), Stop> {
         let now = self.now();
         let (is_idle, last) = {
             let progress = self.clients.shared.progress.borrow();
@@ -377,7 +352,7 @@ impl Run {
             return Ok(());
         }
         let complaint = "no fault was active and clients waited, but no operation succeeded";
-        Err(vec![self.hang(CheckKind::Recovery, complaint, bound)])
+        Err(self.hang(CheckKind::Recovery, complaint, bound).into())
     }
 
     /// Returns the recovery time limit after the chaos phase: the plan's limit plus an allowance per client operation.
@@ -391,7 +366,7 @@ impl Run {
     /// recover. Rust systems have a setting for this limit, and programs get at least their recovery time limit.
     fn final_reads_bound(&self) -> Micros {
         let config = &self.plan.config;
-        let recovery_ms = if config.mode.nodes().has_programs { config.recovery_ms } else { 0 };
+        let recovery_ms = if config.system().has_programs { config.recovery_ms } else { 0 };
         let allowed_ms = config.rules.final_reads_ms().max(recovery_ms);
         Micros::from_millis(allowed_ms + self.clients.rules.final_reads_extra_ms)
     }
@@ -405,22 +380,17 @@ impl Run {
         self.clients.shared.phase.enter(phase);
     }
 
-    /// Simulates one millisecond. An error stops the run. It contains the panics, or is empty if the cause is an
-    /// invariant violation or a simulation escape.
-    fn step(&mut self) -> Result<(), Vec<Finding>> {
+    /// Simulates one millisecond.
+    fn step(&mut self) -> Result<(), Stop> {
         let now = self.now();
         self.clients.shared.progress.borrow_mut().now = now;
         self.clients.shared.clock.set_now(now);
         self.system.begin_step(now);
-        // On Squall's hosts, sockets and timers wake the clients. The event loop polls them in any case.
-        if self.options.simulator == Simulator::Turmoil {
-            self.step_waker.wake();
-        }
-        self.simulation.step().map_err(|panics| self.findings_of(panics, now))?;
+        self.simulation.step().map_err(|panics| self.stop_for_panics(panics, now))?;
         squall_libc_shim::heartbeat();
         self.offer_snapshot()?;
         if squall_libc_shim::escape().is_some() {
-            return Err(Vec::new());
+            return Err(Stop::Escape);
         }
         if self.breach.is_none()
             && let Err(breach) = self.system.probe()
@@ -428,11 +398,11 @@ impl Run {
             self.breach = Some(breach);
         }
         // By default, continue after an invariant violation, because its effects on clients explain it best.
-        if self.options.until_breach && self.breach.is_some() { Err(Vec::new()) } else { Ok(()) }
+        if self.options.until_breach && self.breach.is_some() { Err(Stop::Breach) } else { Ok(()) }
     }
 
-    fn findings_of(&self, panics: Vec<Panic>, at: Micros) -> Vec<Finding> {
-        panics.into_iter().map(|panic| panic.into_finding(&self.names, at)).collect()
+    fn stop_for_panics(&self, panics: Vec<Panic>, at: Micros) -> Stop {
+        Stop::Findings(panics.into_iter().map(|panic| panic.into_finding(&self.names, at)).collect())
     }
 
     /// Steps until `is_done` returns true. Returns a violation if that takes longer than `bound`.
@@ -442,7 +412,7 @@ impl Run {
         is_done: impl Fn(&Self) -> bool,
         check: CheckKind,
         complaint: &str,
-    ) -> Result<(), Vec<Finding>> {
+    ) -> Result<(), Stop> {
         let mut began = self.now();
         while !is_done(self) {
             if self.clients.operations.borrow().is_in_progress(None) {
@@ -450,12 +420,12 @@ impl Run {
             }
             // A slow server may take a long time over the final reads, so report a hang only if none succeeds.
             if self.clients.shared.phase.current() == RunPhase::Quiet
-                && self.plan.config.mode.traits().has_patient_final_reads
+                && self.plan.config.system().has_patient_final_reads
             {
                 began = began.max(self.clients.shared.progress.borrow().last_success);
             }
             if self.now().0 - began.0 > bound.0 {
-                return Err(vec![self.hang(check, complaint, bound)]);
+                return Err(self.hang(check, complaint, bound).into());
             }
             self.step()?;
         }
@@ -463,13 +433,13 @@ impl Run {
     }
 
     /// Advances the simulation until the system passes its final state check, or until `bound` has elapsed.
-    fn settle(&mut self, bound: Micros) -> Result<(), Vec<Finding>> {
+    fn settle(&mut self, bound: Micros) -> Result<(), Stop> {
         let began = self.now();
         loop {
-            let is_up = |server| self.world.as_ref().is_none_or(|world| world.borrow().is_up(server));
+            let is_up = |server| self.world.borrow().is_up(server);
             let Err(violation) = self.system.settled(&is_up) else { return Ok(()) };
             if self.now().0 - began.0 > bound.0 {
-                return Err(vec![violation.into()]);
+                return Err(Finding::from(violation).into());
             }
             self.step()?;
         }
@@ -477,8 +447,8 @@ impl Run {
 
     /// Announces a hang to the machines, and returns the violation for something that did not happen within `bound`.
     fn hang(&self, check: CheckKind, complaint: &str, bound: Micros) -> Finding {
-        self.world.iter().for_each(|world| world.borrow().note_hang());
-        let steps = self.world.as_ref().map(|world| world.borrow().node_states()).unwrap_or_default();
+        self.world.borrow().note_hang();
+        let steps = self.world.borrow().node_states();
         let steps = steps.iter().map(|state| self.plan.config.names.at_start(state)).collect();
         let hang = Violation {
             steps,
@@ -529,16 +499,16 @@ impl Run {
             encode_onto(line, &mut bytes);
             digest.write(&bytes);
         }
-        if let Some(world) = &self.world {
-            let mut world = world.borrow_mut();
-            digest.write(&world.digest().to_le_bytes());
-            outcome.node_events = world.node_events();
-            outcome.messages = world.message_counts();
-            outcome.node_states = world.node_states();
-            outcome.trace = world.take_trace();
-            outcome.coverage = world.take_coverage();
-            outcome.findings.add_notes(world.bounds_hit());
+        let mut world = self.world.borrow_mut();
+        if let Some(of_world) = world.digest() {
+            digest.write(&of_world.to_le_bytes());
         }
+        outcome.node_events = world.node_events();
+        outcome.messages = world.message_counts();
+        outcome.node_states = world.node_states();
+        outcome.trace = world.take_trace();
+        outcome.coverage = world.take_coverage();
+        outcome.findings.add_notes(world.bounds_hit());
         outcome.digest = format!("{:032x}", digest.finish128().as_u128());
         names::in_records(&self.plan.config.names, &mut outcome);
         outcome

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::facts::{Finding, GapCause};
 use crate::nemesis::{
     Endpoint, FAULTS_MAX, Family, FaultChange, FaultId, FaultSpec, PlanError, PlannedFaultSpec, ServerNames,
-    Topology, check_plan,
+    TopologySpec, check_plan,
 };
 use crate::sim::source_line;
 use crate::trial::phase::RunPhase;
@@ -14,7 +14,7 @@ use crate::trial::scenario::{
     Fault, FaultAction, FaultRequest, FaultSelector, LinkAction, LinkSet, ScenarioState,
 };
 
-use super::Run;
+use super::{Run, Stop};
 
 /// The length that the nemesis gives a fault which only the scenario ends.
 const ENDLESS_MS: u64 = u32::MAX as u64;
@@ -32,7 +32,7 @@ pub(super) struct ScriptedRun<'a> {
 enum RequestFailure {
     Mistake(String),
     /// A server panicked while it restarted or received held messages.
-    Panics(Vec<Finding>),
+    Panics(Stop),
 }
 
 impl From<String> for RequestFailure {
@@ -41,8 +41,8 @@ impl From<String> for RequestFailure {
     }
 }
 
-impl From<Vec<Finding>> for RequestFailure {
-    fn from(panics: Vec<Finding>) -> Self {
+impl From<Stop> for RequestFailure {
+    fn from(panics: Stop) -> Self {
         Self::Panics(panics)
     }
 }
@@ -53,7 +53,7 @@ impl<'a> ScriptedRun<'a> {
     }
 
     /// Runs the scenario, ends its faults, and waits for its remaining calls.
-    pub(super) fn finish(mut self) -> Result<(), Vec<Finding>> {
+    pub(super) fn finish(mut self) -> Result<(), Stop> {
         let mut steps_left = self.run.plan.config.duration_ms;
         while !self.state.has_returned.get() {
             self.step(&mut steps_left)?;
@@ -67,8 +67,8 @@ impl<'a> ScriptedRun<'a> {
         Ok(())
     }
 
-    fn step(&mut self, steps_left: &mut u64) -> Result<(), Vec<Finding>> {
-        *steps_left = steps_left.checked_sub(1).ok_or_else(|| vec![self.out_of_time()])?;
+    fn step(&mut self, steps_left: &mut u64) -> Result<(), Stop> {
+        *steps_left = steps_left.checked_sub(1).ok_or_else(|| self.out_of_time())?;
         self.update_leader();
         self.run.branch_if_due();
         self.run.step()?;
@@ -76,10 +76,10 @@ impl<'a> ScriptedRun<'a> {
             match self.apply(request) {
                 Ok(()) => {}
                 Err(RequestFailure::Mistake(problem)) => self.state.note_mistake_at(caller, &problem),
-                Err(RequestFailure::Panics(findings)) => return Err(findings),
+                Err(RequestFailure::Panics(stop)) => return Err(stop),
             }
         }
-        self.state.failure.take().map_or(Ok(()), |finding| Err(vec![finding]))
+        self.state.failure.take().map_or(Ok(()), |finding| Err(finding.into()))
     }
 
     /// Returns the finding for a scenario that hangs or is merely long. A violation in the history still counts.
@@ -108,8 +108,9 @@ impl<'a> ScriptedRun<'a> {
             }
         }
         // State machines have no `role` method, and their world compares their terms. That of processes only guesses.
-        let world = self.run.world.as_ref().filter(|_| !self.run.has_programs);
-        self.state.leader.set(self.leaders.last().copied().or_else(|| world?.borrow().leader()));
+        let world = Some(self.run.world.borrow()).filter(|_| !self.run.has_programs);
+        let elected = || world.and_then(|world| world.leader().filter(|server| world.is_up(*server)));
+        self.state.leader.set(self.leaders.last().copied().or_else(elected));
     }
 
     fn apply(&mut self, request: FaultRequest) -> Result<(), RequestFailure> {
@@ -147,7 +148,7 @@ impl<'a> ScriptedRun<'a> {
     fn begin_in_nemesis(&mut self, id: FaultId, fault: FaultSpec) -> Result<(), RequestFailure> {
         let (name, planned) =
             (fault.name(), PlannedFaultSpec { id, at_ms: 0, for_ms: ENDLESS_MS, on: None, fault });
-        let topology = Topology { horizon_ms: ENDLESS_MS, ..self.run.plan.config.topology() };
+        let topology = TopologySpec { horizon_ms: ENDLESS_MS, ..self.run.plan.config.topology() };
         if let Err(PlanError::Fault { problem, .. }) = check_plan(std::slice::from_ref(&planned), &topology) {
             return Err(format!("cannot inject {name}: {problem}").into());
         }
@@ -163,7 +164,7 @@ impl<'a> ScriptedRun<'a> {
     }
 
     fn begin_on_links(&mut self, id: FaultId, set: &mut LinkSet) -> Result<(), String> {
-        if self.run.world.is_none() {
+        if self.run.world.borrow().has_one_client_host() {
             self.adapt_to_turmoil(set)?;
         }
         self.run.with_surface(|_, surface| {
@@ -217,7 +218,7 @@ impl<'a> ScriptedRun<'a> {
         Ok(())
     }
 
-    fn end(&mut self, selector: FaultSelector) -> Result<(), Vec<Finding>> {
+    fn end(&mut self, selector: FaultSelector) -> Result<(), Stop> {
         let is_hold = |action: &FaultAction| matches!(action, FaultAction::Links(set) if set.action == LinkAction::Hold);
         let is_selected = |(id, action): &(FaultId, FaultAction)| match selector {
             FaultSelector::All => true,

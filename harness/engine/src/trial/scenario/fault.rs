@@ -10,8 +10,8 @@ use squall_workloads::decide::PPM_ALWAYS;
 use super::state::ScenarioState;
 use crate::nemesis::validate::SPAN_MS_MAX;
 use crate::nemesis::{
-    ClientSide, ClockFault, DiskFault, DiskLoss, Endpoint, FaultSpec, LinkEffect, PartitionFault,
-    ProcessFault, Target,
+    ClientSide, ClockFaultSpec, DiskFaultSpec, DiskLoss, Endpoint, FaultSpec, LinkEffectSpec,
+    PartitionFaultSpec, ProcessFaultSpec, Target,
 };
 use crate::system::NodeName;
 use crate::trial::config::whole_millis;
@@ -152,7 +152,7 @@ pub(crate) struct LinkSet {
 pub(crate) enum LinkAction {
     Cut,
     Hold,
-    Degrade(LinkEffect),
+    Degrade(LinkEffectSpec),
 }
 
 impl Fault {
@@ -165,7 +165,7 @@ impl Fault {
     pub fn isolate(node: impl AsRef<str>) -> Self {
         Self::on(
             node.as_ref(),
-            PartitionFault::Isolate { target: UNRESOLVED, clients: ClientSide::ReachAll }.into(),
+            PartitionFaultSpec::Isolate { target: UNRESOLVED, clients: ClientSide::ReachAll }.into(),
         )
     }
 
@@ -196,65 +196,77 @@ impl Fault {
 
     /// Kills a node's process, which restarts when the fault ends. Its connections close, and its files are intact.
     pub fn crash(node: impl AsRef<str>) -> Self {
-        Self::on(node.as_ref(), ProcessFault::Crash { target: UNRESOLVED, loss: DiskLoss::Nothing }.into())
+        Self::on(
+            node.as_ref(),
+            ProcessFaultSpec::Crash { target: UNRESOLVED, loss: DiskLoss::Nothing }.into(),
+        )
     }
 
     /// Cuts a node's power until the fault ends. The seed decides which unsynced writes are lost.
     pub fn power_loss(node: impl AsRef<str>) -> Self {
-        Self::on(node.as_ref(), ProcessFault::Crash { target: UNRESOLVED, loss: DiskLoss::Unsynced }.into())
+        Self::on(
+            node.as_ref(),
+            ProcessFaultSpec::Crash { target: UNRESOLVED, loss: DiskLoss::Unsynced }.into(),
+        )
     }
 
     /// Cuts a node's power like [`power_loss`](Self::power_loss), and keeps only a part of an unsynced write.
     pub fn torn_write(node: impl AsRef<str>) -> Self {
-        Self::on(node.as_ref(), ProcessFault::Crash { target: UNRESOLVED, loss: DiskLoss::Torn }.into())
+        Self::on(node.as_ref(), ProcessFaultSpec::Crash { target: UNRESOLVED, loss: DiskLoss::Torn }.into())
     }
 
     /// Suspends a node, as `SIGSTOP` does.
     pub fn pause(node: impl AsRef<str>) -> Self {
-        Self::on(node.as_ref(), ProcessFault::Pause { target: UNRESOLVED }.into())
+        Self::on(node.as_ref(), ProcessFaultSpec::Pause { target: UNRESOLVED }.into())
     }
 
     /// Sets a node's wall clock ahead, by at most 24 hours.
     pub fn clock_ahead(node: impl AsRef<str>, by: Duration) -> Self {
-        Self::on(node.as_ref(), ClockFault::ClockJump { target: UNRESOLVED, by_ms: signed_millis(by) }.into())
+        Self::on(
+            node.as_ref(),
+            ClockFaultSpec::ClockJump { target: UNRESOLVED, by_ms: signed_millis(by) }.into(),
+        )
     }
 
     /// Sets a node's wall clock back, by at most 24 hours.
     pub fn clock_behind(node: impl AsRef<str>, by: Duration) -> Self {
         Self::on(
             node.as_ref(),
-            ClockFault::ClockJump { target: UNRESOLVED, by_ms: -signed_millis(by) }.into(),
+            ClockFaultSpec::ClockJump { target: UNRESOLVED, by_ms: -signed_millis(by) }.into(),
         )
     }
 
     /// Makes a node's clocks run fast, or slowly if `ppm` is negative, by at most 500,000 parts per million.
     pub fn clock_drift(node: impl AsRef<str>, ppm: i32) -> Self {
-        Self::on(node.as_ref(), ClockFault::ClockDrift { target: UNRESOLVED, ppm }.into())
+        Self::on(node.as_ref(), ClockFaultSpec::ClockDrift { target: UNRESOLVED, ppm }.into())
     }
 
     /// Adds at most 60 s of latency to each fsync of a node.
     pub fn slow_sync(node: impl AsRef<str>, by: Duration) -> Self {
-        Self::on(node.as_ref(), DiskFault::SlowSync { target: UNRESOLVED, sync_ms: whole_millis(by) }.into())
+        Self::on(
+            node.as_ref(),
+            DiskFaultSpec::SlowSync { target: UNRESOLVED, sync_ms: whole_millis(by) }.into(),
+        )
     }
 
     /// Makes a node's fsyncs fail with `EIO`.
     pub fn failed_sync(node: impl AsRef<str>) -> Self {
-        Self::on(node.as_ref(), DiskFault::FailedSync { target: UNRESOLVED }.into())
+        Self::on(node.as_ref(), DiskFaultSpec::FailedSync { target: UNRESOLVED }.into())
     }
 
     /// Makes a node's writes fail with `ENOSPC`.
     pub fn disk_full(node: impl AsRef<str>) -> Self {
-        Self::on(node.as_ref(), DiskFault::DiskFull { target: UNRESOLVED }.into())
+        Self::on(node.as_ref(), DiskFaultSpec::DiskFull { target: UNRESOLVED }.into())
     }
 
     /// Crashes a node until the fault ends, and flips one bit of its synced data.
     pub fn bit_flip(node: impl AsRef<str>) -> Self {
-        Self::on(node.as_ref(), DiskFault::BitFlip { target: UNRESOLVED }.into())
+        Self::on(node.as_ref(), DiskFaultSpec::BitFlip { target: UNRESOLVED }.into())
     }
 
     /// Crashes a node until the fault ends, and erases its disk.
     pub fn wipe(node: impl AsRef<str>) -> Self {
-        Self::on(node.as_ref(), DiskFault::Wipe { target: UNRESOLVED }.into())
+        Self::on(node.as_ref(), DiskFaultSpec::Wipe { target: UNRESOLVED }.into())
     }
 
     fn on(node: &str, fault: FaultSpec) -> Self {
@@ -302,7 +314,7 @@ impl Fault {
 impl NetworkFault {
     /// Returns the fault's name with its parameter, and its action.
     fn resolve(self) -> Result<(String, LinkAction), String> {
-        let (mut effect, percent) = (LinkEffect::default(), |ppm: u32| f64::from(ppm) / 10_000.0);
+        let (mut effect, percent) = (LinkEffectSpec::default(), |ppm: u32| f64::from(ppm) / 10_000.0);
         let name = match self {
             Self::Partition => return Ok(("partition".into(), LinkAction::Cut)),
             Self::Hold => return Ok(("hold messages".into(), LinkAction::Hold)),

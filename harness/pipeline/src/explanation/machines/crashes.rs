@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use squall_checker::SharedSort;
 use squall_checker::ViolationKind;
 use squall_engine::facts::{FileOperation, ServerEvent, ServerEventKind, Wait, WaitReason};
-use squall_engine::nemesis::{Fault, FaultSpec, ServerFault, TriggerEvent};
+use squall_engine::nemesis::{FaultSpec, ServerFault, TriggerEvent};
 use squall_engine::trial::{Counterfactual, Explanation, ExplanationStep, FaultEpisode};
 
 use super::Failure;
@@ -83,7 +83,7 @@ fn add_outages(explanation: &mut Explanation, failure: &Failure<'_>, cause_us: u
     let first_us = explanation.steps.first().map_or(cause_us, |step| step.at_us);
     let from_us = if failure.violation.is(ViolationKind::Hang) { 0 } else { first_us };
     let outages = outcome.faults.iter().filter(|fault| {
-        matches!(fault.fault, Some(FaultSpec::Common(Fault::Partition(_) | Fault::Process(_))))
+        matches!(fault.fault, Some(FaultSpec::Partition(_) | FaultSpec::Process(_)))
             && fault.effective > 0
             && fault.start_us <= failure.at_us()
             && fault.end_us.is_none_or(|end_us| end_us >= from_us)

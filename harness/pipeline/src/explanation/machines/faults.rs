@@ -2,7 +2,7 @@
 
 use squall_checker::SharedSort;
 use squall_engine::facts::{ServerEvent, ServerEventKind};
-use squall_engine::nemesis::{DiskFault, Fault, FaultSpec, TriggerEvent};
+use squall_engine::nemesis::{DiskFaultSpec, FaultSpec, TriggerEvent};
 use squall_engine::trial::{Counterfactual, FaultEpisode};
 
 use super::crashes::HANGING_US;
@@ -67,17 +67,15 @@ fn faults_of<'a>(
     })
 }
 
-fn of_disk(fault: &FaultEpisode) -> Option<&DiskFault> {
-    if let Some(FaultSpec::Common(Fault::Disk(fault))) = &fault.fault { Some(fault) } else { None }
+fn of_disk(fault: &FaultEpisode) -> Option<&DiskFaultSpec> {
+    if let Some(FaultSpec::Disk(fault)) = &fault.fault { Some(fault) } else { None }
 }
 
 /// Suspects a disk error if the server exited after it.
 fn fatal_error(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent) -> Option<Suspect> {
     let ServerEventKind::DiskError(error) = &fault_event.what else { return None };
     let fault = faults_of(failure, server, fault_event.time_us)
-        .find(|fault| {
-            matches!(of_disk(fault), Some(DiskFault::FailedSync { .. } | DiskFault::DiskFull { .. }))
-        })
+        .find(|fault| of_disk(fault).is_some_and(DiskFaultSpec::causes_errors))
         .filter(|_| failure.is_exit())?;
     // The fault ends with a power loss, which may be the true cause of a later exit.
     if fault.end_us.is_some_and(|end_us| end_us <= failure.at_us()) {
@@ -122,7 +120,7 @@ fn hanging_sync(failure: &Failure<'_>) -> Option<Suspect> {
         .filter(|span| span.end_us() + AFTER_HANG_US >= from_us)?;
     // The slight fsync latency that lasts for a whole run cannot have caused the hang.
     let fault = faults_of(failure, sync.server, sync.start_us)
-        .find(|fault| matches!(of_disk(fault), Some(DiskFault::SlowSync { sync_ms, .. }) if 2 * sync_ms * 1_000 >= HANGING_US))?;
+        .find(|fault| matches!(of_disk(fault), Some(DiskFaultSpec::SlowSync { sync_ms, .. }) if 2 * sync_ms * 1_000 >= HANGING_US))?;
     let served = run.operations.iter().filter(|one| {
         one.ending == Ending::Answered
             && one.invoked_us >= sync.start_us

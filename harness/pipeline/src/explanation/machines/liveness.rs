@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use squall_checker::SharedSort;
 use squall_engine::facts::{Content, Excerpt, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
-use squall_engine::nemesis::{DiskFault, Fault, FaultSpec, ProcessFault};
+use squall_engine::nemesis::{DiskFaultSpec, FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::{FaultEpisode, RunPhase};
 use squall_model::machine::{Awaited, WaitingThreads};
 
@@ -189,17 +189,17 @@ fn healed_us(run: &RecordedRun<'_>) -> u64 {
 
 /// Returns false for the faults that usually only slow a cluster down, and often last for a whole run.
 fn is_disruptive(fault: &FaultEpisode) -> bool {
-    let Some(FaultSpec::Common(fault)) = &fault.fault else { return true };
+    let Some(fault) = &fault.fault else { return true };
     match fault {
-        Fault::Disk(DiskFault::SlowSync { sync_ms, .. }) => *sync_ms >= ONSET_US / 1_000,
-        Fault::Link(_) | Fault::Clock(_) | Fault::Process(ProcessFault::Slow { .. }) => false,
+        FaultSpec::Disk(DiskFaultSpec::SlowSync { sync_ms, .. }) => *sync_ms >= ONSET_US / 1_000,
+        FaultSpec::Link(_) | FaultSpec::Clock(_) | FaultSpec::Process(ProcessFaultSpec::Slow { .. }) => false,
         _ => true,
     }
 }
 
 /// Returns true for a link fault that is severe enough to stop a healthy cluster while it lasts.
 fn blocks_messages(fault: &FaultEpisode) -> bool {
-    matches!(&fault.fault, Some(FaultSpec::Common(Fault::Link(link))) if link.can_cause_outage())
+    matches!(&fault.fault, Some(FaultSpec::Link(link)) if link.can_cause_outage())
 }
 
 /// Quotes the most frequent errors that clients got from `from_us` on.

@@ -4,7 +4,7 @@
 use squall_engine::facts::{
     CrashPoint, DiskError, FileOperation, Loss, ServerEvent, ServerEventKind, Spared,
 };
-use squall_engine::nemesis::{DiskFault, DiskLoss, Fault, FaultSpec};
+use squall_engine::nemesis::{DiskFaultSpec, DiskLoss, FaultSpec};
 use squall_engine::trial::{Counterfactual, ExplanationStep, FaultEpisode};
 
 use super::crashes::shown_us;
@@ -150,7 +150,7 @@ impl Lost<'_> {
 pub(super) fn suspects(failure: &Failure<'_>) -> Vec<Suspect> {
     // A lying disk loses data that was fsynced, so blaming a missing fsync would be wrong.
     let lies = |episode: &FaultEpisode| {
-        matches!(episode.fault, Some(FaultSpec::Common(Fault::Disk(DiskFault::LyingSync { .. }))))
+        matches!(episode.fault, Some(FaultSpec::Disk(DiskFaultSpec::LyingSync { .. })))
     };
     let (mut all, mut changes) = (ranked(failure), Vec::new());
     all.retain(|one| !matches!(one.loss, Loss::InMemory { .. }));

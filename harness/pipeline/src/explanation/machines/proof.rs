@@ -118,7 +118,7 @@ fn with_failure<T>(
     outcome: &RunResult,
     act: impl FnOnce(&Failure<'_>) -> Option<T>,
 ) -> Option<T> {
-    let can_undo = plan.config.mode.nodes().has_programs && plan.config.counterfactual.is_none();
+    let can_undo = plan.config.system().has_programs && plan.config.counterfactual.is_none();
     if !can_undo || !outcome.is_repeatable || outcome.verdict() != Verdict::Invalid {
         return None;
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::{CheckKind, SharedSort, Violation};
 use squall_engine::facts::ServerEvent;
-use squall_engine::nemesis::{Family, Fault, FaultSpec, ProcessFault};
+use squall_engine::nemesis::{Family, FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::{ExplanationStep, FaultEpisode};
 
 use super::ids::{Action, Appearance, Id};
@@ -217,7 +217,7 @@ impl<'a> FailedAssertion<'a> {
         // A service that keeps its state in memory loses it in its first crash, which is therefore always shown.
         let mut crashed = BTreeSet::new();
         let (first_crashes, others): (Vec<_>, Vec<_>) = faults.partition(|&fault| {
-            matches!(fault.fault, Some(FaultSpec::Common(Fault::Process(ProcessFault::Crash { .. }))))
+            matches!(fault.fault, Some(FaultSpec::Process(ProcessFaultSpec::Crash { .. })))
                 && crashed.insert(&fault.targets)
         });
         steps.extend(first_crashes.into_iter().map(step));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_engine::facts::{Loss, ServerEventKind};
-use squall_engine::nemesis::{DiskFault, Fault, FaultSpec};
+use squall_engine::nemesis::{DiskFaultSpec, FaultSpec};
 
 use super::path::{Fsync, Stage, events_of, next_fsync};
 use super::{Observation, REACTION_US_MAX, STEP_US, Suspects, WriteTrace};
@@ -138,9 +138,10 @@ impl WriteTrace<'_> {
         (file, written_us): (&str, u64),
         at_us: u64,
     ) -> (&'static str, String) {
-        let has_lying_disk = self.run.outcome.faults.iter().any(|episode| {
-            matches!(episode.fault, Some(FaultSpec::Common(Fault::Disk(DiskFault::LyingSync { .. }))))
-        });
+        let has_lying_disk =
+            self.run.outcome.faults.iter().any(|episode| {
+                matches!(episode.fault, Some(FaultSpec::Disk(DiskFaultSpec::LyingSync { .. })))
+            });
         let Some(loss) = self.loss_of(node, file, at_us).filter(|_| !has_lying_disk) else {
             return (LOST_WRITE, format!("a fault removed it from {file}"));
         };

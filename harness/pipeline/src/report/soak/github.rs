@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::invocation::Invocation;
-use crate::soak::{SoakResult, SoakSummary};
+use crate::soak::SoakResult;
 use squall_engine::trial::run_summary::pluralize;
 
 use super::unknown_seeds;
@@ -13,14 +13,10 @@ use super::{command, fault_words, format_confidence, seed_list};
 const ANNOTATIONS_MAX: usize = 10;
 
 /// Returns one workflow command per cause of failure. GitHub shows them as annotations.
-pub fn annotations(summary: &SoakSummary) -> String {
-    annotations_for(&Invocation::default(), summary)
-}
-
-/// Like [`annotations`], but builds replay commands with `invocation`.
-pub fn annotations_for(invocation: &Invocation, summary: &SoakSummary) -> String {
+/// Replay commands are built with `invocation`.
+pub fn annotations_for(invocation: &Invocation, soak: &SoakResult) -> String {
     let mut text = String::new();
-    for group in summary.groups.iter().take(ANNOTATIONS_MAX) {
+    for group in soak.groups.iter().take(ANNOTATIONS_MAX) {
         let (explanation, level) = (group.explanation(), if group.is_known { "notice" } else { "error" });
         let again = command(invocation, group);
         let message = format!("{explanation}\n{}; {again}", pluralize(group.seeds, "seed"));
@@ -31,12 +27,12 @@ pub fn annotations_for(invocation: &Invocation, summary: &SoakSummary) -> String
             escape_message(&message)
         );
     }
-    if summary.verdicts.unknown > 0 {
-        let message = unknown_seeds(summary.verdicts.unknown, summary);
+    if soak.verdicts.unknown > 0 {
+        let message = unknown_seeds(soak.verdicts.unknown, soak);
         let _ = writeln!(text, "::warning title=squall soak::{}", escape_message(&message));
     }
-    if !summary.not_deterministic.is_empty() {
-        let seeds = seed_list(&summary.not_deterministic);
+    if !soak.not_deterministic.is_empty() {
+        let seeds = seed_list(&soak.not_deterministic);
         let message = format!("the same plan produced different runs for these seeds: {seeds}");
         let _ =
             writeln!(text, "::error title=squall soak%3A not deterministic::{}", escape_message(&message));
@@ -55,24 +51,19 @@ fn escape_property(text: &str) -> String {
 }
 
 /// Formats the soak summary as Markdown for the GitHub workflow run page.
-pub fn step_summary(summary: &SoakSummary) -> String {
-    step_summary_for(&Invocation::default(), &SoakResult::from_released(summary))
-}
-
-/// Like [`step_summary`], but builds replay commands with `invocation`.
+/// Replay commands are built with `invocation`.
 pub fn step_summary_for(invocation: &Invocation, soak: &SoakResult) -> String {
-    let summary = &soak.summary;
     let mut text = format!(
         "### squall soak: {} ({} seeds, {} simulated hours)\n\n",
-        summary.verdict,
-        summary.seeds,
-        summary.simulated_ms / 3_600_000
+        soak.verdict,
+        soak.seeds,
+        soak.simulated_ms / 3_600_000
     );
     text.push_str(
         "| mode | workload | valid | invalid | unknown | vacuous | failure probability (95 % confidence) |\n",
     );
     text.push_str("|---|---|---|---|---|---|---|\n");
-    for line in &summary.configurations {
+    for line in &soak.configurations {
         let verdicts = line.verdicts;
         let _ = writeln!(
             text,
@@ -86,7 +77,7 @@ pub fn step_summary_for(invocation: &Invocation, soak: &SoakResult) -> String {
             format_confidence(line.failure_probability_max)
         );
     }
-    if !summary.groups.is_empty() {
+    if !soak.groups.is_empty() {
         text.push_str(
             "\n| failure | faults after shrinking | seeds | example | replay |\n|---|---|---|---|---|\n",
         );

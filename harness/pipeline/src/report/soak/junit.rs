@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use squall_checker::Verdict;
 
 use crate::invocation::Invocation;
-use crate::soak::{ConfigurationLine, FailureGroup, SoakResult, SoakSummary, UnmetAssertion};
+use crate::soak::{ConfigurationLine, FailureGroup, SoakResult, UnmetAssertion};
 use squall_engine::trial::run_summary::pluralize;
 
 use super::unknown_seeds;
@@ -35,29 +35,18 @@ impl CaseResult {
 }
 
 /// Returns the text of `junit.xml`, which test reporters read.
-pub fn junit(summary: &SoakSummary) -> String {
-    junit_for(&Invocation::default(), &SoakResult::from_released(summary))
-}
-
-/// Like [`junit`], but builds replay commands with `invocation`.
+/// Replay commands are built with `invocation`.
 pub fn junit_for(invocation: &Invocation, soak: &SoakResult) -> String {
-    let summary = &soak.summary;
-    let mut modes: Vec<&str> = summary.configurations.iter().map(|line| line.mode.as_str()).collect();
+    let mut modes: Vec<&str> = soak.configurations.iter().map(|line| line.mode.as_str()).collect();
     modes.dedup();
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    let _ = writeln!(xml, "<testsuites name=\"squall soak\" time=\"{}\">", seconds(summary.elapsed_ms));
-    let results = format!("results: {}", summary.results);
+    let _ = writeln!(xml, "<testsuites name=\"squall soak\" time=\"{}\">", seconds(soak.elapsed_ms));
+    let results = format!("results: {}", soak.results);
     for mode in modes {
-        let workloads = summary
-            .configurations
-            .iter()
-            .filter(|line| line.mode == mode)
-            .map(|line| workload_case(line, summary));
-        let causes = summary
-            .groups
-            .iter()
-            .filter(|group| group.mode == mode)
-            .map(|group| cause_case(invocation, group));
+        let workloads =
+            soak.configurations.iter().filter(|line| line.mode == mode).map(|line| workload_case(line, soak));
+        let causes =
+            soak.groups.iter().filter(|group| group.mode == mode).map(|group| cause_case(invocation, group));
         xml += &suite(mode, &workloads.chain(causes).collect::<Vec<_>>(), &results);
     }
     xml + &suite("soak", &soak_cases(soak), &results) + END
@@ -69,10 +58,10 @@ pub fn junit_with_error(xml: &str, message: &str) -> String {
     xml.trim_end_matches(END).to_owned() + &suite("command", &[case], message) + END
 }
 
-fn workload_case(line: &ConfigurationLine, summary: &SoakSummary) -> Case {
+fn workload_case(line: &ConfigurationLine, soak: &SoakResult) -> Case {
     let verdicts = line.verdicts;
     let result = if verdicts.unknown > 0 {
-        CaseResult::Error(unknown_seeds(verdicts.unknown, summary))
+        CaseResult::Error(unknown_seeds(verdicts.unknown, soak))
     } else if verdicts.invalid > 0 {
         CaseResult::Skipped(format!("{verdicts}; each cause has its own test case"))
     } else if verdicts.valid == 0 {
@@ -98,16 +87,15 @@ fn cause_case(invocation: &Invocation, group: &FailureGroup) -> Case {
 
 /// Returns the test cases that apply to the soak as a whole.
 fn soak_cases(soak: &SoakResult) -> Vec<Case> {
-    let summary = &soak.summary;
-    let determinism = match &summary.not_deterministic[..] {
+    let determinism = match &soak.not_deterministic[..] {
         [] => CaseResult::Passed,
         seeds => CaseResult::failure(
             "determinism",
             format!("the same plan produced different runs for these seeds: {}", seed_list(seeds)),
         ),
     };
-    let activity = match summary.verdict {
-        Verdict::Vacuous => CaseResult::Error(format!("too little happened to check: {}", summary.verdicts)),
+    let activity = match soak.verdict {
+        Verdict::Vacuous => CaseResult::Error(format!("too little happened to check: {}", soak.verdicts)),
         _ => CaseResult::Passed,
     };
     let assertion = |unmet: &UnmetAssertion| {

@@ -7,17 +7,15 @@ mod github;
 mod junit;
 mod page;
 
-pub use github::{annotations, step_summary};
+pub use crate::compat::soak_summary::{annotations, index, junit, step_summary};
 pub use github::{annotations_for, step_summary_for};
-pub use junit::junit;
 pub use junit::{junit_for, junit_with_error};
 pub(super) use page::SOAK_STYLE;
-pub use page::index;
 pub use page::{duration, index_for};
 
 use crate::invocation::Invocation;
 use crate::soak::FailureGroup;
-use crate::soak::SoakSummary;
+use crate::soak::SoakResult;
 use squall_engine::trial::run_summary::pluralize;
 
 /// Returns the fault kinds in the shrunk plan of a group's example, joined by "and".
@@ -65,8 +63,8 @@ fn command(invocation: &Invocation, group: &FailureGroup) -> String {
 mod tests;
 
 /// Formats a message that `count` seeds have an unknown verdict, and why.
-fn unknown_seeds(count: u64, summary: &SoakSummary) -> String {
-    let common = summary.common_remarks.first().filter(|_| summary.verdicts.unknown == summary.seeds);
+fn unknown_seeds(count: u64, soak: &SoakResult) -> String {
+    let common = soak.common_notes.first().filter(|_| soak.verdicts.unknown == soak.seeds);
     let reason = common.map_or("see each seed's notes in seeds.jsonl for the cause", String::as_str);
     format!("{}: {reason}", pluralize(count, "unknown seed"))
 }

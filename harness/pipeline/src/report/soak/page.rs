@@ -11,7 +11,7 @@ use crate::invocation::Invocation;
 use crate::report::html::{STYLE, hash};
 use crate::shrink::PlanSize;
 use crate::soak::{
-    ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakResult, SoakSummary,
+    ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakResult,
     changed_files_warning,
 };
 use squall_engine::facts::Unmet;
@@ -29,7 +29,7 @@ pub(in crate::report) const SOAK_STYLE: &str = include_str!("../page/soak.css");
 struct SoakPage<'a> {
     style: &'a str,
     style_hash: &'a str,
-    summary: &'a SoakSummary,
+    soak: &'a SoakResult,
     headline: String,
     /// The upper bound of the probability that a seed fails, in percent.
     confidence: Option<String>,
@@ -69,13 +69,8 @@ struct CoverageSection {
 }
 
 /// Returns the HTML page of a soak, `index.html`.
-pub fn index(summary: &SoakSummary) -> String {
-    index_for(&Invocation::default(), &SoakResult::from_released(summary))
-}
-
-/// Like [`index`], but builds replay commands with `invocation`.
+/// Replay commands are built with `invocation`.
 pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
-    let summary = &soak.summary;
     let style = [STYLE, SOAK_STYLE].concat();
     let groups = soak.shown_groups().map(|(group, next)| FailureRow {
         advice: next.map(|next| next.text.as_str()),
@@ -85,73 +80,72 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
     let page = SoakPage {
         style: &style,
         style_hash: &hash(&style),
-        summary,
+        soak,
         headline: headline(soak),
-        confidence: summary.failure_probability_max.map(|bound| two_digits(100.0 * bound)),
+        confidence: soak.failure_probability_max.map(|bound| two_digits(100.0 * bound)),
         facts: facts(soak),
-        configurations: summary.configurations.iter().map(configuration).collect(),
+        configurations: soak.configurations.iter().map(configuration).collect(),
         groups: groups.collect(),
-        families: summary.faults.iter().map(family).collect(),
-        coverage: summary.coverage.iter().map(coverage).collect(),
+        families: soak.faults.iter().map(family).collect(),
+        coverage: soak.coverage.iter().map(coverage).collect(),
         code_coverage: soak.code_coverage.as_ref(),
-        not_deterministic: summary.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
+        not_deterministic: soak.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
         unmet: soak.unmet_assertions.iter().map(|unmet| (unmet.name.as_str(), unmet.reason)).collect(),
     };
     page.render().expect("a template writes to memory")
 }
 
-fn headline(SoakResult { summary, unmet_assertions, .. }: &SoakResult) -> String {
-    let verdicts = summary.verdicts;
-    match summary.verdict {
-        Verdict::Valid => format!("{} ran without a violation", pluralize(summary.seeds, "seed")),
+fn headline(soak: &SoakResult) -> String {
+    let verdicts = soak.verdicts;
+    match soak.verdict {
+        Verdict::Valid => format!("{} ran without a violation", pluralize(soak.seeds, "seed")),
         Verdict::Invalid if verdicts.invalid == 0 => {
-            format!("No seed met {}", pluralize(unmet_assertions.len() as u64, "assertion"))
+            format!("No seed met {}", pluralize(soak.unmet_assertions.len() as u64, "assertion"))
         }
         Verdict::Invalid => {
-            let causes = pluralize(summary.groups.len() as u64, "cause");
-            format!("{} of {} seeds failed, with {causes}", verdicts.invalid, summary.seeds)
+            let causes = pluralize(soak.groups.len() as u64, "cause");
+            format!("{} of {} seeds failed, with {causes}", verdicts.invalid, soak.seeds)
         }
         Verdict::Unknown if verdicts.unknown == 0 => {
-            format!("The soak is incomplete after {}", pluralize(summary.seeds, "seed"))
+            format!("The soak is incomplete after {}", pluralize(soak.seeds, "seed"))
         }
         Verdict::Unknown => {
-            format!("The checker could not decide {} of {} seeds", verdicts.unknown, summary.seeds)
+            format!("The checker could not decide {} of {} seeds", verdicts.unknown, soak.seeds)
         }
         Verdict::Vacuous => {
-            format!("Too little happened in {} of {} seeds to check them", verdicts.vacuous, summary.seeds)
+            format!("Too little happened in {} of {} seeds to check them", verdicts.vacuous, soak.seeds)
         }
     }
 }
 
-fn facts(
-    SoakResult { summary, shortfall, cpu_time, changed_files, .. }: &SoakResult,
-) -> Vec<(&'static str, String)> {
-    let operations = summary.operations;
+fn facts(soak: &SoakResult) -> Vec<(&'static str, String)> {
+    let SoakResult { shortfall, cpu_time, changed_files, .. } = soak;
+    let operations = soak.operations;
     let recovery = |times: Percentiles| format!("{} / {} / {} ms", times.p50, times.p95, times.max);
-    let bugs = if summary.bugs.is_empty() { "none".into() } else { summary.bugs.join(", ") };
+    let bugs = if soak.bugs.is_empty() { "none".into() } else { soak.bugs.join(", ") };
     let done = operations.ok.saturating_add(operations.fail).saturating_add(operations.info);
     let mut facts = vec![
-        ("mode", summary.mode.clone()),
-        ("workload", summary.workload.clone()),
-        ("faults", summary.nemesis.clone()),
+        ("mode", soak.mode.clone()),
+        ("workload", soak.workload.clone()),
+        ("faults", soak.nemesis.clone()),
         ("planted bugs", bugs),
-        ("seeds", format!("{} from {:#x}", summary.seeds, summary.seed_first)),
+        ("seeds", format!("{} from {:#x}", soak.seeds, soak.seed_first)),
         (
             "operations",
             format!("{done} ({} ok, {} fail, {} info)", operations.ok, operations.fail, operations.info),
         ),
-        ("simulated time", duration(summary.simulated_ms)),
+        ("simulated time", duration(soak.simulated_ms)),
         ("CPU time", duration(cpu_time.total_ms)),
         ("shares of CPU time", cpu_time.shares()),
-        ("seeds per CPU minute", format!("{:.0}", summary.seeds_per_cpu_minute)),
-        ("recovery: first operation (median / p95 / max)", recovery(summary.recovery_first_ms)),
-        ("recovery: all keys (median / p95 / max)", recovery(summary.recovery_all_ms)),
-        ("build", summary.build.clone()),
+        ("seeds per CPU minute", format!("{:.0}", soak.seeds_per_cpu_minute)),
+        ("recovery: first operation (median / p95 / max)", recovery(soak.recovery_first_ms)),
+        ("recovery: all keys (median / p95 / max)", recovery(soak.recovery_all_ms)),
+        ("build", soak.build.clone()),
     ];
     facts.extend(changed_files_warning(changed_files).map(|warning| ("warning", warning)));
     facts.extend(shortfall.sentences().into_iter().map(|sentence| ("incomplete", sentence)));
     let family = |(name, line): (&String, &RecoveryLine)| format!("{name} {}", recovery(line.full_ms));
-    let families: Vec<String> = summary.recovery.iter().map(family).collect();
+    let families: Vec<String> = soak.recovery.iter().map(family).collect();
     if !families.is_empty() {
         facts.push(("recovery by fault family (median / p95 / max)", families.join("; ")));
     }

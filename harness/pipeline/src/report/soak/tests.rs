@@ -8,8 +8,7 @@ use squall_model::protocols::Mode;
 use super::*;
 use crate::shrink::PlanSize;
 use crate::soak::{
-    ConfigurationLine, CoverageTable, FailureExample, Percentiles, ReachedEvents, SoakResult, SoakSummary,
-    VerdictCounts,
+    ConfigurationLine, CoverageTable, FailureExample, Percentiles, ReachedEvents, SoakSummary, VerdictCounts,
 };
 use squall_engine::nemesis::Family;
 use squall_engine::sim::Coverage;
@@ -134,7 +133,7 @@ fn junit_is_red_whenever_the_soak_fails_and_keeps_its_names() {
             && junit(&unmet).contains("never held")
             && index(&unmet).contains("never held")
     );
-    let mut required = SoakResult::from_released(&unmet);
+    let mut required = unmet.result();
     required.require_assertions();
     assert!(is_red(junit_for(&Invocation::default(), &required)));
     assert!(is_red(junit(&SoakSummary { not_deterministic: vec![1], ..summary(0) })));

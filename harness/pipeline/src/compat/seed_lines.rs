@@ -1,0 +1,133 @@
+//! The stable form of a seed record, which is also the line format of `seeds.jsonl`, and its conversions.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use squall_engine::trial::record::{FaultCounts, RunLine};
+use squall_engine::trial::{Outcome, Recovery};
+
+use super::assertion_notes::{notes, take_assertions};
+use crate::soak::{ReachedEvents, SeedAssertions, SeedRecord, SoakTally};
+
+/// A seed record: the run summary, plus the statistics needed for the soak summary.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeedLine {
+    /// The summary of the run, as `squall run --json` prints it.
+    #[serde(flatten)]
+    pub run: RunLine,
+    /// The CPU time of the run, in microseconds.
+    pub cpu_us: u64,
+    /// The number of faults in the run by family.
+    pub families: BTreeMap<String, FaultCounts>,
+    /// Two recovery times, in microseconds since all faults ended: until the first operation succeeded, and until all
+    /// required operations had succeeded.
+    pub recovery_us: Option<(u64, u64)>,
+    /// The recovery after each group of overlapping faults, including those during the chaos phase.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub healings: Vec<Recovery>,
+    /// The protocol events that occurred, grouped by the fault family that was active at the time.
+    #[serde(default, skip_serializing_if = "ReachedEvents::is_empty")]
+    pub reached: ReachedEvents,
+    /// True if an injected fault was outside the mode's fault model.
+    pub outside_model: bool,
+    /// The reasons for an unknown or vacuous verdict, and the limits that were reached.
+    pub remarks: Vec<String>,
+    /// The cause identified by the failure explanation, or `None` if there is no explanation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub story_name: Option<String>,
+    /// The difference between two runs of the plan; absent if they were equal or the plan ran once.
+    pub differs: Option<String>,
+}
+
+impl SeedLine {
+    /// Creates the seed record for a run, truncating long lists and strings.
+    pub fn new(run: RunLine, outcome: &Outcome, cpu_us: u64) -> Self {
+        SeedRecord::new(run, &outcome.clone().into(), cpu_us).into()
+    }
+
+    /// Returns the name of the cause, or `None` if the run did not fail.
+    pub fn cause(&self) -> Option<String> {
+        self.record().cause()
+    }
+
+    /// Records that two runs of the plan differed. `difference` describes how.
+    pub fn note_difference(&mut self, difference: &str) {
+        let mut record = self.record();
+        record.note_difference(difference);
+        self.differs = record.differs;
+    }
+
+    /// Returns true if both records have the same seed, verdict and digest.
+    pub fn is_same_run(&self, other: &Self) -> bool {
+        self.record().is_same_run(&other.record())
+    }
+
+    fn record(&self) -> SeedRecord {
+        StoredSeed { line: self.clone(), assertions: None }.into()
+    }
+}
+
+impl SoakTally {
+    /// Adds the result of a seed to the totals.
+    pub fn add(&mut self, line: &SeedLine) {
+        self.add_record(&line.record());
+    }
+}
+
+impl From<SeedRecord> for SeedLine {
+    fn from(record: SeedRecord) -> Self {
+        Self {
+            run: record.run,
+            cpu_us: record.cpu_us,
+            families: record.families,
+            recovery_us: record.recovery_us,
+            healings: record.healings,
+            reached: record.reached,
+            outside_model: record.outside_model,
+            differs: record.differs,
+            remarks: [record.notes, notes(&record.assertions)].concat(),
+            story_name: record.cause_name,
+        }
+    }
+}
+
+/// A line of `seeds.jsonl`. It repeats the assertions as notes, for programs that read it as a [`SeedLine`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredSeed {
+    #[serde(flatten)]
+    line: SeedLine,
+    /// Absent in lines stored by releases up to c160ee2.
+    assertions: Option<SeedAssertions>,
+}
+
+impl From<SeedRecord> for StoredSeed {
+    fn from(record: SeedRecord) -> Self {
+        Self { assertions: Some(record.assertions.clone()), line: record.into() }
+    }
+}
+
+impl From<StoredSeed> for SeedRecord {
+    fn from(StoredSeed { mut line, assertions }: StoredSeed) -> Self {
+        let assertions = match assertions {
+            Some(assertions) => {
+                let repeated = notes(&assertions);
+                line.remarks.retain(|note| !repeated.contains(note));
+                assertions
+            }
+            None => take_assertions(&mut line.remarks),
+        };
+        Self {
+            run: line.run,
+            cpu_us: line.cpu_us,
+            families: line.families,
+            recovery_us: line.recovery_us,
+            healings: line.healings,
+            reached: line.reached,
+            outside_model: line.outside_model,
+            differs: line.differs,
+            notes: line.remarks,
+            cause_name: line.story_name,
+            assertions,
+        }
+    }
+}
