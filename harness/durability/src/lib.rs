@@ -43,6 +43,27 @@ pub struct DiskConditions {
     pub syncs_lie: bool,
     /// Whether and how the disk is full. Syscalls that need more space fail with `ENOSPC`.
     pub fullness: Option<Fullness>,
+    /// Which reads of files fail with `EIO`.
+    pub failing_reads: Option<FailingReads>,
+}
+
+/// Which reads a fault causes to fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
+pub struct FailingReads {
+    /// The number that identifies the fault.
+    pub fault: u32,
+    /// The number of reads that still succeed.
+    pub after: u32,
+}
+
+impl FailingReads {
+    /// Counts a read, and returns true if it fails. `left` is where a disk keeps the part of the fault that is left.
+    pub fn fails(self, left: &mut Option<Self>) -> bool {
+        let after = left.filter(|left| left.fault == self.fault).unwrap_or(self).after;
+        *left = Some(Self { after: after.saturating_sub(1), ..self });
+        after == 0
+    }
 }
 
 /// Which fsyncs a fault causes to fail.

@@ -233,6 +233,11 @@ pub enum DiskError {
         /// The file's path: relative to the data directory if inside it, otherwise absolute.
         file: String,
     },
+    /// A read failed with `EIO`.
+    FailedRead {
+        /// The file's path, as for a failed fsync.
+        file: String,
+    },
 }
 
 /// A file system change that did not survive a power loss. Paths are relative to the data directory if inside it,
@@ -377,6 +382,7 @@ impl fmt::Display for DiskError {
             Self::Full { call } => write!(f, "{call} fails with ENOSPC"),
             Self::ShortWrite { call } => write!(f, "{call} does a short write, because the disk is full"),
             Self::FailedSync { file } => write!(f, "the fsync of {file} fails with EIO"),
+            Self::FailedRead { file } => write!(f, "a read of {file} fails with EIO"),
         }
     }
 }

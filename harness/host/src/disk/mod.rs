@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use squall_durability::{DiskConditions, FailingSyncs, Journal, PAGE_BYTES, Rules, Tearing, WHOLE};
+use squall_durability::{DiskConditions, FailingReads, FailingSyncs, Journal, PAGE_BYTES, Rules, Tearing, WHOLE};
 
 mod attributes;
 mod content;
@@ -80,6 +80,8 @@ pub struct Disk {
     /// A lower bound on the free space, in bytes.
     free_bytes: u64,
     pub(crate) faults: DiskConditions,
+    /// The reads that the latest read fault still lets succeed.
+    reads_left: Option<FailingReads>,
     /// The number of operations affected by a fault since the last call to `take_fault_hits`.
     fault_hits: u64,
     /// True if the software has received an injected disk error since it started.
@@ -120,6 +122,7 @@ impl Disk {
             has_garbage: false,
             free_bytes: 0,
             faults: DiskConditions::default(),
+            reads_left: None,
             fault_hits: 0,
             has_failed: false,
             lost: Vec::new(),
@@ -216,6 +219,18 @@ impl Disk {
 
     /// Reads from offset `at`. Returns the number of bytes read, which is 0 at the end of the file.
     pub fn read(&mut self, inode: Inode, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let needs_disk = at < self.metadata(inode).length && !buffer.is_empty();
+        if needs_disk && self.faults.failing_reads.is_some_and(|failing| failing.fails(&mut self.reads_left)) {
+            self.fault_hits += 1;
+            self.has_failed = true;
+            return Err(io::Error::other("input/output error of the simulated disk"));
+        }
+        self.load(inode, at, buffer)
+    }
+
+    /// Like [`read`](Self::read), but never fails because of a fault. Mapped memory has no way to return an error.
+    #[doc(hidden)]
+    pub fn load(&mut self, inode: Inode, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
         Ok(self.file(inode)?.current.read(at, buffer))
     }
 

@@ -104,7 +104,7 @@ pub(super) const CHECKPOINT_STALL_CRASHES: Weight = percent(20, "swarm.stall-cra
 pub(super) const TRIGGERED_OUTAGES: Weight = percent(65, "swarm.triggered-outages");
 /// Brief faults start at events. The other seeds show the bugs that a missing fsync would mask.
 pub(super) const INTERRUPTIONS: Weight = percent(60, "swarm.interruptions");
-/// The last four kinds are selected only for a system that claims to survive them, so they deserve many seeds.
+/// The last five kinds are selected only by name or by a claim to survive them, so they deserve many seeds.
 pub(super) const INTERRUPTION_KINDS: Menu<&str> = menu(
     "swarm.interruption-kinds",
     &[
@@ -118,6 +118,7 @@ pub(super) const INTERRUPTION_KINDS: Menu<&str> = menu(
         (10, "truncate"),
         (10, "wipe"),
         (10, "lying-sync"),
+        (10, "read-error"),
     ],
 );
 /// All crashes of a seed have the same kind of data loss, so that a server that never calls fsync still passes some seeds.

@@ -5,14 +5,14 @@
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
-use squall_durability::{DiskConditions, FailingSyncs, Fullness};
+use squall_durability::{DiskConditions, FailingReads, FailingSyncs, Fullness};
 use strum::{EnumIter, IntoStaticStr};
 
 use super::process::{DiskLoss, ProcessFaultSpec};
 use super::{Downtime, FaultDefinition};
 use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::{ServiceImpact, cost_of_one_ms, cost_of_slowness_ms};
-use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
+use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, length_ms, small};
 use crate::nemesis::fault_spec::FaultSpec;
 use crate::nemesis::model::{Guarantees, Mode, NOT_GUARANTEED, Tolerance, TopologySpec};
 use crate::nemesis::planned::FaultId;
@@ -86,6 +86,14 @@ pub enum DiskFaultSpec {
         /// The server whose disk is wiped.
         target: Target,
     },
+    /// Reads of files fail with `EIO`. Most servers read their files only when they start, so halfway through the fault
+    /// the server is killed and restarted.
+    ReadError {
+        /// The server whose reads fail.
+        target: Target,
+        /// The number of reads that still succeed, so that the error can hit the middle of a recovery.
+        after: u32,
+    },
 }
 
 /// An effect on a server's disk. It lasts until the fault ends, unless it is a [corruption](Self::is_corruption).
@@ -103,6 +111,11 @@ pub enum DiskEffectSpec {
     LyingSync,
     /// Writes fail with `ENOSPC`. Built-in servers and sans-IO nodes stop instead, and stay down.
     Full,
+    /// Reads of files fail with `EIO`.
+    FailedRead {
+        /// The number of reads that still succeed.
+        after: u32,
+    },
     /// One bit of a record that was synced flips.
     BitFlip,
     /// The last synced records are lost.
@@ -127,18 +140,19 @@ impl DiskEffectSpec {
 
     /// Returns true if the server gets I/O errors, after which it may stop until the fault ends.
     pub fn causes_errors(self) -> bool {
-        matches!(self, Self::FailedSync | Self::Full)
+        matches!(self, Self::FailedSync | Self::Full | Self::FailedRead { .. })
     }
 
     /// Returns the combined state of a disk under the lasting effects of these faults.
     pub fn conditions(effects: &[(FaultId, Self)]) -> DiskConditions {
         let mut conditions = DiskConditions::default();
-        for &(_, effect) in effects {
+        for &(fault, effect) in effects {
             match effect {
                 Self::SlowSync { delay_ms } => conditions.sync_delay_ns += delay_ms * 1_000_000,
                 Self::FailedSync => conditions.failing_syncs = Some(FailingSyncs::All),
                 Self::LyingSync => conditions.syncs_lie = true,
                 Self::Full => conditions.fullness = Some(Fullness::NoByte),
+                Self::FailedRead { after } => conditions.failing_reads = Some(FailingReads { fault, after }),
                 Self::BitFlip | Self::Truncate { .. } | Self::Wipe => {}
             }
         }
@@ -162,13 +176,14 @@ impl DiskFaultSpec {
             }
             Self::SlowSync { .. } => format!("{server} has slow fsyncs {time}"),
             Self::FailedSync { .. } => format!("an fsync on {server} may fail {time}"),
+            Self::ReadError { .. } => format!("reads on {server} may fail {time}, and it restarts half-way"),
             Self::LyingSync { .. } | Self::Truncate { .. } => return None,
         })
     }
 
     /// Returns true if the server gets I/O errors, after which it may stop until the fault ends.
     pub fn causes_errors(&self) -> bool {
-        matches!(self, Self::FailedSync { .. } | Self::DiskFull { .. })
+        matches!(self, Self::FailedSync { .. } | Self::DiskFull { .. } | Self::ReadError { .. })
     }
 
     /// Returns true if the fault may make its server lose unsynced writes.
@@ -178,7 +193,7 @@ impl DiskFaultSpec {
             | Self::TornWrite { .. }
             | Self::LyingSync { .. }
             | Self::FailedSync { .. }
-            | Self::DiskFull { .. } => true,
+            | Self::DiskFull { .. } | Self::ReadError { .. } => true,
             Self::SlowSync { .. } | Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => false,
         }
     }
@@ -194,7 +209,7 @@ impl DiskFaultSpec {
             | Self::BitFlip { target }
             | Self::Truncate { target, .. }
             | Self::DiskFull { target }
-            | Self::Wipe { target } => *target,
+            | Self::Wipe { target } | Self::ReadError { target, .. } => *target,
         }
     }
 }
@@ -240,6 +255,7 @@ impl FaultDefinition for DiskFaultSpec {
                 |draw| draw_disk(draw, SHORTEST_MS..=600, |target, _| Self::DiskFull { target }),
             ),
             Self::Wipe { .. } => kind("wipe", "all data on the disk is lost", draw_wipe),
+            Self::ReadError { .. } => kind("read-error", "reads of files fail with EIO, and the server restarts; only if named", draw_read_error),
         }]
     }
 
@@ -254,6 +270,7 @@ impl FaultDefinition for DiskFaultSpec {
             Self::Truncate { target, records } => {
                 vec![Field::Target(target), Field::Word("by"), Field::Count(records, "records")]
             }
+            Self::ReadError { target, after } => vec![Field::Target(target), Field::Word("after"), Field::Count(after, "reads")],
             Self::LyingSync { target }
             | Self::FailedSync { target }
             | Self::BitFlip { target }
@@ -271,6 +288,8 @@ impl FaultDefinition for DiskFaultSpec {
             Self::Truncate { records, .. } => {
                 check.number("records", u64::from(*records), 1, u64::from(RECORDS_MAX))
             }
+            Self::ReadError { .. } if !check.topology.system.can(Capability::Files) => Err(check.problem("only servers and Rust systems on Squall's hosts read files: remove this fault")),
+            Self::ReadError { after, .. } => check.number("after", u64::from(*after), 0, u64::from(RECORDS_MAX)),
             Self::LyingSync { .. }
             | Self::FailedSync { .. }
             | Self::BitFlip { .. }
@@ -298,7 +317,7 @@ impl FaultDefinition for DiskFaultSpec {
             | Self::TornWrite { .. }
             | Self::FailedSync { .. }
             | Self::SlowSync { .. }
-            | Self::DiskFull { .. } => Tolerance::Always,
+            | Self::DiskFull { .. } | Self::ReadError { .. } => Tolerance::Always,
         }
     }
 
@@ -310,7 +329,17 @@ impl FaultDefinition for DiskFaultSpec {
     }
 
     fn capability(&self) -> Capability {
-        if matches!(self, Self::Truncate { .. }) { Capability::Records } else { Capability::Disk }
+        if matches!(self, Self::ReadError { .. }) {
+            Capability::Files
+        } else if matches!(self, Self::Truncate { .. }) {
+            Capability::Records
+        } else {
+            Capability::Disk
+        }
+    }
+
+    fn is_opt_in(&self) -> bool {
+        matches!(self, Self::ReadError { .. })
     }
 
     fn impact(&self, for_ms: u64, topology: &TopologySpec) -> ServiceImpact {
@@ -348,6 +377,7 @@ impl FaultDefinition for DiskFaultSpec {
                 vec![crash_at_once, disk(DiskEffectSpec::Truncate { records: *records })]
             }
             Self::Wipe { .. } => vec![crash_at_once, disk(DiskEffectSpec::Wipe)],
+            Self::ReadError { after, .. } => vec![disk(DiskEffectSpec::FailedRead { after: *after }), crash_half_way(DiskLoss::Nothing), (for_ms / 2, SurfaceCall::Start { server })],
         }
     }
 
@@ -358,7 +388,7 @@ impl FaultDefinition for DiskFaultSpec {
             | Self::TornWrite { .. }
             | Self::LyingSync { .. }
             | Self::FailedSync { .. }
-            | Self::DiskFull { .. } => Downtime::Partial,
+            | Self::DiskFull { .. } | Self::ReadError { .. } => Downtime::Partial,
             Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => Downtime::FullAndCorrupted,
         };
         Some((self.target(), downtime))
@@ -373,7 +403,7 @@ impl FaultDefinition for DiskFaultSpec {
         let crash = |target, loss| vec![ProcessFaultSpec::Crash { target, loss }.into()];
         match self {
             Self::FailedSync { target } => vec![ProcessFaultSpec::Pause { target: *target }.into()],
-            Self::BitFlip { target } | Self::Wipe { target } => crash(*target, DiskLoss::Nothing),
+            Self::BitFlip { target } | Self::Wipe { target } | Self::ReadError { target, .. } => crash(*target, DiskLoss::Nothing),
             Self::LoseUnsynced { target, .. } => crash(*target, DiskLoss::Unsynced),
             Self::TornWrite { target, sync_ms } => {
                 vec![Self::LoseUnsynced { target: *target, sync_ms: *sync_ms }.into()]
@@ -407,6 +437,13 @@ fn draw_truncate(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (target, _) = draw_target_and_sync(draw);
     let records = small(draw.random.range(1..=10));
     draw.lasting(DiskFaultSpec::Truncate { target, records }, SHORTEST_MS..=600)
+}
+
+fn draw_read_error(draw: &mut FaultSampler<'_>) -> SampledFault {
+    let target = draw.target();
+    // A recovery may need one read or dozens, so small numbers are the most likely.
+    let after = if draw.random.chance(400_000) { 0 } else { small(length_ms(draw.random, 1..=63)) };
+    draw.lasting(DiskFaultSpec::ReadError { target, after }, 200..=1_500)
 }
 
 fn draw_wipe(draw: &mut FaultSampler<'_>) -> SampledFault {

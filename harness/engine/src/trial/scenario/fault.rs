@@ -259,6 +259,12 @@ impl Fault {
         Self::on(node.as_ref(), DiskFaultSpec::DiskFull { target: UNRESOLVED }.into())
     }
 
+    /// Makes a node's reads of files fail with `EIO`, once `after` more reads have succeeded. Restart the node to make
+    /// its recovery meet the error.
+    pub fn read_error(node: impl AsRef<str>, after: u32) -> Self {
+        Self::on(node.as_ref(), DiskFaultSpec::ReadError { target: UNRESOLVED, after }.into())
+    }
+
     /// Crashes a node until the fault ends, and flips one bit of its synced data.
     pub fn bit_flip(node: impl AsRef<str>) -> Self {
         Self::on(node.as_ref(), DiskFaultSpec::BitFlip { target: UNRESOLVED }.into())

@@ -84,7 +84,7 @@ impl ShadowFile {
         memory.set_len(disk.metadata(inode).length)?;
         let mut page = [0; PAGE_BYTES];
         for at in disk.written_pages(inode) {
-            let count = disk.read(inode, at, &mut page)?;
+            let count = disk.load(inode, at, &mut page)?;
             memory.write_all_at(&page[..count], at)?;
         }
         Ok(Self { number: memory.metadata()?.ino(), memory, is_shared: false })
@@ -100,7 +100,7 @@ impl ShadowFile {
             // SAFETY: the call only moves the file offset, to skip a hole.
             let data = unsafe { libc::lseek(self.memory.as_raw_fd(), at, libc::SEEK_DATA) };
             let Ok(start) = u64::try_from(data) else { break };
-            let count = disk.read(inode, start, &mut old)?;
+            let count = disk.load(inode, start, &mut old)?;
             self.memory.read_exact_at(&mut new[..count], start)?;
             if old[..count] != new[..count] {
                 disk.store(inode, Some(start), &new[..count])?;

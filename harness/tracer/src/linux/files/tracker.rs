@@ -4,12 +4,12 @@
 //! delay may lose all of that data.
 
 use std::fs::{self, File, Metadata};
-use std::io;
+use std::io::{self, Seek};
 use std::ops::{Range, RangeInclusive};
 use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use libc::pid_t;
+use libc::{c_int, pid_t};
 use squall_durability::{PAGE_BYTES, WHOLE};
 
 use crate::WaitReason;
@@ -133,6 +133,25 @@ impl DiskTracker {
         {
             disk.note_out_of_space(thread.call.name(), false);
             return Err(thread.fail(libc::ENOSPC));
+        }
+        Ok(())
+    }
+
+    /// Fails the thread's syscall with `EIO` if it reads from the simulated disk and a fault makes that read fail.
+    /// `offset` is `None` for the descriptor's current position.
+    pub(crate) fn require_readable(&self, thread: &Thread, descriptor: c_int, offset: Option<u64>) -> Handling<()> {
+        if self.disk().is_none_or(|disk| disk.conditions.failing_reads.is_none()) {
+            return Ok(());
+        }
+        let Some(mut file) = thread.copy_descriptor(descriptor) else { return Ok(()) };
+        let metadata = file.metadata().map_err(lose_track)?;
+        // A read at the end of a file does not reach the disk.
+        if metadata.is_file()
+            && offset.or_else(|| file.stream_position().ok()).is_some_and(|at| at < metadata.len())
+            && let Some((mut disk, located)) = self.locate(&file, &metadata)?
+            && disk.fails_read(located.metadata.ino())
+        {
+            return Err(thread.fail(libc::EIO));
         }
         Ok(())
     }

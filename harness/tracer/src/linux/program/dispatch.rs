@@ -82,6 +82,7 @@ impl Program {
         }
         if metadata.is_file() {
             self.reads.note(&file, &metadata);
+            self.tracker.require_readable(thread, transfer.descriptor, transfer.offset)?;
             return Ok(Handled::Continues);
         }
         if metadata.file_type().is_socket() && route_replies::is_pending(&file) {
@@ -109,6 +110,7 @@ impl Program {
     }
 
     fn splice(&mut self, thread: &mut Thread, splice: Splice) -> Handling {
+        self.tracker.require_readable(thread, splice.from, None)?;
         self.progress.note_write();
         let Some(file) = readiness::await_both_ends(thread, splice, &self.clock)? else {
             return Ok(Handled::Continues);

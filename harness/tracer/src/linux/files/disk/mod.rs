@@ -16,7 +16,7 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use squall_durability::{Journal, Rules, SyncTicket, Tearing, WHOLE};
+use squall_durability::{FailingReads, Journal, Rules, SyncTicket, Tearing, WHOLE};
 use squall_model::traceable::FileValues;
 
 use crate::linux::machine::layout::{SCRATCH_DIRECTORY, TRACKED};
@@ -56,6 +56,8 @@ pub(crate) struct Disk {
     last_synced: u64,
     /// The ID of the most recent one-shot fsync fault that has fired.
     pub(crate) spent_failure: Option<u64>,
+    /// The reads that the latest read fault still lets succeed.
+    reads_left: Option<FailingReads>,
     /// True if a program has a shared mapping of a file that it could make writable.
     pub(super) has_protected_mapping: bool,
     /// The tracer's path to the volatile file system, whose files never survive a power loss.
@@ -113,6 +115,7 @@ impl Disk {
             recent_writes: VecDeque::new(),
             last_synced: 0,
             spent_failure: None,
+            reads_left: None,
             has_protected_mapping: false,
             volatile_fs,
             unmeasured_bytes: 0,
@@ -225,6 +228,15 @@ impl Disk {
     fn note_error(&mut self, error: DiskError) {
         self.activity.is_disk_fault_hit = true;
         self.error.get_or_insert(error);
+    }
+
+    /// Counts a read of a file, and returns true if a fault makes it fail.
+    pub(super) fn fails_read(&mut self, file: u64) -> bool {
+        let fails = self.conditions.failing_reads.is_some_and(|failing| failing.fails(&mut self.reads_left));
+        if fails {
+            self.note_error(DiskError::FailedRead { file: self.files.name_of(file) });
+        }
+        fails
     }
 
     /// Starts an fsync of a directory, or of a byte range of a file. `is_data_only` selects `fdatasync` semantics.
