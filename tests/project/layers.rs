@@ -100,19 +100,14 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/programs",
         &[
-            "activity assertion_file assertions coverage_features disk_faults disk_keys exit_reason exits gaps http_headers keepalive labels machine_keys messages output_tail packets payloads ports progress real_program replay_log search_path services stream_log temporary test_directory",
-            "calls http_conditions logged peer_message",
-            "cache large_values line_client logged_program redis_client sandboxes served_workloads",
-            "failing_calls http_client served_guarantees session stack_traces",
-            "client_protocol placeholders site wire",
-            "connection leader maintenance operator rust_nodes",
-            "lifecycle",
-            "container",
-            "role",
-            "members role_tables",
-            "compose description",
-            "cluster_file real_time",
-            "node_commands program_run readiness rust_cluster",
+            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps keepalive labels messages operator_queue output_tail packets payloads progress real_program replay_log services stream_log temporary traffic",
+            "logged peer_message",
+            "cache line_client logged_program sandboxes served_workloads",
+            "failing_calls served_guarantees session stack_traces",
+            "site wire",
+            "connection",
+            "real_time",
+            "program_run readiness",
             "hardware node_program",
             "network setup",
             "class_archive erlang lone_client",
@@ -127,6 +122,25 @@ const LAYERS: &[(&str, &[&str])] = &[
             "application_run command_run rust_system",
             "health_run",
         ],
+    ),
+    (
+        "harness/cluster-file",
+        &[
+            "disk_keys machine_keys ports search_path test_directory",
+            "client_protocol placeholders",
+            "leader maintenance operator rust_nodes",
+            "lifecycle",
+            "container",
+            "role",
+            "members role_tables",
+            "compose description",
+            "cluster_file",
+            "node_commands rust_cluster",
+        ],
+    ),
+    (
+        "harness/clients",
+        &["calls http_conditions http_headers workloads", "http_client large_values redis_client"],
     ),
     ("harness/engine", &["systems", "nemesis", "facts", "sim", "system", "trial", "built_in sans_io"]),
     (
@@ -253,7 +267,7 @@ fn without_directories_of_programs((name, mut text): (String, String)) -> (Strin
     // These two directories have code in `mod.rs`. The others only declare submodules.
     let own = if ["clients", "network"].contains(&directory) { directory } else { "lib" };
     let path = if file == "mod.rs" { own } else { file };
-    for subject in ["clients", "cluster", "maelstrom", "network", "running", "servers", "snapshots"] {
+    for subject in ["clients", "maelstrom", "network", "running", "servers", "snapshots"] {
         for letter in 'a'..='z' {
             text = text.replace(&format!("crate::{subject}::{letter}"), &format!("crate::{letter}"));
         }

@@ -7,7 +7,6 @@
 //! This crate is internal to Squall. Depend on `squall`, which re-exports its public API.
 
 mod clients;
-mod cluster;
 mod maelstrom;
 mod network;
 mod running;
@@ -34,12 +33,11 @@ use squall_workloads::{
 };
 
 use clients::{Clients, WorkloadClients};
-pub use cluster::cluster_file::{ClusterFile, ClusterFileError};
+pub use squall_cluster_file::cluster_file::{ClusterFile, ClusterFileError};
 #[doc(hidden)]
-pub use cluster::compose::compose_services;
+pub use squall_cluster_file::compose::compose_services;
 
 use clients::served_workloads::ServedWorkload;
-use cluster::ports::Ports;
 pub use maelstrom::maelstrom_tests::MaelstromTestSystem;
 use running::activity::Activity;
 use running::hardware::Hardware;
@@ -48,8 +46,6 @@ use running::progress::Stage;
 use running::progress::lock;
 #[doc(hidden)]
 pub use running::progress::{RunProgress, progress_of_runs};
-#[doc(hidden)]
-pub use running::search_path::{find_program, search_path};
 use running::temporary::TemporaryDirectory;
 #[doc(hidden)]
 pub use running::temporary::remove_abandoned_directories;
@@ -60,6 +56,9 @@ pub use servers::rust_system::{ProcessSystem, WITHOUT_CHECKS};
 use servers::server_node::ServerNode;
 use servers::server_run::ServerRun;
 use servers::setup::Setup;
+use squall_cluster_file::ports::Ports;
+#[doc(hidden)]
+pub use squall_cluster_file::search_path::{find_program, search_path};
 #[doc(hidden)]
 pub use squall_engine::compat::runs::{record_calls, with_debugger};
 #[doc(hidden)]

@@ -100,6 +100,8 @@ pub(crate) fn run_spec<W: Workload>(
 #[macro_export]
 macro_rules! released_run_functions {
     ($workload:ty) => {
+        // Inline functions are compiled only for programs that call them, which Squall does not.
+        #[inline]
         fn run(
             &self,
             workload: &$workload,
@@ -109,6 +111,7 @@ macro_rules! released_run_functions {
             $crate::compat::runs::run_plan(self, workload, plan, options, &Default::default())
         }
 
+        #[inline]
         fn run_by(
             &self,
             workload: &$workload,

@@ -13,10 +13,10 @@ use squall_workloads::application::{
 use squall_workloads::choice::WorkloadSettings;
 
 use crate::ServerSystem;
-use crate::clients::calls::{Call, shortened};
 use crate::clients::lone_client::LoneClient;
 use crate::clients::served_workloads::{Decoded, ServedWorkload};
-use crate::cluster::cluster_file::ClusterFileError;
+use squall_clients::calls::{Call, shortened};
+use squall_cluster_file::cluster_file::ClusterFileError;
 
 /// The number of errors without any success after which an operation makes its run vacuous.
 const ERRORS_MIN: usize = 8;

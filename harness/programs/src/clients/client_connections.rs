@@ -3,10 +3,10 @@
 
 use std::collections::VecDeque;
 
-use crate::clients::calls::Reply;
-use crate::cluster::ports::PortKind;
 use crate::network::connection::Connection;
 use crate::servers::machine::Machine;
+use squall_clients::calls::Reply;
+use squall_cluster_file::ports::PortKind;
 
 /// A connection with a request in flight.
 #[derive(Debug)]

@@ -13,10 +13,10 @@ use squall_workloads::test_commands::{CommandEnd, CommandKind, CommandSpec, HEAL
 
 use crate::clients::Clients;
 use crate::clients::health_client::HealthClient;
-use crate::cluster::ports::PortKind;
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::Stage;
 use crate::servers::machine::{Machine, MachineProgram};
+use squall_cluster_file::ports::PortKind;
 
 /// The retry interval for a command that is waiting for other commands.
 const RETRY: Duration = Duration::from_millis(5);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use squall_checker::Value;
 
-use crate::clients::calls::{Call, Reply};
+use squall_clients::calls::{Call, Reply};
 
 /// The number of errors, each followed by a successful write, that rule out bad luck such as asking a follower.
 const ERRORS_MIN: u32 = 8;

@@ -14,11 +14,11 @@ use squall_workloads::OpError;
 use squall_workloads::test_commands::CommandEnd;
 
 use crate::clients::pages::{Page, PageVisitor};
-use crate::cluster::cluster_file::ClusterFile;
 use crate::running::progress::lock;
 use crate::servers::exits::STABLE_MIN;
 use crate::servers::machine::Machine;
 use crate::servers::readiness::NodeHealth;
+use squall_cluster_file::cluster_file::ClusterFile;
 
 /// How long a health query waits before it reports a machine as unhealthy.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);

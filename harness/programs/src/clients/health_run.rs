@@ -15,7 +15,7 @@ use crate::ServerSystem;
 use crate::clients::command_run::PROBE_EXTRA_MS;
 use crate::clients::health_client::{Health, HealthWatch};
 use crate::clients::pages::Page;
-use crate::cluster::role::CompletionPolicy;
+use squall_cluster_file::role::CompletionPolicy;
 
 /// The time by which a control run outlasts the run with faults, in simulated milliseconds.
 const CONTROL_EXTRA_MS: u64 = 60_000;

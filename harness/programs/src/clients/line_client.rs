@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use squall_workloads::application::{ApplicationRet, FunctionKind};
 
-use crate::clients::calls::{Call, Reply, shortened};
 use crate::running::assertions::is_library_output;
+use squall_clients::calls::{Call, Reply, shortened};
 
 /// The maximum size of a response, in bytes.
 pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;

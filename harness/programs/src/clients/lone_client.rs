@@ -15,13 +15,13 @@ use squall_tracer::Routes;
 use squall_workloads::application::ModelProgram;
 
 use crate::clients::line_client::{ANSWER_BYTES_MAX, remove_library_output};
-use crate::cluster::cluster_file::ClusterFile;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::Stage;
 use crate::running::temporary::TemporaryDirectory;
 use crate::servers::setup::{STEP, lone_machine};
 use crate::servers::site::Site;
+use squall_cluster_file::cluster_file::ClusterFile;
 
 /// The timeout for each response.
 const RESPONSE_MAX: Duration = Duration::from_secs(60);

@@ -3,22 +3,15 @@
 //! A client is either a built-in protocol connection, or a user's program that receives operations as JSON lines.
 
 mod application_run;
-pub(crate) mod calls;
 pub(crate) mod client_connections;
-pub(crate) mod client_protocol;
 pub(crate) mod command_clients;
 pub(crate) mod command_run;
 pub(crate) mod failing_calls;
 mod health_client;
 mod health_run;
-pub(crate) mod http_client;
-pub(crate) mod http_conditions;
-pub(crate) mod http_headers;
-pub(crate) mod large_values;
 pub(crate) mod line_client;
 mod lone_client;
 mod pages;
-pub(crate) mod redis_client;
 pub(crate) mod rust_clients;
 mod served_guarantees;
 pub(crate) mod served_workloads;
@@ -34,13 +27,14 @@ use squall_engine::sans_io::{Blame, RequestId};
 use squall_workloads::OpError;
 use squall_workloads::application::PROBE_TIMEOUT_MS;
 
-use crate::clients::calls::{Call, Reply, shortened};
 use crate::clients::client_connections::{ClientConnection, ConnectionPool, closed};
-use crate::clients::client_protocol::ClientProtocol;
-use crate::clients::http_client::{HttpStep, keeps_connection};
-use crate::clients::large_values::LargeValues;
 use crate::clients::line_client::ANSWER_BYTES_MAX;
 use crate::servers::machine::{Machine, MachineProgram};
+use squall_clients::calls::{Call, Reply, shortened};
+use squall_clients::http_client::{HttpStep, keeps_connection};
+use squall_clients::large_values::LargeValues;
+use squall_clients::redis_client;
+use squall_cluster_file::client_protocol::ClientProtocol;
 
 use crate::clients::served_workloads::{OpOf, ServedWorkload};
 

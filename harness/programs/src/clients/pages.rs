@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use squall_engine::sim::elapsed;
 
-use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::ports::{PortKind, Target};
 use crate::network::connection::Connection;
 use crate::servers::machine::Machine;
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::ports::{PortKind, Target};
 
 /// The pause between a response and the next request.
 const INTERVAL: Duration = Duration::from_secs(1);

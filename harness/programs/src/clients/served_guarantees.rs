@@ -5,13 +5,8 @@ use squall_checker::Value;
 use squall_workloads::choice::WorkloadSettings;
 use squall_workloads::guarantees::{Answer, Guarantee, GuaranteeOp, GuaranteeWorkload, Request};
 
-use crate::clients::calls::{Call, integer, register_value};
 use crate::clients::served_workloads::{Decoded, ServedWorkload, acknowledged};
-
-/// The workloads that need a client program.
-pub(super) const OF_PROGRAMS: [&str; 4] = ["versions", "watch", "lease", "queue"];
-/// The name and required functions of the convergence workload, which every client type supports.
-pub(super) const CONVERGENCE: (&str, &[&str]) = ("convergence", &["read", "write"]);
+use squall_clients::calls::{Call, integer, register_value};
 
 impl ServedWorkload for GuaranteeWorkload {
     fn with_settings(&self, settings: &WorkloadSettings) -> Self {

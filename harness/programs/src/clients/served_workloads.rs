@@ -18,18 +18,7 @@ use squall_workloads::{
     Workload,
 };
 
-use crate::clients::calls::{Call, integer, register_value};
-
-/// Each workload's name and the client functions it requires.
-pub(crate) const SERVED_WORKLOADS: [(&str, &[&str]); 7] = [
-    ("register", &["read", "write"]),
-    ("append", &["append", "read_list"]),
-    ("transactions", &["txn"]),
-    ("bank", &["transfer", "read_balances"]),
-    ("set", &["add", "read_set"]),
-    ("counter", &["increment", "read_counter"]),
-    ("log", &["send", "poll"]),
-];
+use squall_clients::calls::{Call, integer, register_value};
 
 pub(crate) type OpOf<W> = <<W as Workload>::Spec as Spec>::Op;
 

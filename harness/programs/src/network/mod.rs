@@ -16,12 +16,12 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use crate::cluster::ports::{Ports, Target};
 use crate::network::connection::Connection;
 use crate::network::packets::Datagram;
 use crate::network::wire::Wire;
 use crate::running::node_program::NodeProgram;
 use crate::snapshots::logged::LoggedRoutes;
+use squall_cluster_file::ports::{Ports, Target};
 
 /// Selects a node's server machine or its client machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use squall_tracer::Routes;
 
-use crate::cluster::ports::{PortKind, Ports, Target};
 use crate::network::connection::Connection;
 use crate::network::packets::Datagram;
 use crate::network::wire::{OutboundEvent, Wire};
@@ -17,6 +16,7 @@ use crate::running::node_program::NodeProgram;
 use crate::servers::server_run::ServerRun;
 use crate::snapshots::logged::LoggedRoutes;
 use crate::snapshots::replay_log::Slot;
+use squall_cluster_file::ports::{PortKind, Ports, Target};
 
 /// Source ports for Squall's built-in clients. They are below the ephemeral port range that programs use.
 const SOURCES: std::ops::Range<u16> = 10_000..30_000;

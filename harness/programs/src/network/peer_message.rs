@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use squall_engine::facts::{Content, Segment};
 
-use crate::cluster::ports::{PortKind, Target};
 use crate::network::packets::Datagram;
 use crate::network::payloads::{excerpt, payload_text};
+use squall_cluster_file::ports::{PortKind, Target};
 
 /// Identifies one end of a connection: the initiating node, its restart count, a serial number, and whether this is the
 /// initiator's end.

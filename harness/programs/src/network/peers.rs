@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::cluster::ports::Target;
 use crate::network::Outgoing;
 use crate::network::connection::{Connection, Sent};
 use crate::network::keepalive::Silence;
 use crate::network::peer_message::{ConnectionId, PeerMessage, Report, is_of_client};
 use crate::servers::machine::Machine;
+use squall_cluster_file::ports::Target;
 
 /// The interval between keepalive reports for open connections, and between connection attempts.
 pub(crate) const ALIVE: Duration = Duration::from_millis(500);

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use squall_tracer::{Routes, Traffic, isolate_network, settle_network, widen};
 
-use crate::cluster::ports::{PortKind, Ports, Target};
 use crate::network::connection::{Connection, relay};
 use crate::network::packets::Datagram;
 use crate::network::{Launch, Network, Outgoing, Side};
 use crate::running::node_program::NodeProgram;
 use crate::servers::server_run::ServerRun;
+use squall_cluster_file::ports::{PortKind, Ports, Target};
 
 /// The base port for the per-node listeners that receive redirected connections.
 const LISTENERS: u16 = 23_000;

@@ -14,15 +14,15 @@ use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
 use squall_tracer::{DiskRules, FileCorruption, Program, StallChoice, Stalls, Tearing};
 use squall_workloads::Decide;
 
-use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::disk_keys::FileSystem;
-use crate::cluster::leader::Traffic;
-use crate::cluster::operator::OperatorQueue;
 use crate::running::disk_faults::DiskFaults;
+use crate::running::operator_queue::OperatorQueue;
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::{Stage, lock};
+use crate::running::traffic::Traffic;
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::logged_program::LoggedProgram;
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::disk_keys::FileSystem;
 
 /// Strategies for selecting the system calls at which threads stall. Each stall fault picks one at random.
 const STALL_CHOICES: [StallChoice; 4] =

@@ -12,11 +12,11 @@ use std::{fmt, fs, io};
 use squall_engine::trial::RunContext;
 use squall_tracer::{DATA_DIRECTORY, Routes, Sandbox};
 
-use crate::cluster::cluster_file::ClusterFile;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::Stage;
 use crate::servers::setup::{STEP, Setup, lone_machine};
+use squall_cluster_file::cluster_file::ClusterFile;
 
 /// The archive's path inside a sandbox. It is outside the simulated disk.
 const PATH: &str = "/squall/classes.jsa";

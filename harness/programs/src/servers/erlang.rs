@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use squall_tracer::Command;
 
-use crate::cluster::cluster_file::ClusterFile;
-use crate::running::search_path::find_program;
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::search_path::find_program;
 
 /// Erlang prepends the flags in this environment variable, so the user's flags take precedence.
 const VARIABLE: &str = "ERL_AFLAGS";

@@ -5,9 +5,9 @@ use std::time::Duration;
 use squall_checker::ViolationKind;
 use squall_tracer::End;
 
-use crate::clients::client_protocol::CommandLine;
-use crate::cluster::lifecycle::RetryPolicy;
 use crate::servers::machine::{Machine, MachineProgram};
+use squall_cluster_file::client_protocol::CommandLine;
+use squall_cluster_file::lifecycle::RetryPolicy;
 
 /// A helper command that is running or waiting for its next attempt.
 #[derive(Debug, Default)]

@@ -6,14 +6,14 @@ use squall_checker::ViolationKind;
 use squall_engine::sim::elapsed;
 use squall_tracer::End;
 
-use crate::cluster::leader::LeaderDetection;
-use crate::cluster::lifecycle::{CHECK, RetryPolicy, Task};
-use crate::cluster::operator::Step;
-use crate::cluster::role::Condition;
 use crate::running::exit_reason::ExitReason;
+use crate::running::operator_queue::Step;
 use crate::servers::helper_command::HelperCommand;
 use crate::servers::machine::{Machine, MachineProgram};
 use crate::servers::post_start::PostStart;
+use squall_cluster_file::leader::LeaderDetection;
+use squall_cluster_file::lifecycle::{CHECK, RetryPolicy, Task};
+use squall_cluster_file::role::Condition;
 
 /// The delay before restarting an exited process, if the cluster file enables restarts.
 const RESTART: Duration = Duration::from_secs(1);

@@ -14,13 +14,13 @@ use squall_workloads::OpError;
 use squall_workloads::application::APPLICATION;
 use squall_workloads::test_commands::HEALTH;
 
-use crate::clients::calls::{Call, Reply};
 use crate::clients::failing_calls::FailingCalls;
-use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::lifecycle::Task;
-use crate::cluster::ports::Ports;
-use crate::cluster::role::Condition;
 use crate::servers::exits::{Exits, SETTLING};
+use squall_clients::calls::{Call, Reply};
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::lifecycle::Task;
+use squall_cluster_file::ports::Ports;
+use squall_cluster_file::role::Condition;
 
 /// In a run with faults, a server that has never responded counts as unresponsive after this many requests. Without
 /// faults, one request is enough.

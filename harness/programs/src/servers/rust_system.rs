@@ -12,9 +12,9 @@ use squall_workloads::Workload;
 
 use crate::ServerSystem;
 use crate::clients::rust_clients::RustClients;
-use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::rust_nodes::RustNodes;
 use crate::running::program_run::ProgramRun;
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::rust_nodes::RustNodes;
 
 /// The note reported when a system defines `probe` or `settled` checks, which cannot run across processes.
 pub const WITHOUT_CHECKS: &str = "`probe` and `settled` are not called, because the nodes run in separate processes and share nothing with them";

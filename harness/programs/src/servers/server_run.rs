@@ -6,8 +6,6 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use squall_tracer::CoverageCollector;
 
-use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::ports::Ports;
 use crate::network::keepalive::TickCounts;
 use crate::running::activity::Activity;
 use crate::running::hardware::Hardware;
@@ -17,6 +15,8 @@ use crate::servers::readiness::Readiness;
 use crate::servers::setup::Setup;
 use crate::snapshots::logged::LoggedRoutes;
 use crate::snapshots::replay_log::Slot;
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::ports::Ports;
 
 /// The configuration and state shared by all servers in a run.
 #[derive(Debug)]

@@ -14,13 +14,13 @@ use squall_engine::sim::CLOCK_START;
 use squall_engine::trial::RunContext;
 use squall_tracer::{Command, DATA_DIRECTORY, HostFiles, Routes, Sandbox, isolate_network};
 
-use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::ports::Ports;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::{Stage, lock};
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::replay_log::Slot;
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::ports::Ports;
 
 /// The timeout for the `setup` command.
 const SETUP_MAX: Duration = Duration::from_secs(600);

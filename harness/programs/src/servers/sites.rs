@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use squall_tracer::{HostFiles, LaunchError, Sandbox};
 
-use crate::cluster::members::Member;
 use crate::network::Side;
 use crate::servers::server_run::ServerRun;
 use crate::servers::site::Site;
+use squall_cluster_file::members::Member;
 
 /// The name of the machine shared by all clients in a run.
 const CLIENTS: &str = "clients";

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Machine;
-use crate::cluster::ports::PortKind;
-use crate::cluster::role::Condition;
 use crate::servers::readiness::UnmetCondition;
+use squall_cluster_file::ports::PortKind;
+use squall_cluster_file::role::Condition;
 
 /// In real-time mode, the interval between connection probes to a server that is not yet known to be up.
 const PROBE: Duration = Duration::from_millis(500);

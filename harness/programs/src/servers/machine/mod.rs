@@ -15,14 +15,6 @@ use squall_engine::trial::own_process;
 use squall_tracer::Command;
 use squall_workloads::OpError;
 
-use crate::clients::client_protocol::CommandLine;
-use crate::cluster::cluster_file::ClusterFile;
-use crate::cluster::leader::LeaderDetection;
-use crate::cluster::lifecycle::Task;
-use crate::cluster::operator::{OperatorQueue, Step};
-use crate::cluster::placeholders::literal;
-use crate::cluster::ports::{PortKind, Ports, Target};
-use crate::cluster::role::{CompletionPolicy, Hook, Role};
 use crate::network::connection::Connection;
 use crate::network::keepalive::TickCounts;
 use crate::network::own_network::OwnNetwork;
@@ -31,6 +23,7 @@ use crate::network::shared_network::SharedNetwork;
 use crate::network::{Network, Outgoing, Side};
 use crate::running::hardware::Tuning;
 use crate::running::node_program::{NodeProgram, NodeTime};
+use crate::running::operator_queue::{OperatorQueue, Step};
 use crate::running::progress::{Stage, lock};
 use crate::running::stream_log::SERVER;
 use crate::servers::erlang;
@@ -39,6 +32,13 @@ use crate::servers::server_run::ServerRun;
 use crate::servers::setup::set_up_on_host;
 use crate::servers::site::Site;
 use crate::snapshots::logged::LoggedAssertions;
+use squall_cluster_file::client_protocol::CommandLine;
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::leader::LeaderDetection;
+use squall_cluster_file::lifecycle::Task;
+use squall_cluster_file::placeholders::literal;
+use squall_cluster_file::ports::{PortKind, Ports, Target};
+use squall_cluster_file::role::{CompletionPolicy, Hook, Role};
 
 /// When machines have their own IP addresses, one in this many connections is reset rather than surviving a partition.
 const CONNECTIONS_PER_RESET: u64 = 4;

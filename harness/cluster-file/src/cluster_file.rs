@@ -1,0 +1,544 @@
+//! The cluster file, which specifies the number of servers, the command that starts each one, and the client protocol.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use squall_engine::nemesis::{ServerNames, ToleratedCorruption};
+use squall_engine::trial::limits::RECOVERY_MS_MAX;
+use squall_workloads::guarantees::Capabilities;
+use squall_workloads::test_commands::{TestCommands, test_commands};
+
+use crate::client_protocol::{ClientProtocol, CommandLine};
+use crate::compose;
+use crate::container::TESTS;
+use crate::description::Description;
+use crate::disk_keys::FileSystem;
+use crate::leader::LeaderDetection;
+use crate::lifecycle::{Lifecycle, ReadyCheck};
+use crate::machine_keys::{Date, Limits};
+use crate::members::{self, Member};
+use crate::placeholders::{ConfigError, Placeholders, Placement};
+use crate::ports::{PortKind, Ports};
+use crate::role::Role;
+use crate::rust_nodes::RustNodes;
+use crate::test_directory;
+use squall_clients::large_values::LargeValues;
+
+/// The default timeout for a test command, in simulated seconds.
+const COMMAND_TIMEOUT_S: u32 = 600;
+
+/// A parsed cluster file, which describes the servers under test.
+#[derive(Clone, Debug)]
+pub struct ClusterFile {
+    /// The number of machines that serve clients. These machines are numbered first.
+    #[doc(hidden)]
+    pub servers: u32,
+    /// The number of machines subject to faults. They are numbered before the exempt machines.
+    #[doc(hidden)]
+    pub nodes: u32,
+    #[doc(hidden)]
+    pub members: Vec<Member>,
+    /// The machines that run regardless of the workload. Excludes the extra machine that `test_machine` adds for test
+    /// commands.
+    placements: Vec<Placement>,
+    /// True if the machines are defined by roles or by a Compose file.
+    #[doc(hidden)]
+    pub has_roles: bool,
+    pub(crate) compose: Option<PathBuf>,
+    /// Notes about settings in the file that have no effect in the simulation.
+    #[doc(hidden)]
+    pub notes: Vec<String>,
+    /// The client port, if each machine has its own IP address.
+    port: Option<u16>,
+    /// The client port of each server, if the servers share localhost and dictate their ports.
+    #[doc(hidden)]
+    pub client_ports: Vec<u16>,
+    warnings: Vec<String>,
+    #[doc(hidden)]
+    pub lifecycle: Lifecycle,
+    /// How soon the servers must serve requests again after faults end, if configured.
+    #[doc(hidden)]
+    pub recovery_ms: Option<u64>,
+    /// The client operation timeout, if configured.
+    #[doc(hidden)]
+    pub timeout_ms: Option<u64>,
+    /// True if faults may be injected before the cluster has formed.
+    #[doc(hidden)]
+    pub has_boot_faults: bool,
+    #[doc(hidden)]
+    pub date: Date,
+    #[doc(hidden)]
+    pub limits: Limits,
+    #[doc(hidden)]
+    pub environment: BTreeMap<String, String>,
+    client: Option<ClientProtocol>,
+    capabilities: Capabilities,
+    /// The large values that the servers accept, if any.
+    #[doc(hidden)]
+    pub large_values: Option<LargeValues>,
+    /// The host directory that contains the test commands, and their names.
+    pub(crate) tests: Option<(PathBuf, Vec<String>)>,
+    /// The timeout for a test command, in simulated time.
+    #[doc(hidden)]
+    pub command_timeout: Duration,
+    /// True if a program signals `setup_complete`. If not configured, this is detected during the first run.
+    #[doc(hidden)]
+    pub signals_setup: OnceLock<bool>,
+    /// True if servers advertise their addresses to each other, and so bypass Squall's proxy in real-time mode.
+    #[doc(hidden)]
+    pub is_direct: bool,
+    workload: Option<String>,
+    #[doc(hidden)]
+    pub disk: FileSystem,
+    #[doc(hidden)]
+    pub survives: ToleratedCorruption,
+    /// The node configuration, if the cluster comes from a Rust test.
+    #[doc(hidden)]
+    pub rust: Option<RustNodes>,
+    /// The directory that contains the cluster file.
+    pub(crate) directory: PathBuf,
+    path: PathBuf,
+}
+
+/// An error that makes a cluster file unusable.
+#[derive(Debug, thiserror::Error)]
+#[error("{path}: {reason}")]
+pub struct ClusterFileError {
+    path: String,
+    reason: String,
+}
+
+/// Prefixes an error message with the number of the first non-comment line that contains the offending text.
+fn locate(text: &str, ConfigError(part, words): ConfigError) -> String {
+    let line = text
+        .lines()
+        .position(|line| !part.is_empty() && !line.trim_start().starts_with('#') && line.contains(&part));
+    line.map_or_else(|| words.clone(), |line| format!("line {}: {words}", line + 1))
+}
+
+/// Returns true if `text` is a non-empty TOML table. A cluster file may have any extension.
+fn is_toml(text: &str) -> bool {
+    toml::from_str::<toml::Table>(text).is_ok_and(|table| !table.is_empty())
+}
+
+fn count(machines: usize) -> u32 {
+    u32::try_from(machines).expect("few nodes")
+}
+
+impl ClusterFile {
+    /// Reads a cluster file or a Compose file.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read or does not describe a cluster.
+    pub fn read(path: &Path) -> Result<Self, ClusterFileError> {
+        let error = |reason| ClusterFileError { path: path.display().to_string(), reason };
+        let text = fs::read_to_string(path).map_err(|reason| error(reason.to_string()))?;
+        let directory =
+            path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let directory = fs::canonicalize(directory).map_err(|reason| error(reason.to_string()))?;
+        let cluster = match path.file_name().filter(|_| compose::is_compose_file(path) && !is_toml(&text)) {
+            Some(name) => Self::described(Description::of_compose(name.into()), directory)
+                .map_err(|ConfigError(_, words)| words),
+            None => Self::parse(&text, directory),
+        };
+        Ok(Self { path: path.to_owned(), ..cluster.map_err(error)? })
+    }
+
+    /// Creates an error for this cluster file with the given `reason`.
+    #[doc(hidden)]
+    pub fn error(&self, reason: String) -> ClusterFileError {
+        ClusterFileError { path: self.path.display().to_string(), reason }
+    }
+
+    /// Returns a warning for each key of the file that has no effect.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.iter().map(|warning| format!("{}: {warning}", self.path.display())).collect()
+    }
+
+    pub(crate) fn parse(text: &str, directory: PathBuf) -> Result<Self, String> {
+        Self::described(Description::parse(text)?, directory).map_err(|mistake| locate(text, mistake))
+    }
+
+    fn described(mut description: Description, directory: PathBuf) -> Result<Self, ConfigError> {
+        let compose = description.compose.as_ref().map(|name| directory.join(name));
+        let services = compose.as_deref().map(compose::roles).transpose();
+        let (services, mut notes) =
+            services.map_err(|words| ConfigError("compose".into(), words))?.unwrap_or_default();
+        let warnings = description.warnings();
+        let members = description.take_members(services, &directory)?;
+        notes.extend(members::image_notes(&members));
+        let (lifecycle, has_roles) =
+            (description.take_lifecycle(&members, &directory)?, description.has_roles());
+        let (client_ports, timeout_ms) = (description.client_ports()?, description.timeout_ms()?);
+        let Description { environment, client, tests, direct, .. } = description;
+        if client.is_none() && tests.is_none() && !has_roles {
+            return Err(ConfigError(
+                String::new(),
+                "it needs a [client], or `tests`, the directory of test commands".into(),
+            ));
+        }
+        if let Some(mistake) = client.as_ref().and_then(ClientProtocol::mistake) {
+            return Err(ConfigError("[client]".into(), mistake));
+        }
+        let tests = tests
+            .map(|tests| directory.join(tests))
+            .map(|tests| test_directory::commands(&tests).map(|names| (tests, names)))
+            .transpose();
+        let tests = tests.map_err(|words| ConfigError("tests".into(), words))?;
+        let command_timeout =
+            Duration::from_secs(description.command_timeout_s.map_or(COMMAND_TIMEOUT_S, Into::into).into());
+        let signals_setup = description.setup_complete.map_or_else(OnceLock::new, OnceLock::from);
+        let placed = members.iter().filter(|member| has_roles || member.role.has_faults);
+        let cluster = Self {
+            servers: count(members.iter().filter(|member| member.role.is_client_facing).count()),
+            nodes: count(members.iter().filter(|member| member.role.has_faults).count()),
+            placements: placed.map(|member| member.placement.clone()).collect(),
+            members,
+            has_roles,
+            compose,
+            notes,
+            port: description.port.map(u16::from),
+            client_ports,
+            warnings,
+            lifecycle,
+            recovery_ms: description.recovery_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000),
+            timeout_ms,
+            has_boot_faults: description.boot_faults.unwrap_or(true),
+            date: description.date,
+            limits: description.limits,
+            environment,
+            client,
+            tests,
+            command_timeout,
+            signals_setup,
+            is_direct: direct,
+            workload: description.workload,
+            capabilities: description.capabilities.unwrap_or_default(),
+            large_values: description.value_bytes_max,
+            disk: description.disk,
+            survives: description.survives,
+            rust: None,
+            directory,
+            path: PathBuf::new(),
+        };
+        cluster.check_placeholders()?;
+        Ok(cluster)
+    }
+
+    /// Checks that every placeholder is known and that no command is empty after substitution.
+    fn check_placeholders(&self) -> Result<(), ConfigError> {
+        let ports = self.simulated_ports();
+        for (number, Member { role, placement, .. }) in (1..).zip(&self.members) {
+            let places = self.places(number, &ports);
+            for command in self.lifecycle.commands().chain(self.client_command()).chain(role.commands()) {
+                if places.fill_words(command.words())?.is_empty() {
+                    let first = &command.words()[0];
+                    return Err(ConfigError(
+                        first.clone(),
+                        format!("a command is empty on {}; `true` does nothing", placement.name),
+                    ));
+                }
+            }
+            for text in self.environment.values().chain(role.environment.values()) {
+                places.fill(text)?;
+            }
+            for (name, text) in &self.lifecycle.files {
+                places.fill(text).map_err(|ConfigError(_, words)| {
+                    ConfigError(name.clone(), format!("the file {name}: {words}"))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn places<'a>(&'a self, node: u32, ports: &'a Ports) -> Placeholders<'a> {
+        Placeholders { node, servers: self.servers, placements: &self.placements, ports }
+    }
+
+    #[doc(hidden)]
+    pub fn client_command(&self) -> Option<&CommandLine> {
+        if let Some(ClientProtocol::Command { command, .. }) = &self.client { Some(command) } else { None }
+    }
+
+    /// Returns the ports and addresses assigned to the nodes when they run in simulated time.
+    #[doc(hidden)]
+    pub fn simulated_ports(&self) -> Ports {
+        if self.port.is_none() && !self.has_roles {
+            let mut ports = Ports::fixed(self.nodes);
+            for (node, port) in (1..).zip(&self.client_ports) {
+                ports.replace((node, PortKind::Client), *port);
+            }
+            return ports;
+        }
+        Ports::addressed(self.members.iter().map(|member| member.address).collect(), self.port.unwrap_or(0))
+    }
+
+    /// Returns the number of machines, including the test machine.
+    #[doc(hidden)]
+    pub fn machines(&self) -> u32 {
+        count(self.members.len())
+    }
+
+    /// Returns the limit on the memory of all snapshots in one process.
+    #[doc(hidden)]
+    pub fn snapshots_bytes_max(&self) -> u64 {
+        self.limits.snapshots_bytes()
+    }
+
+    /// Returns the number of machines that run regardless of the workload.
+    #[doc(hidden)]
+    #[inline]
+    pub fn placements(&self) -> u32 {
+        count(self.placements.len())
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn member(&self, node: u32) -> &Member {
+        &self.members[node as usize - 1]
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn role(&self, node: u32) -> &Role {
+        &self.member(node).role
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn name(&self, node: u32) -> &str {
+        &self.member(node).placement.name
+    }
+
+    /// Returns the custom node names, or an empty list if the nodes have their default names.
+    #[doc(hidden)]
+    pub fn names(&self) -> ServerNames {
+        ServerNames(
+            self.placements
+                .iter()
+                .filter(|_| self.has_roles)
+                .map(|placement| placement.name.clone())
+                .collect(),
+        )
+    }
+
+    /// Returns true if a run can be checked by machine health alone, without clients or test commands.
+    #[doc(hidden)]
+    pub fn shows_health(&self) -> bool {
+        self.has_roles
+    }
+
+    /// Returns the client protocol.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the cluster file has no `[client]` table.
+    #[doc(hidden)]
+    #[inline]
+    pub fn protocol(&self) -> &ClientProtocol {
+        self.client.as_ref().expect("clients of registers need a protocol")
+    }
+
+    /// Returns true unless the cluster file has a `[client]` table that does not support `function`.
+    #[doc(hidden)]
+    pub fn has_function(&self, function: &str) -> bool {
+        self.client.as_ref().is_none_or(|client| client.has(function))
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_client_programs(&self) -> bool {
+        matches!(self.client, Some(ClientProtocol::Command { .. }))
+    }
+
+    /// Returns true if the configured client supports the `register` workload.
+    pub fn has_registers(&self) -> bool {
+        self.client_workloads().iter().any(|(name, lacking)| *name == "register" && lacking.is_empty())
+    }
+
+    /// Returns each client workload's name and the requests it needs that `[client]` does not define.
+    #[doc(hidden)]
+    pub fn client_workloads(&self) -> Vec<(&'static str, Vec<&'static str>)> {
+        self.client.as_ref().map(ClientProtocol::workloads).unwrap_or_default()
+    }
+
+    /// Returns the optional guarantees and client functions that the cluster file declares.
+    #[doc(hidden)]
+    pub fn capabilities(&self) -> Capabilities {
+        self.capabilities
+    }
+
+    /// Returns the workload specified in the cluster file, if any.
+    pub fn workload(&self) -> Option<&str> {
+        self.workload.as_deref()
+    }
+
+    /// Returns the project's test commands as a workload, if the `tests` directory or the container images provide any.
+    pub fn test_commands(&self) -> Option<TestCommands> {
+        let names: std::collections::BTreeSet<_> = match &self.tests {
+            Some((_, names)) => names.iter().collect(),
+            None => self.testers().into_iter().flat_map(|node| self.role(node).tests()).collect(),
+        };
+        (!names.is_empty()).then(|| test_commands(names.into_iter().map(String::as_str)))
+    }
+
+    /// Returns the machines that run the test commands of their containers. A server is among them only if it has a
+    /// command that no machine exempt from faults has.
+    #[doc(hidden)]
+    pub fn testers(&self) -> Vec<u32> {
+        let tests = |node: u32| self.role(node).tests();
+        let exempt = (self.nodes + 1..=self.machines()).filter(|node| !tests(*node).is_empty());
+        let is_missing = |name: &String| !exempt.clone().any(|node| tests(node).contains(name));
+        (1..=self.servers).filter(|node| tests(*node).iter().any(is_missing)).chain(exempt.clone()).collect()
+    }
+
+    /// Returns the longest `time` among the health checks of fault targets, up to the limit for recovery timeouts.
+    #[doc(hidden)]
+    pub fn longest_of_checks_ms(&self, time: fn(&ReadyCheck) -> Duration) -> u64 {
+        let checks = (1..=self.nodes).filter_map(|node| self.role(node).check.as_ref());
+        let longest = checks.map(time).max().unwrap_or_default();
+        u64::try_from(longest.as_millis()).unwrap_or(u64::MAX).min(RECOVERY_MS_MAX)
+    }
+
+    /// Returns true if all test commands run on the last machine, which is exempt from faults.
+    #[doc(hidden)]
+    pub fn has_test_machine(&self) -> bool {
+        let last = self.role(self.machines());
+        !last.has_faults && (self.tests.is_some() || self.testers() == [self.machines()])
+    }
+
+    /// Returns true if the test commands come from a host directory rather than an image.
+    #[doc(hidden)]
+    pub fn has_test_directory(&self) -> bool {
+        self.tests.is_some()
+    }
+
+    /// Returns the path of a test command, or `None` if this node's image does not contain it.
+    #[doc(hidden)]
+    pub fn test_command(&self, node: u32, name: &str) -> Option<PathBuf> {
+        match &self.tests {
+            Some((directory, _)) => Some(directory.join(name)),
+            None => {
+                self.role(node).tests().iter().any(|own| own == name).then(|| Path::new(TESTS).join(name))
+            }
+        }
+    }
+
+    /// Returns the commands for a node's long-running processes: the server, then its sidecars.
+    #[doc(hidden)]
+    pub fn services(&self, node: u32, is_upgraded: bool) -> Vec<&CommandLine> {
+        let upgrade = self.lifecycle.operator.upgrade.as_ref().filter(|_| is_upgraded);
+        let sidecars = self.lifecycle.sidecars.iter().filter(|_| node <= self.servers);
+        [upgrade.unwrap_or(&self.role(node).command)].into_iter().chain(sidecars).collect()
+    }
+
+    /// Returns how to detect that `node` is the leader. Always `None` for monitor nodes.
+    #[doc(hidden)]
+    #[inline]
+    pub fn leader_detection(&self, node: u32) -> Option<&LeaderDetection> {
+        self.lifecycle.leader.as_ref().filter(|_| node <= self.servers)
+    }
+
+    /// Returns true if the cluster file specifies a client port for `node`.
+    #[doc(hidden)]
+    #[inline]
+    pub fn serves_clients(&self, node: u32) -> bool {
+        if self.has_roles && self.port.is_none() {
+            return false;
+        }
+        if self.port.is_some() || !self.client_ports.is_empty() || node > self.servers {
+            // A Rust system does not declare its port.
+            return node <= self.servers && self.rust.is_none();
+        }
+        let places = ["{client".to_owned(), format!("{{n{node}.client")];
+        let mut own_parts = self
+            .role(node)
+            .command
+            .words()
+            .iter()
+            .filter_map(|word| word.split("{each:").next()?.split("{others:").next());
+        own_parts.any(|part| places.iter().any(|place| part.contains(place)))
+    }
+
+    /// Returns true if a built-in client connects to a port that the start command does not mention.
+    #[doc(hidden)]
+    pub fn lacks_client_port(&self) -> bool {
+        self.client.is_some() && !self.has_client_programs() && self.port.is_none() && !self.serves_clients(1)
+    }
+
+    /// Describes a server's readiness condition, for use in error messages.
+    #[doc(hidden)]
+    pub fn readiness_condition(&self, node: u32, ports: &Ports) -> String {
+        if self.serves_clients(node) {
+            return format!("listened on its client port, {}", ports.of(node, PortKind::Client));
+        }
+        "listened on any port, or reached another node".into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(head: &str) -> Result<ClusterFile, String> {
+        ClusterFile::parse(&format!("{head}\n[client]\nkind = \"redis\""), ".".into())
+    }
+
+    #[test]
+    fn mistakes_have_their_line_and_a_remedy() {
+        let cases = [
+            ("nodes = 0\ncommand = 's'", "line 1: nodes is 0; it must be between 1 and 9"),
+            ("value_bytes_max = 5", "value_bytes_max must be between 64 and 1048576"),
+            ("nodes = 2", "it needs a command, which starts each node"),
+            ("nodes = 2\ncommands = ['s']", "line 2: it has 1 commands for 2 nodes; give each node one"),
+            (
+                "# {n3.peer}\nnodes = 2\ncommand = 's {n3.peer}'",
+                "line 3: {n3.peer} refers to an unknown node; there are n1, n2",
+            ),
+            (
+                "nodes = 2\ncommand = 's'\nready = 'r {port}'",
+                "line 3: {port} is unknown; the placeholders are {name}",
+            ),
+            ("nodes = 2\ncommand = '{first:s|}'", "line 2: a command is empty on n2"),
+            (
+                "nodes = 2\ncommand = 's ${HOME'",
+                "line 2: unclosed brace: {HOME; write {{ for a literal brace",
+            ),
+            ("nodes = 2\ncommand = 's'\nfiles.a = 'b { c }'", "the file a: { c } is unknown"),
+            ("nodes = 2\ncommand = 's'\nfiles.'../a' = ''", "line 3: the file \"../a\" is not below {dir}"),
+            ("nodes = 2\ncommand = 's'\nfiles.xy = { template = 'none' }", "line 3: cannot read none"),
+            ("nodes = 2\ncommand = 's'\nfiles.a = 1", "a string, or { template = \"FILE\" }"),
+            (
+                "nodes = 7\ncommand = 's'\n[monitors]\nnodes = 3\ncommand = 'm'",
+                "line 3: 7 servers and 3 monitors",
+            ),
+            ("nodes = 2\ncommand = 's'\noperator.stop = 'SIGSTOP'", "line 3: stop cannot be SIGSTOP; write"),
+            ("nodes = 2\ncommand = 's'\n[operator]\nremove = 'r'", "line 3: a server that is removed must"),
+            ("nodes = 2\ncommand = 's'\nleader = 1", "a log message, or { command"),
+            (
+                "nodes = 2\ncommand = 's'\nmaintenance.'a: b' = 'c'",
+                "line 3: \"a: b\" is not a valid maintenance task name",
+            ),
+            ("", "it needs `nodes` and `command`, or tables"),
+            ("nodes = 2\nroles.a.command = 's'", "line 1: `nodes` is for a file without roles"),
+            ("roles.a.command = 's'", "line 2: the clients need the `port`"),
+            ("port = 1\nroles.a.nodes = 2", "line 2: role a: it needs a `command` or an `image`"),
+            ("port = 1\nroles.a.command = 's'\nroles.b.command = 's'", "as in roles.a.clients = true"),
+            ("port = 1\nroles.a = { command = 's', nodes = 65 }", "at most 64"),
+            ("port = 1\nroles.'a b'.command = 's'", "line 2: \"a b\" is not a valid machine name"),
+            ("port = 1\nroles.a = { command = 's', after = ['a'] }", "the dependencies form a cycle"),
+            ("port = 1\nroles.a = { command = 's', after = ['b'] }", "after b, which is not a role"),
+            ("port = 1\nroles.a.command = 's {b.each:{name}|,}'", "refers to an unknown role"),
+            ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
+        ];
+        for (head, expected) in cases {
+            let mistake = parse(head).expect_err("a mistake");
+            assert!(mistake.contains(expected), "{mistake}");
+        }
+    }
+}

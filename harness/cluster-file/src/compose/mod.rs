@@ -1,0 +1,171 @@
+//! Translates the services in a Compose file into roles.
+//!
+//! Compose itself resolves variables, anchors, `extends`, profiles and `env_file`, and Squall reads only the resulting
+//! JSON. See [`project`] for the schema and [`keys`] for unsupported keys.
+
+mod keys;
+mod mounts;
+mod networks;
+mod obstacles;
+mod project;
+mod sharing;
+
+use std::path::Path;
+
+use squall_images::{HealthCheck, Images, Login};
+use squall_tracer::Account;
+
+use crate::client_protocol::CommandLine;
+use crate::container::{Changes, Container, literals};
+use crate::placeholders::literal;
+use crate::role::{CompletionPolicy, Condition, Hook, Role};
+
+use obstacles::Obstacles;
+use project::{Awaited, Project, Service, ServiceHook};
+
+/// Returns true if the file extension indicates a Compose file, in YAML or JSON.
+pub fn is_compose_file(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ["yaml", "yml", "json"].iter().any(|known| ending == *known))
+}
+
+/// Returns the services of a Compose file, each with the first port that it publishes.
+///
+/// # Errors
+///
+/// Returns an error if Compose is not installed or rejects the file.
+pub fn compose_services(path: &Path) -> Result<Vec<(String, Option<u16>)>, String> {
+    let services = Project::read(path)?.services.into_iter();
+    Ok(services.map(|(name, service)| (name, service.ports.first().map(|port| port.target))).collect())
+}
+
+/// Converts a Compose file into roles, and returns notes about ignored settings. `path` must be absolute.
+pub(crate) fn roles(path: &Path) -> Result<(Vec<Role>, Vec<String>), String> {
+    let project = Project::read(path)?;
+    let mut obstacles = Obstacles::default();
+    let mut notes = obstacles.of_file(keys::check(&project)).unwrap_or_default();
+    notes.extend(networks::host_note(&project));
+    let (mut images, mut roles) = (Images::of_project(&project.directory), Vec::new());
+    for (name, service) in &project.services {
+        roles.extend(role(&project, name, service, &mut images, &mut obstacles));
+    }
+    notes.extend(obstacles.of_file(sharing::share(&project, &mut roles)).unwrap_or_default());
+    obstacles.finish()?;
+    Ok((roles, notes))
+}
+
+/// Returns the container of a service, or `None` after recording its problems.
+fn container(
+    project: &Project,
+    name: &str,
+    service: &Service,
+    images: &mut Images,
+    obstacles: &mut Obstacles,
+) -> Option<Container> {
+    let image = service.image.clone().unwrap_or_else(|| format!("{}-{name}", project.name));
+    let verb = if service.build.is_some() { "build" } else { "pull" };
+    let mounts = mounts::of(project, service).into_iter();
+    let mounts: Vec<_> = mounts.map(|mount| obstacles.of_service(name, mount)).collect();
+    let changes = Changes {
+        user: service.user.clone(),
+        groups: service.group_add.clone(),
+        directory: service.working_dir.clone(),
+        mounts: mounts.iter().flatten().cloned().collect(),
+    };
+    let image = images.get(&image, &format!("docker compose {verb} {name}"));
+    let mut container = obstacles.of_service(name, image.and_then(|image| Container::new(image, changes)))?;
+    // A variable without a value removes the image's value.
+    container.environment.retain(|name, _| service.environment.get(name) != Some(&None));
+    mounts.iter().all(Option::is_some).then_some(container)
+}
+
+/// Returns the role of a service, or `None` after recording its problems.
+fn role(
+    project: &Project,
+    name: &str,
+    service: &Service,
+    images: &mut Images,
+    obstacles: &mut Obstacles,
+) -> Option<Role> {
+    let check = obstacles.of_service(name, health_check(service));
+    let network_identity = obstacles.of_service(name, networks::network_identity(project, name, service));
+    let container = container(project, name, service, images, obstacles)?;
+    let command = container
+        .command(service.entrypoint.as_deref().map(literals), service.command.as_deref().map(literals));
+    let command = obstacles.of_service(name, command);
+    let hooks = service.post_start.iter().map(|one| hook(one, service, &container));
+    let post_start = obstacles.of_service(name, hooks.collect())?;
+    let variables =
+        service.environment.iter().filter_map(|(name, value)| Some((name.clone(), literal(value.as_ref()?))));
+    let awaited = service.depends_on.iter().filter(|(other, _)| project.services.contains_key(*other));
+    let awaits_end =
+        |other: &Service| other.depends_on.get(name).is_some_and(|on| on.condition == Awaited::End);
+    let is_job = project.services.values().any(awaits_end);
+    // A service that publishes a port is a server, even if it exits before it listens.
+    let ending = if service.ports.is_empty() {
+        CompletionPolicy::UnlessItHasListened
+    } else {
+        CompletionPolicy::Never
+    };
+    let (restarts, ending) = match service.restart_policy() {
+        "no" | "none" => (false, ending),
+        policy if policy.starts_with("on-failure") => (true, ending),
+        _ => (true, CompletionPolicy::Never),
+    };
+    Some(Role {
+        count: service.count(),
+        environment: variables.collect(),
+        check: container.check(&check?),
+        container: Some(container),
+        after: awaited.map(|(other, on)| (other.clone(), condition(on.condition))).collect(),
+        // A one-off job finishes before the first fault.
+        has_faults: !is_job,
+        restarts,
+        ending: if is_job { CompletionPolicy::Always } else { ending },
+        network_identity: network_identity?,
+        published_ports: networks::published_ports(service),
+        post_start,
+        ..Role::new(name.into(), command?)
+    })
+}
+
+fn hook(hook: &ServiceHook, service: &Service, container: &Container) -> Result<Hook, String> {
+    let account = match &hook.user {
+        Some(who) => {
+            let Login { user, group, groups, .. } = container.image.log_in(who, &service.group_add)?;
+            Account { user, group, groups }
+        }
+        None => container.account.clone(),
+    };
+    let variables = hook.environment.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
+    Ok(Hook {
+        command: CommandLine::new(literals(&hook.command)).ok_or("a `post_start` hook needs a `command`")?,
+        account,
+        directory: hook.working_dir.as_ref().map_or_else(|| container.directory.clone(), Into::into),
+        environment: variables.collect(),
+    })
+}
+
+fn condition(awaited: Awaited) -> Condition {
+    match awaited {
+        Awaited::Start => Condition::Started,
+        Awaited::Health => Condition::Ready,
+        Awaited::End => Condition::Ended,
+    }
+}
+
+fn health_check(service: &Service) -> Result<HealthCheck, String> {
+    let check = &service.healthcheck;
+    let nanoseconds = |text: &Option<String>| {
+        let text = text.as_deref().unwrap_or("0s");
+        let time = humantime::parse_duration(text).ok().and_then(|time| u64::try_from(time.as_nanos()).ok());
+        time.ok_or_else(|| format!("healthcheck: {text:?} is not a duration; write one such as 5s"))
+    };
+    Ok(HealthCheck {
+        test: if check.disable { vec!["NONE".into()] } else { check.test.clone() },
+        interval: nanoseconds(&check.interval)?,
+        timeout: nanoseconds(&check.timeout)?,
+        start_period: nanoseconds(&check.start_period)?,
+        start_interval: nanoseconds(&check.start_interval)?,
+        retries: check.retries,
+    })
+}

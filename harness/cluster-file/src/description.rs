@@ -1,0 +1,365 @@
+//! The raw TOML schema of a cluster file, and its conversion into machines and a server lifecycle.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::num::{NonZeroU16, NonZeroU32};
+use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use squall_engine::nemesis::ToleratedCorruption;
+use squall_engine::trial::limits::{MACHINES_MAX, WAIT_MS_MAX};
+use squall_workloads::guarantees::Capabilities;
+
+use crate::client_protocol::{ClientProtocol, CommandLine};
+use crate::disk_keys::{FileSystem, survived_damage};
+use crate::leader::LeaderDetection;
+use crate::lifecycle::{Lifecycle, ReadyCheck};
+use crate::machine_keys::{Date, Limits};
+use crate::maintenance::Maintenance;
+use crate::members::{self, Member};
+use crate::operator::Operator;
+use crate::placeholders::ConfigError;
+use crate::role::Role;
+use crate::role_tables::{self, RoleTable};
+use squall_clients::large_values::LargeValues;
+
+/// The maximum number of nodes when all machines share one IP address.
+const SHARING_NODES_MAX: u32 = 9;
+/// The default timeout for a cluster to become ready, in simulated time. Health checks may extend it.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const READY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
+
+/// A cluster file as deserialized, before validation.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Description {
+    nodes: Option<u32>,
+    #[serde(default)]
+    roles: BTreeMap<String, RoleTable>,
+    pub(crate) compose: Option<PathBuf>,
+    command: Option<CommandLine>,
+    #[serde(default)]
+    commands: Vec<CommandLine>,
+    #[serde(default)]
+    pub(crate) environment: BTreeMap<String, String>,
+    /// Set if the file has a `[client]` table, which `parse` then reads into `client`.
+    #[serde(rename = "client")]
+    client_table: Option<IgnoredAny>,
+    #[serde(skip)]
+    pub(crate) client: Option<ClientProtocol>,
+    pub(crate) workload: Option<String>,
+    pub(crate) capabilities: Option<Capabilities>,
+    pub(crate) value_bytes_max: Option<LargeValues>,
+    pub(crate) tests: Option<PathBuf>,
+    test_machine: Option<CommandLine>,
+    pub(crate) command_timeout_s: Option<NonZeroU32>,
+    pub(crate) boot_faults: Option<bool>,
+    pub(crate) setup_complete: Option<bool>,
+    #[serde(default)]
+    pub(crate) direct: bool,
+    #[serde(default)]
+    pub(crate) disk: FileSystem,
+    #[serde(default, deserialize_with = "survived_damage")]
+    pub(crate) survives: ToleratedCorruption,
+    pub(crate) port: Option<NonZeroU16>,
+    client_ports: Option<Vec<NonZeroU16>>,
+    #[serde(default)]
+    files: BTreeMap<String, Template>,
+    setup: Option<CommandLine>,
+    #[serde(default)]
+    sidecars: Vec<CommandLine>,
+    monitors: Option<Monitors>,
+    ready: Option<CommandLine>,
+    ready_timeout_s: Option<NonZeroU32>,
+    after_start: Option<CommandLine>,
+    #[serde(default)]
+    restart: bool,
+    leader: Option<LeaderDetection>,
+    #[serde(default)]
+    operator: Operator,
+    #[serde(default)]
+    maintenance: Maintenance,
+    pub(crate) recovery_timeout_s: Option<NonZeroU32>,
+    operation_timeout_s: Option<NonZeroU32>,
+    #[serde(default)]
+    pub(crate) date: Date,
+    #[serde(default)]
+    pub(crate) limits: Limits,
+}
+
+/// The `[monitors]` table: nodes that do not serve clients.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Monitors {
+    nodes: u32,
+    command: CommandLine,
+}
+
+/// A file template, which may contain placeholders.
+#[derive(Debug, Deserialize)]
+#[serde(untagged, deny_unknown_fields, expecting = "a string, or { template = \"FILE\" }")]
+enum Template {
+    Text(String),
+    File { template: PathBuf },
+}
+
+/// Formats an error with both its line and its key. The TOML library shows the key only if it cannot show the line.
+fn with_key(mut error: toml::de::Error) -> String {
+    let with_line = error.to_string();
+    error.set_input(None);
+    let without_line = error.to_string();
+    match without_line.strip_prefix(error.message()).map(str::trim) {
+        Some(key) if !with_line.contains(key) => format!("{}, {key}", with_line.trim_end()),
+        _ => with_line,
+    }
+}
+
+impl Description {
+    /// Deserializes the text of a cluster file.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let mut description: Self = toml::from_str(text).map_err(with_key)?;
+        if description.client_table.is_some() {
+            description.client = Some(ClientProtocol::parse(text).map_err(with_key)?);
+        }
+        Ok(description)
+    }
+
+    /// Returns a warning for each key that has no effect, whichever workload and flags the user chooses.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        const NO_CLIENT: &str = "the file has no [client]";
+        const NO_TESTS: &str = "the file has no `tests`";
+        let lacks_client = self.client.is_none();
+        let lacks_tests = self.tests.is_none() && !self.has_roles();
+        let lacks_program = !matches!(self.client, Some(ClientProtocol::Command { .. }));
+        let has_addresses = self.port.is_some() || self.has_roles();
+        let has_empty_leader = matches!(&self.leader, Some(LeaderDetection::Text(text)) if text.is_empty());
+        let rules = [
+            ("value_bytes_max", self.value_bytes_max.is_some() && lacks_client, NO_CLIENT),
+            ("operation_timeout_s", self.operation_timeout_s.is_some() && lacks_client, NO_CLIENT),
+            ("test_machine", self.test_machine.is_some() && lacks_tests, NO_TESTS),
+            ("command_timeout_s", self.command_timeout_s.is_some() && lacks_tests, NO_TESTS),
+            ("setup_complete", self.setup_complete.is_some() && lacks_tests, NO_TESTS),
+            ("capabilities", self.capabilities.is_some() && lacks_program, "there is no client program"),
+            ("direct", self.direct && has_addresses, "a file with `port` or roles cannot run in real time"),
+            ("leader", has_empty_leader, "it is empty"),
+        ];
+        let mut unused = self.client.as_ref().map(ClientProtocol::unused_keys).unwrap_or_default();
+        for (key, is_unused, reason) in rules {
+            if is_unused {
+                unused.push((key.into(), reason));
+            }
+        }
+        unused.iter().map(|(key, reason)| format!("`{key}` has no effect, because {reason}")).collect()
+    }
+
+    /// Returns the port on localhost at which each server serves clients, or nothing if Squall chooses the ports.
+    pub(crate) fn client_ports(&self) -> Result<Vec<u16>, ConfigError> {
+        let Some(ports) = &self.client_ports else { return Ok(Vec::new()) };
+        let mistake =
+            |words: &str| Err(ConfigError("client_ports".into(), format!("`client_ports` {words}")));
+        if self.port.is_some() || self.has_roles() {
+            return mistake("is for nodes that share localhost; use it without `port` and roles");
+        }
+        let distinct: BTreeSet<_> = ports.iter().collect();
+        if distinct.len() != ports.len() || u32::try_from(ports.len()).ok() != self.nodes {
+            return mistake("needs a different port for each of the `nodes`");
+        }
+        Ok(ports.iter().map(|port| port.get()).collect())
+    }
+
+    /// Returns the client operation timeout in milliseconds, if configured.
+    pub(crate) fn timeout_ms(&self) -> Result<Option<u64>, ConfigError> {
+        let timeout_ms = self.operation_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000);
+        if timeout_ms.is_some_and(|timeout_ms| timeout_ms > WAIT_MS_MAX) {
+            let words = format!("operation_timeout_s must be at most {}", WAIT_MS_MAX / 1_000);
+            return Err(ConfigError("operation_timeout_s".into(), words));
+        }
+        Ok(timeout_ms)
+    }
+
+    /// Returns a description that only references a Compose file.
+    pub(crate) fn of_compose(name: PathBuf) -> Self {
+        Self { compose: Some(name), ..Self::default() }
+    }
+
+    pub(crate) fn has_roles(&self) -> bool {
+        self.compose.is_some() || !self.roles.is_empty()
+    }
+
+    /// Consumes the machine-related keys and builds the cluster members. `services` come from the Compose file.
+    pub(crate) fn take_members(
+        &mut self,
+        services: Vec<Role>,
+        directory: &Path,
+    ) -> Result<Vec<Member>, ConfigError> {
+        let mut roles =
+            if self.has_roles() { self.named_roles(services, directory)? } else { self.take_short_form()? };
+        for role in &mut roles {
+            role.restarts |= self.restart;
+            if role.is_client_facing
+                && let Some(ready) = &self.ready
+            {
+                role.check = Some(ReadyCheck::new(ready.clone()));
+            }
+        }
+        if self.has_roles() { members::of_roles(roles) } else { Ok(members::numbered(roles)) }
+    }
+
+    fn named_roles(&self, services: Vec<Role>, directory: &Path) -> Result<Vec<Role>, ConfigError> {
+        let short_form = [
+            ("nodes", self.nodes.is_some()),
+            ("command", self.command.is_some()),
+            ("commands", !self.commands.is_empty()),
+            ("monitors", self.monitors.is_some()),
+            ("test_machine", self.test_machine.is_some()),
+        ];
+        if let Some((key, _)) = short_form.into_iter().find(|(_, is_given)| *is_given) {
+            return Err(ConfigError(
+                key.into(),
+                format!(
+                    "`{key}` is for a file without roles; describe these machines in a table [roles.NAME]"
+                ),
+            ));
+        }
+        if self.client.is_some() && self.port.is_none() {
+            return Err(ConfigError(
+                "[client]".into(),
+                "the clients need the `port` at which the roles serve them".into(),
+            ));
+        }
+        let mut roles = role_tables::apply(&self.roles, services, directory)?;
+        role_tables::choose_client_facing(&mut roles, self.client.is_some())?;
+        if self.setup.is_some() && roles.iter().any(|role| role.is_client_facing && role.container.is_some())
+        {
+            return Err(ConfigError(
+                "setup".into(),
+                "`setup` cannot run in an image; let its entry point do that work".into(),
+            ));
+        }
+        Ok(roles)
+    }
+
+    /// Consumes the keys of a file without roles. Creates one role for each server, monitor and test machine.
+    fn take_short_form(&mut self) -> Result<Vec<Role>, ConfigError> {
+        let missing = || {
+            ConfigError(
+                String::new(),
+                "it needs `nodes` and `command`, or tables [roles.NAME], or `compose`".into(),
+            )
+        };
+        let servers = self.nodes.ok_or_else(missing)?;
+        let commands = self.take_commands(servers)?;
+        let nodes = commands.len();
+        let role = |(number, command): (usize, CommandLine)| Role {
+            is_client_facing: number <= servers as usize,
+            has_faults: number <= nodes,
+            ..Role::new(format!("n{number}"), command)
+        };
+        Ok((1..).zip(commands.into_iter().chain(self.test_machine.take())).map(role).collect())
+    }
+
+    /// Returns the timeout for the cluster to become ready, or `None` if nothing waits for readiness.
+    fn ready_timeout(&self, members: &[Member]) -> Option<Duration> {
+        let is_awaited = self.has_roles()
+            || self.port.is_some()
+            || self.client_ports.is_some()
+            || self.ready.is_some()
+            || self.after_start.is_some();
+        let roles = members
+            .iter()
+            .filter(|member| member.placement.number == 1)
+            .map(|member| member.role.startup_grace());
+        let usual = roles.fold(READY_TIMEOUT, Duration::saturating_add).min(READY_TIMEOUT_MAX);
+        self.ready_timeout_s
+            .map(|seconds| Duration::from_secs(seconds.get().into()))
+            .or(is_awaited.then_some(usual))
+    }
+
+    /// Consumes the lifecycle keys and builds the server lifecycle. Template paths are relative to `directory`.
+    pub(crate) fn take_lifecycle(
+        &mut self,
+        members: &[Member],
+        directory: &Path,
+    ) -> Result<Lifecycle, ConfigError> {
+        let read = |(name, template): (String, Template)| {
+            if name.is_empty()
+                || !Path::new(&name).components().all(|part| matches!(part, Component::Normal(_)))
+            {
+                return Err(ConfigError(
+                    name.clone(),
+                    format!("the file {name:?} is not below {{dir}}; give it a relative path"),
+                ));
+            }
+            match template {
+                Template::Text(text) => Ok((name, text)),
+                Template::File { template } => match fs::read_to_string(directory.join(&template)) {
+                    Ok(text) => Ok((name, text)),
+                    Err(error) => Err(ConfigError(
+                        name,
+                        format!(
+                            "cannot read {}: {error}; the path is relative to this file",
+                            template.display()
+                        ),
+                    )),
+                },
+            }
+        };
+        if let Some(mistake) = self.operator.mistake() {
+            return Err(ConfigError("operator".into(), mistake));
+        }
+        if let Some((task, mistake)) = self.maintenance.mistake() {
+            return Err(ConfigError(task, mistake));
+        }
+        let ready_timeout = self.ready_timeout(members);
+        Ok(Lifecycle {
+            files: std::mem::take(&mut self.files).into_iter().map(read).collect::<Result<_, _>>()?,
+            setup: self.setup.take(),
+            sidecars: std::mem::take(&mut self.sidecars),
+            after_start: self.after_start.take(),
+            ready_timeout,
+            leader: self
+                .leader
+                .take()
+                .filter(|sign| !matches!(sign, LeaderDetection::Text(text) if text.is_empty())),
+            operator: std::mem::take(&mut self.operator),
+            maintenance: std::mem::take(&mut self.maintenance),
+        })
+    }
+
+    /// Consumes and returns the server commands, followed by the monitor commands.
+    fn take_commands(&mut self, nodes: u32) -> Result<Vec<CommandLine>, ConfigError> {
+        let mistake = |key: &str, words: &str| Err(ConfigError(key.into(), words.into()));
+        let (most, unless) = if self.port.is_some() {
+            (MACHINES_MAX, "")
+        } else {
+            (SHARING_NODES_MAX, ", unless the file has a `port`")
+        };
+        if !(1..=most).contains(&nodes) {
+            return mistake("nodes", &format!("nodes is {nodes}; it must be between 1 and {most}{unless}"));
+        }
+        let mut commands = match (self.command.take(), self.commands.len()) {
+            (Some(command), 0) => vec![command; nodes as usize],
+            (None, count) if count == nodes as usize => std::mem::take(&mut self.commands),
+            (None, 0) => return mistake("", "it needs a command, which starts each node"),
+            (None, count) => {
+                return mistake(
+                    "commands",
+                    &format!("it has {count} commands for {nodes} nodes; give each node one"),
+                );
+            }
+            (Some(_), _) => return mistake("commands", "it has both `command` and `commands`; remove one"),
+        };
+        if let Some(Monitors { nodes: count, command }) = self.monitors.take() {
+            if count > most - nodes {
+                return mistake(
+                    "[monitors]",
+                    &format!("{nodes} servers and {count} monitors are more than {most} nodes{unless}"),
+                );
+            }
+            commands.extend(vec![command; count as usize]);
+        }
+        Ok(commands)
+    }
+}

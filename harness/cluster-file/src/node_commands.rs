@@ -1,0 +1,164 @@
+//! Builds a node's commands and initial files by substituting placeholders, and lists the host files they depend on.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use squall_tracer::{Command, Mount};
+
+use crate::client_protocol::CommandLine;
+use crate::cluster_file::ClusterFile;
+use crate::ports::Ports;
+use crate::search_path::search_path;
+
+const CHECKED: &str = "placeholders were validated when the file was read";
+
+impl ClusterFile {
+    /// Returns the command that initializes a node's disk in `directory`. Only server nodes have a setup command.
+    #[doc(hidden)]
+    pub fn setup(&self, node: u32, directory: &Path, ports: &Ports) -> Option<Command> {
+        let setup = self.lifecycle.setup.as_ref().filter(|_| node <= self.servers)?;
+        Some(self.server_command(setup.words(), node, directory, ports))
+    }
+
+    /// Returns the names and contents of a node's initial files. Omits files that become blank after substitution.
+    #[doc(hidden)]
+    pub fn first_files(&self, node: u32, ports: &Ports) -> Vec<(String, String)> {
+        let file = |(name, template): (&String, &String)| {
+            let text = self.places(node, ports).fill(template).expect(CHECKED);
+            (!text.trim().is_empty() || text == *template).then(|| (name.clone(), text))
+        };
+        self.lifecycle.files.iter().filter_map(file).collect()
+    }
+
+    /// Builds a command to run on a node's machine. A container uses its own working directory.
+    #[doc(hidden)]
+    pub fn server_command(&self, words: &[String], node: u32, directory: &Path, ports: &Ports) -> Command {
+        let role = self.role(node);
+        let variables = self.variables(&role.environment, node, ports);
+        let Some(container) = &role.container else {
+            return self.host_command(words, variables, node, directory, ports);
+        };
+        let mut words = self.places(node, ports).fill_words(words).expect(CHECKED).into_iter();
+        let command =
+            Command::new(words.next().expect("a command has words")).directory(&container.directory);
+        let command = words
+            .fold(command, Command::arg)
+            .account(container.account.clone())
+            .memory_max(self.limits.memory_bytes());
+        let mut all = container.environment.clone();
+        all.insert("HOSTNAME".into(), self.member(node).host_name().into());
+        all.extend(variables);
+        all.into_iter().fold(command, |command, (name, value)| command.env(name, value))
+    }
+
+    /// Builds a command to run as a client of `node`.
+    #[doc(hidden)]
+    pub fn clients_command(&self, words: &[String], node: u32, directory: &Path, ports: &Ports) -> Command {
+        self.host_command(words, self.variables(&BTreeMap::new(), node, ports), node, directory, ports)
+    }
+
+    /// Returns the cluster-wide environment variables merged with `own`.
+    fn variables(
+        &self,
+        own: &BTreeMap<String, String>,
+        node: u32,
+        ports: &Ports,
+    ) -> BTreeMap<String, String> {
+        let filled = |(name, value): (&String, &String)| {
+            (name.clone(), self.places(node, ports).fill(value).expect(CHECKED))
+        };
+        self.environment.iter().chain(own).map(filled).collect()
+    }
+
+    fn host_command(
+        &self,
+        words: &[String],
+        variables: BTreeMap<String, String>,
+        node: u32,
+        directory: &Path,
+        ports: &Ports,
+    ) -> Command {
+        let words = self.places(node, ports).fill_words(words).expect(CHECKED).into_iter();
+        let mut words =
+            words.map(|word| self.file(&word).map_or_else(|| word.into(), PathBuf::into_os_string));
+        let command = Command::new(words.next().expect("a command has words")).directory(directory);
+        let command = command.memory_max(self.limits.memory_bytes());
+        let command = words.fold(command, Command::arg).env("PATH", search_path()).env("HOME", "/tmp");
+        let usual = [("LANG", "C.UTF-8"), ("PYTHONDONTWRITEBYTECODE", "1"), ("GOMAXPROCS", "1")];
+        let usual = usual.into_iter().filter(|(name, _)| !variables.contains_key(*name));
+        let command = usual.fold(command, |command, (name, value)| command.env(name, value));
+        variables.into_iter().fold(command, |command, (name, value)| command.env(name, value))
+    }
+
+    /// Returns all non-container commands except the client command, each paired with a node that runs it.
+    fn host_words(&self) -> impl Iterator<Item = (u32, &CommandLine)> {
+        let on_host = (1..=self.machines()).filter(|node| self.role(*node).container.is_none());
+        let own = on_host.clone().map(|node| (node, &self.role(node).command));
+        let checks = on_host.clone().filter(|node| self.member(*node).placement.number == 1);
+        let checks = checks.filter_map(|node| Some((node, &self.role(node).check.as_ref()?.command)));
+        let first_server = on_host.take(1).filter(|node| *node <= self.servers);
+        let before = first_server
+            .clone()
+            .flat_map(|node| self.lifecycle.before_ready().map(move |words| (node, words)));
+        let after =
+            first_server.flat_map(|node| self.lifecycle.after_ready().map(move |words| (node, words)));
+        // The build ID depends on this order.
+        own.chain(before).chain(checks).chain(after)
+    }
+
+    /// Returns a set of commands that together reference every host file the cluster needs.
+    #[doc(hidden)]
+    pub fn all_commands(&self, ports: &Ports) -> Vec<Command> {
+        let own = self
+            .host_words()
+            .map(|(node, words)| self.server_command(words.words(), node, &self.directory, ports));
+        let client =
+            self.client_command().map(|words| self.clients_command(words.words(), 1, &self.directory, ports));
+        let files = self.lifecycle.files.values().map(|text| Command::new(&self.directory).arg(text));
+        own.chain(client)
+            .chain(files)
+            .chain(self.rust.iter().map(|nodes| nodes.file_references()))
+            .chain(self.tests.iter().map(|(directory, _)| Command::new(directory)))
+            .collect()
+    }
+
+    /// Resolves a command argument to a file relative to the cluster file, if such a file exists.
+    fn file(&self, word: &str) -> Option<PathBuf> {
+        let path = self.directory.join(word);
+        (path.is_file() && !self.lifecycle.files.contains_key(word)).then_some(path)
+    }
+
+    /// Returns the files that identify a build: files next to the cluster file that appear as command arguments, the
+    /// test commands, the Compose file, and one file per image.
+    pub fn files(&self) -> Vec<PathBuf> {
+        let arguments = self.host_words().flat_map(|(_, command)| &command.words()[1..]);
+        let tests =
+            self.tests.iter().flat_map(|(directory, names)| names.iter().map(|name| directory.join(name)));
+        let mut of_containers: Vec<PathBuf> = self.compose.iter().cloned().collect();
+        for container in self.members.iter().filter_map(|member| member.role.container.as_ref()) {
+            let source = |mount: &Mount| mount.source().map(PathBuf::from);
+            for file in container.files.mounts.values().filter_map(source).chain([container.image.identity()])
+            {
+                if file.is_file() && !of_containers.contains(&file) {
+                    of_containers.push(file);
+                }
+            }
+        }
+        arguments.filter_map(|word| self.file(word)).chain(tests).chain(of_containers).collect()
+    }
+
+    /// Returns the host executables for the nodes and the client, as paths or as names to look up in `PATH`.
+    pub fn programs(&self) -> Vec<String> {
+        let ports = self.simulated_ports();
+        let program = |(node, command): (u32, &CommandLine)| {
+            let word = self.places(node, &ports).fill_words(command.words()).expect(CHECKED).swap_remove(0);
+            self.file(&word).map_or(word, |path| path.to_string_lossy().into_owned())
+        };
+        // An executable that `setup` installs on a node's disk does not exist yet.
+        let is_on_host = |word: &String| {
+            self.lifecycle.setup.is_none() || !word.contains('/') || Path::new(word).is_file()
+        };
+        let client = self.client_command().map(|command| (1, command));
+        self.host_words().chain(client).map(program).filter(is_on_host).collect()
+    }
+}

@@ -1,0 +1,135 @@
+//! A role is a group of machines that run the same program. A cluster file's servers, monitors and `[roles]` tables,
+//! and a Compose file's services, are all converted to roles.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use squall_tracer::Account;
+
+use crate::client_protocol::CommandLine;
+use crate::container::Container;
+use crate::lifecycle::ReadyCheck;
+
+#[derive(Clone, Debug)]
+pub struct Role {
+    pub name: String,
+    /// The number of machines in this role.
+    pub count: u32,
+    /// The start command, which may contain placeholders.
+    pub command: CommandLine,
+    /// The environment variables, which may contain placeholders.
+    pub environment: BTreeMap<String, String>,
+    /// The role's container, or `None` if it runs host executables.
+    pub container: Option<Container>,
+    pub check: Option<ReadyCheck>,
+    /// The roles that this role waits for before it first starts.
+    pub after: BTreeMap<String, Condition>,
+    /// True if clients send requests to this role.
+    pub is_client_facing: bool,
+    /// True if the file does not say whether this role or another one listens on `port`.
+    pub is_port_optional: bool,
+    pub has_faults: bool,
+    /// True if the program is restarted after it exits on its own.
+    pub restarts: bool,
+    pub ending: CompletionPolicy,
+    pub network_identity: NetworkIdentity,
+    pub published_ports: Vec<PublishedPort>,
+    /// The commands that run in order after the role's first start.
+    pub post_start: Vec<Hook>,
+}
+
+/// A container port that a Compose service publishes.
+#[derive(Clone, Copy, Debug)]
+pub struct PublishedPort {
+    pub number: u16,
+    /// False if the port is known to have another protocol.
+    pub may_be_http: bool,
+}
+
+/// A command that runs in a container next to its service.
+#[derive(Clone, Debug)]
+pub struct Hook {
+    pub command: CommandLine,
+    pub account: Account,
+    pub directory: PathBuf,
+    /// Variables that replace or add to those of the service. They contain no placeholders.
+    pub environment: BTreeMap<String, String>,
+}
+
+/// The state that a role must reach before a dependent role starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Condition {
+    Started,
+    Ready,
+    Ended,
+}
+
+/// When exit code 0 counts as successful completion for a role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CompletionPolicy {
+    Never,
+    /// Only if the program never listened on a port. Compose files do not distinguish servers from one-off jobs.
+    UnlessItHasListened,
+    Always,
+}
+
+/// The network identity of a role's machines: host names, networks and addresses.
+#[derive(Clone, Debug, Default)]
+pub struct NetworkIdentity {
+    pub host_name: Option<String>,
+    /// Additional host names shared by all machines in the role.
+    pub aliases: BTreeSet<String>,
+    /// The prefix of an additional per-machine host name. The machine's number is appended.
+    pub numbered_alias: Option<String>,
+    /// The Compose networks that the role joins. Machines can resolve each other's names only if they share a network.
+    pub networks: BTreeSet<String>,
+    pub address: Option<Ipv4Addr>,
+    /// The base address of the subnet to allocate from if `address` is unset.
+    pub subnet: Option<Ipv4Addr>,
+    /// Additional `/etc/hosts` entries.
+    pub extra_hosts: Vec<String>,
+}
+
+impl Role {
+    /// Creates a single-machine role that runs a host executable and does not serve clients.
+    pub fn new(name: String, command: CommandLine) -> Self {
+        Self {
+            name,
+            count: 1,
+            command,
+            environment: BTreeMap::new(),
+            container: None,
+            check: None,
+            after: BTreeMap::new(),
+            is_client_facing: false,
+            is_port_optional: false,
+            has_faults: true,
+            restarts: false,
+            ending: CompletionPolicy::Never,
+            network_identity: NetworkIdentity::default(),
+            published_ports: Vec::new(),
+            post_start: Vec::new(),
+        }
+    }
+
+    pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
+        [&self.command].into_iter().chain(self.check.as_ref().map(|check| &check.command))
+    }
+
+    /// Returns true if the role's containers mount a shared volume.
+    pub fn shares_volumes(&self) -> bool {
+        self.container.as_ref().is_some_and(|container| !container.files.shared.is_empty())
+    }
+
+    /// Returns the names of the test commands in the role's image.
+    pub fn tests(&self) -> &[String] {
+        self.container.as_ref().map_or(&[], |container| &container.tests)
+    }
+
+    /// Returns the extra startup time that the role's readiness check allows.
+    pub fn startup_grace(&self) -> Duration {
+        self.check.as_ref().map_or(Duration::ZERO, |check| check.startup_grace)
+    }
+}
