@@ -109,7 +109,7 @@ fn plan(origin: &Origin, explanation: &Explanation, attempt: u32) -> RunSpec {
                 let id = (attempt + 1..)
                     .find(|id| plan.faults.iter().all(|fault| fault.id != *id))
                     .expect("few faults");
-                plan.faults.push(PlannedFaultSpec { id, at_ms, for_ms: 1, on: None, fault: fault.into() });
+                plan.faults.push(PlannedFaultSpec { id, at_ms, for_ms: 1, on: None, fault });
             }
         }
         answered.extend(client.filter(|_| step.ends_operation).map(|client| (client, at_ms)));

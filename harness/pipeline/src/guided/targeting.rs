@@ -76,7 +76,7 @@ impl FaultTargets {
         let target = draw_target(topology.mode, draw);
         let planned = |nth, fault: FaultSpec| {
             let on = Some(TriggerSpec { moment, nth, ..TriggerSpec::first(event) });
-            PlannedFaultSpec { id: 0, at_ms, for_ms, on, fault: fault.into() }
+            PlannedFaultSpec { id: 0, at_ms, for_ms, on, fault }
         };
         match draw.below(1_000_000) {
             choice if choice < CRASH_PPM.into() => vec![planned(nth, draw_crash(target, draw))],
