@@ -40,6 +40,11 @@ mod of_c160ee2 {
     pub mod former_names;
 }
 
+#[rustfmt::skip]
+mod of_0aedd2c9 {
+    pub mod own_surface;
+}
+
 fn main() {
     let name = std::env::args().next().expect("a program has a name");
     match name.as_str() {
@@ -60,6 +65,7 @@ fn main() {
         "3ce1c2e-two_copies" => of_3ce1c2e::two_copies::main(),
         "3ce1c2e-unknown_rate" => of_3ce1c2e::unknown_rate::main(),
         "c160ee2-former_names" => of_c160ee2::former_names::main(),
+        "0aedd2c9-own_surface" => of_0aedd2c9::own_surface::main(),
         other => panic!("there is no released program {other}"),
     }
 }
