@@ -1,4 +1,4 @@
-//! Every fault kind must have an observable effect in at least one run where it is the only fault.
+//! Every fault kind of the built-in cluster must have an observable effect in at least one run where it is the only fault.
 //!
 //! A fault that never changes a message or an operation cannot find a bug.
 
@@ -7,7 +7,7 @@ use squall::nemesis::Family;
 use squall::nemesis::catalogue::KINDS;
 use squall::sim::TraceEntry;
 use squall::trial;
-use squall::trial::Outcome;
+use squall::trial::{Outcome, RunConfig};
 use squall::workloads::append;
 
 /// The number of seeds within which a fault must have an effect.
@@ -17,9 +17,11 @@ const SEEDS: u64 = 12;
 const NEED_A_CLOCK: [&str; 2] = ["clock-jump", "clock-strobe"];
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn every_kind_of_fault_changes_something() {
     let mut ineffective = Vec::new();
-    for kind in KINDS.iter().filter(|kind| !NEED_A_CLOCK.contains(&kind.name)) {
+    let sharded = RunConfig { mode: "sharded".into(), ..RunConfig::default() }.topology();
+    for kind in KINDS.iter().filter(|kind| kind.fits(&sharded) && !NEED_A_CLOCK.contains(&kind.name)) {
         // Only the `sharded` mode has groups that can join and leave.
         let is_of_groups = kind.fault.family() == Family::Cluster;
         let (mode, duration_ms) = if is_of_groups { ("sharded", 5_000) } else { ("paxos", 2_500) };

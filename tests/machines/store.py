@@ -8,7 +8,12 @@ import time
 
 mode, port = sys.argv[1], int(sys.argv[2])
 log = os.open("data", os.O_RDWR | os.O_CREAT)
-complete = os.read(log, 1 << 20).rpartition(b"\n")[0]
+try:
+    complete = os.read(log, 1 << 20).rpartition(b"\n")[0]
+except OSError:
+    if mode != "unreadable-is-empty":
+        raise
+    complete = b""
 values = dict(line.split("=") for line in complete.decode().split())
 end = len(complete) + bool(complete)
 os.ftruncate(log, end)

@@ -200,7 +200,11 @@ fn the_examples_of_plans_are_read_and_show_every_fault() {
             let plan = nemesis::read(block).unwrap_or_else(|error| panic!("{}: {error}", document.display()));
             let fits =
                 |mode: &str| plan.check(&RunConfig { mode: mode.into(), ..RunConfig::default() }.topology());
-            assert!(fits("paxos").is_ok() || fits("sharded").is_ok(), "{:?}\n{block}", fits("paxos"));
+            assert!(
+                ["paxos", "sharded", "servers"].into_iter().any(|mode| fits(mode).is_ok()),
+                "{:?}\n{block}",
+                fits("paxos")
+            );
             shown.extend(plan.faults.iter().map(|planned| planned.fault.name()));
         }
     }

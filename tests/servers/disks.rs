@@ -49,6 +49,7 @@ fn expect(mode: &str, keys: &str, faults: &str, code: i32, words: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_server_may_stop_at_an_error_of_its_disk_but_must_not_ignore_it() {
     if !can_run() {
         return;
@@ -69,6 +70,29 @@ fn a_server_may_stop_at_an_error_of_its_disk_but_must_not_ignore_it() {
 }
 
 #[test]
+fn a_server_may_stop_at_a_read_error_but_must_not_start_without_its_data() {
+    if !can_run() {
+        return;
+    }
+    let error = "at 400ms: read-error n1 after 0 reads for 600ms";
+    expect("correct", "", error, 0, "a read of data fails with EIO");
+    expect("unreadable-is-empty", "", error, 1, "not linearizable");
+    expect("unreadable-is-empty", "", "at 400ms: read-error n1 after 1 reads for 600ms", 0, "valid");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_soak_finds_a_mishandled_read_error_if_the_fault_is_named() {
+    if !can_run() {
+        return;
+    }
+    let soak = "soak --seeds 0..6 --fail-fast --nemesis read-error";
+    expect("unreadable-is-empty", "", soak, 1, "not linearizable");
+    expect("correct", "", &format!("{soak} --vacuous-max 100"), 0, " 0 invalid, 0 unknown");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn corruption_destroys_synced_data() {
     if !can_run() {
         return;
@@ -81,6 +105,7 @@ fn corruption_destroys_synced_data() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_strict_disk_loses_a_file_whose_directory_was_not_synced() {
     if !can_run() {
         return;
@@ -93,6 +118,7 @@ fn the_strict_disk_loses_a_file_whose_directory_was_not_synced() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn crashes_target_fsyncs() {
     if !can_run() {
         return;
@@ -119,6 +145,7 @@ fn crashes_target_fsyncs() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_selected_fault_that_cannot_happen_is_named() {
     if !can_run() {
         return;
@@ -146,6 +173,7 @@ fn a_failure_whose_bytes_differ_is_shrunk_and_the_first_different_call_is_named(
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn stalls_of_threads_show_a_race_and_spare_a_lock() {
     if !can_run() {
         return;
@@ -173,6 +201,7 @@ fn stalls_of_threads_show_a_race_and_spare_a_lock() {
 
 /// Python recompiles any module whose mtime differs from the one in its bytecode cache.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn files_of_the_host_keep_their_times() {
     let Some(servers) = Replicas::new(1, "correct", "ready = 'stat -c %Y old'") else { return };
     let file = fs::File::create(servers.0.path().join("old")).expect("a file");
@@ -182,6 +211,7 @@ fn files_of_the_host_keep_their_times() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_traced_run_has_the_same_stalls_in_a_library_that_is_loaded_late() {
     if !can_run() {
         return;

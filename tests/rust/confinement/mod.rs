@@ -10,6 +10,7 @@ mod network;
 mod parity;
 mod processes;
 mod races;
+mod read_errors;
 mod stopping;
 mod storage;
 mod threads;
