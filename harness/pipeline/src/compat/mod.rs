@@ -9,6 +9,8 @@ pub(crate) mod determinism;
 pub(crate) mod experiment;
 #[cfg(feature = "built-in")]
 mod implied;
+#[cfg(feature = "soaks")]
+pub(crate) mod merging;
 pub(crate) mod names;
 #[cfg(feature = "soaks")]
 pub(crate) mod old_recording;

@@ -17,14 +17,14 @@ use super::campaign::Campaign;
 use super::config::SoakConfig;
 use super::failure_groups::StoredFailure;
 use super::failure_quota::FailureQuota;
-use super::merged_records::{MergedRecords, RecordsError};
 use super::seed_record::SeedRecord;
 use super::seeds::{Seeds, Shard};
 use super::statistics::SoakTally;
 
 /// The error returned when soaks cannot be merged.
 #[derive(Debug, thiserror::Error)]
-pub enum MergeError {
+#[doc(hidden)]
+pub enum MergeFailure {
     /// A soak file cannot be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -54,12 +54,14 @@ pub enum MergeError {
         /// The name of the first setting that differs between the two soaks.
         difference: &'static str,
     },
-    /// A source is a guided soak, in which every run depends on the runs before it.
-    #[error("cannot merge {}: it holds results of `squall soak --guided`, which only `squall merge` combines", path.display())]
-    Guided {
-        /// The directory of the guided soak.
-        path: PathBuf,
-    },
+    /// The programs of two soaks have read different files.
+    #[error(
+        "cannot merge {} with {}: they tested different systems, which differ in {difference}; run all shards \
+         with the same files, or merge the results of each system separately",
+        one.display(),
+        other.display()
+    )]
+    OtherSystem { one: PathBuf, other: PathBuf, difference: String },
     /// This build cannot run the experiment of the soak.
     #[error(transparent)]
     Experiment(#[from] ExperimentError),
@@ -85,34 +87,24 @@ struct LinePosition {
     offset: u64,
 }
 
-/// Returns the configuration shared by all sources, with a seed range that covers them all.
-///
-/// # Errors
-///
-/// Returns an error if the sources are not results of the same soak.
-pub fn merged_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
-    let config = common_config(sources)?;
-    if config.guided { Err(MergeError::Guided { path: sources[0].path().to_owned() }) } else { Ok(config) }
-}
-
 /// Returns the configuration of a soak.
-pub fn config_of(source: &SoakSource) -> Result<SoakConfig, MergeError> {
-    let unreadable = |error: serde_json::Error| MergeError::SoakConfig {
+pub fn config_of(source: &SoakSource) -> Result<SoakConfig, MergeFailure> {
+    let unreadable = |error: serde_json::Error| MergeFailure::SoakConfig {
         path: source.path().to_owned(),
         message: error.to_string(),
     };
     serde_json::from_slice(source.config().as_bytes()).map_err(unreadable)
 }
 
-/// Like [`merged_config`], but also accepts guided soaks.
-pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
+/// Returns the configuration shared by all sources, with a seed range that covers them all.
+pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeFailure> {
     let (first, others) = sources.split_first().expect("there is at least one source");
     let mut config = config_of(first)?;
     for other in others {
         let next = config_of(other)?;
         if let Some(difference) = config.difference(&next) {
             let (one, other) = (first.path().to_owned(), other.path().to_owned());
-            return Err(MergeError::Differ { one, other, difference });
+            return Err(MergeFailure::Differ { one, other, difference });
         }
         let (known, more) = (config.seeds.range.clone(), next.seeds.range);
         config.seeds.range = known.start.min(more.start)..known.end.max(more.end);
@@ -123,32 +115,14 @@ pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
 
 /// Writes the seed records and failures of all sources to a new directory, and returns their totals.
 ///
-/// # Errors
-///
-/// Returns an error if a source cannot be read or the directory cannot be written.
-pub fn merge(
-    sources: &[SoakSource],
-    config: &SoakConfig,
-    into: &mut MergedDirectory,
-) -> Result<MergeResult, MergeError> {
-    let records = MergedRecords::read(sources).map_err(|error| match error {
-        RecordsError::Merge(error) => error,
-        RecordsError::OtherSystem { one, other, .. } => {
-            MergeError::Differ { one, other, difference: "the files that their programs read" }
-        }
-    })?;
-    records.write(into)?;
-    merge_for(&TestedSystem::implied(), sources, config, into)
-}
-
-/// Like [`merge`], but builds replay commands for `system`. Nothing is run, so it need not be the system that the soak
-/// tested. The caller compares and writes the [`MergedRecords`].
+/// Replay commands are built for `system`. Nothing is run, so it need not be the system that the soak
+/// tested. The caller compares and writes the [`MergedRecords`](super::MergedRecords).
 pub fn merge_for(
     system: &TestedSystem,
     sources: &[SoakSource],
     config: &SoakConfig,
     into: &mut MergedDirectory,
-) -> Result<MergeResult, MergeError> {
+) -> Result<MergeResult, MergeFailure> {
     // The mode and workload can vary by seed only in a soak of the built-in cluster.
     let (campaign, invocation) =
         (Campaign::on(&TestedSystem::built_in(), &config.requested), system.invocation());
@@ -189,7 +163,7 @@ struct LineIndex {
 
 impl LineIndex {
     /// Indexes the records of one source. If a seed has several records, the first one wins.
-    fn add(&mut self, sources: &[SoakSource], number: usize) -> Result<(), MergeError> {
+    fn add(&mut self, sources: &[SoakSource], number: usize) -> Result<(), MergeFailure> {
         let mut take = |offset: u64, text: &str| -> Result<(), String> {
             let line: SeedRecord =
                 serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
@@ -223,7 +197,7 @@ fn copy_failures(
     into: &MergedDirectory,
     invocation: &Invocation,
     tally: &mut SoakTally,
-) -> Result<BTreeMap<u64, StoredFailure>, MergeError> {
+) -> Result<BTreeMap<u64, StoredFailure>, MergeFailure> {
     let mut all: BTreeMap<u64, (PathBuf, RunRecord)> = BTreeMap::new();
     for source in sources {
         for (path, record) in read_failures(source.path())? {

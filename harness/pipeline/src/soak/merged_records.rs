@@ -4,33 +4,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::config::SoakConfig;
-use super::merge::{MergeError, config_of};
+use super::merge::{MergeFailure, config_of};
 use super::shortfall::Shortfall;
 use super::usage::{CpuTime, ShardUsage, SoakUsage};
 use crate::store::soak_host::{SoakHost, named_files};
 use crate::store::{MergedDirectory, SoakSource, StoreError, have_other_files};
-
-/// The error returned when the records of soaks cannot be united.
-#[doc(hidden)]
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum RecordsError {
-    #[error(transparent)]
-    Merge(#[from] MergeError),
-    #[error(
-        "cannot merge {} with {}: they tested different systems, which differ in {difference}; run all shards \
-         with the same files, or merge the results of each system separately",
-        one.display(),
-        other.display()
-    )]
-    OtherSystem { one: PathBuf, other: PathBuf, difference: String },
-}
-
-impl From<StoreError> for RecordsError {
-    fn from(error: StoreError) -> Self {
-        Self::Merge(error.into())
-    }
-}
 
 /// The united `host.json` and `usage.json` of several soaks.
 #[doc(hidden)]
@@ -48,7 +26,7 @@ impl MergedRecords {
     /// # Errors
     ///
     /// Returns an error if a record cannot be read, or two sources differ in a file that is not a system library.
-    pub fn read(sources: &[SoakSource]) -> Result<Self, RecordsError> {
+    pub fn read(sources: &[SoakSource]) -> Result<Self, MergeFailure> {
         let (mut records, mut libraries, mut unchecked) = (Self::default(), BTreeSet::new(), Vec::new());
         for (number, source) in sources.iter().enumerate() {
             let (config, host) = (config_of(source)?, SoakHost::read(source.path())?);
@@ -127,11 +105,11 @@ fn find_other_system(
     earlier: &[SoakSource],
     source: &SoakSource,
     host: &SoakHost,
-) -> Result<(), RecordsError> {
+) -> Result<(), MergeFailure> {
     for one in earlier {
         if let Some(difference) = SoakHost::read(one.path())?.and_then(|own| difference(host, &own)) {
             let (one, other) = (one.path().to_owned(), source.path().to_owned());
-            return Err(RecordsError::OtherSystem { one, other, difference });
+            return Err(MergeFailure::OtherSystem { one, other, difference });
         }
     }
     Ok(())
