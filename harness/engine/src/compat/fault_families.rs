@@ -335,3 +335,41 @@ pub enum ClusterFault {
         changes: Vec<ClusterChange>,
     },
 }
+
+/// The fault types, with one module per family.
+pub mod faults {
+    pub use super::Fault;
+    pub use crate::nemesis::Family;
+
+    /// Clock faults: jumps, drift and strobing.
+    pub mod clock {
+        pub use super::super::{ClockFault, ClockFaultIter};
+    }
+
+    /// Reconfigurations of a sharded cluster.
+    pub mod cluster {
+        pub use super::super::{ClusterFault, ClusterFaultIter};
+        pub use crate::nemesis::ClusterChange;
+    }
+
+    /// Disk faults: lost, torn, corrupt or slow writes.
+    pub mod disk {
+        pub use super::super::{DiskFault, DiskFaultIter};
+    }
+
+    /// Link faults: message loss, duplication, reordering, delay and corruption.
+    pub mod link {
+        pub use super::super::{LinkFault, LinkFaultIter};
+    }
+
+    /// Network partitions between servers, or between clients and servers.
+    pub mod partition {
+        pub use super::super::{PartitionFault, PartitionFaultIter};
+    }
+
+    /// Process faults: server and client crashes, pauses, and slow servers.
+    pub mod process {
+        pub use super::super::{ProcessFault, ProcessFaultIter};
+        pub use crate::nemesis::DiskLoss;
+    }
+}

@@ -7,8 +7,8 @@ use std::sync::LazyLock;
 
 use super::aliases::{aliases, fold, without_alias};
 use super::draw::{FaultSampler, SampledFault};
+use super::families::Family;
 use super::fault_spec::FaultSpec;
-use super::faults::Family;
 use super::line::nearest;
 use super::model::{Tolerance, TopologySpec};
 use crate::systems::Capability;

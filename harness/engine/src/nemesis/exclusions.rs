@@ -4,11 +4,11 @@
 //! `crash-all`, and the disk faults that end in a crash.
 
 use super::catalogue::CATALOGUE;
+use super::families::Family;
+use super::families::disk::DiskFaultSpec;
+use super::families::link::LinkFaultSpec;
+use super::families::process::DiskLoss;
 use super::fault_spec::{FaultSpec, PlannedFaultSpec};
-use super::faults::Family;
-use super::faults::disk::DiskFaultSpec;
-use super::faults::link::LinkFaultSpec;
-use super::faults::process::DiskLoss;
 use super::selection::{FaultName, FaultSelection};
 use super::words::FaultField;
 

@@ -7,10 +7,10 @@
 
 use squall_model::vec_map::{VecMap, VecSet};
 
+use super::families::Downtime;
+use super::families::link::LinkFaultSpec;
 use super::fault_spec::FaultSpec;
 use super::fault_spec::PlannedFaultSpec;
-use super::faults::Downtime;
-use super::faults::link::LinkFaultSpec;
 use super::model::{Limits, Tolerance, minority};
 use super::planned::FaultId;
 use super::steps::{Endpoints, FaultStep, SurfaceCall, steps};

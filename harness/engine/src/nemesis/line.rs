@@ -7,8 +7,8 @@ use std::ops::Range;
 use squall_model::role::Role;
 use squall_workloads::decide::PPM_ALWAYS;
 
-use super::faults::cluster::ClusterChange;
-use super::faults::process::DiskLoss;
+use super::families::cluster::ClusterChange;
+use super::families::process::DiskLoss;
 use super::read::ReadError;
 use super::server_names::ServerNames;
 use super::target::{ClientSide, Links, Target};

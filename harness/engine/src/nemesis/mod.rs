@@ -9,8 +9,8 @@ pub mod budget;
 pub mod catalogue;
 mod draw;
 mod exclusions;
+mod families;
 mod fault_spec;
-pub mod faults;
 pub mod generate;
 pub mod interpreter;
 mod line;
@@ -31,17 +31,16 @@ pub mod validate;
 mod view_patterns;
 mod words;
 
+pub use crate::compat::fault_families::{
+    ClockFault, ClusterFault, DiskFault, Fault, LinkFault, PartitionFault, ProcessFault, faults,
+};
 #[doc(hidden)]
 pub use aliases::aliases;
 pub use catalogue::{Selection, SelectionError, list};
 pub use draw::PARTIES;
-pub use faults::clock::ClockFault;
-pub use faults::cluster::{ClusterChange, ClusterFault};
-pub use faults::disk::DiskFault;
-pub use faults::link::LinkFault;
-pub use faults::partition::PartitionFault;
-pub use faults::process::{DiskLoss, ProcessFault};
-pub use faults::{Family, Fault};
+pub use families::Family;
+pub use families::cluster::ClusterChange;
+pub use families::process::DiskLoss;
 pub use generate::generate;
 pub(crate) use interpreter::{FaultChange, Interpreter};
 pub use interpreter::{Nemesis, NemesisEvent};
@@ -60,14 +59,14 @@ pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError, validate};
 pub use {
     catalogue::FaultKindSpec,
     draw::length_ms as log_uniform,
+    families::clock::ClockFaultSpec,
+    families::cluster::ClusterFaultSpec,
+    families::disk::{DiskEffectSpec, DiskFaultSpec},
+    families::link::LinkFaultSpec,
+    families::partition::PartitionFaultSpec,
+    families::process::ProcessFaultSpec,
+    families::server::{Action, ServerFault},
     fault_spec::{FaultSpec, PlannedFaultSpec},
-    faults::clock::ClockFaultSpec,
-    faults::cluster::ClusterFaultSpec,
-    faults::disk::{DiskEffectSpec, DiskFaultSpec},
-    faults::link::LinkFaultSpec,
-    faults::partition::PartitionFaultSpec,
-    faults::process::ProcessFaultSpec,
-    faults::server::{Action, ServerFault},
     generate::generate_fault_plan,
     model::TopologySpec,
     model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT, VALUE_RECEIVED},

@@ -7,11 +7,11 @@
 use squall_workloads::decide::Draw;
 
 use super::draw::{SHORTEST_MS, length_ms, small};
+use super::families::disk::DiskFaultSpec;
+use super::families::link::LinkFaultSpec;
+use super::families::partition::PartitionFaultSpec;
+use super::families::process::{DiskLoss, ProcessFaultSpec};
 use super::fault_spec::FaultSpec;
-use super::faults::disk::DiskFaultSpec;
-use super::faults::link::LinkFaultSpec;
-use super::faults::partition::PartitionFaultSpec;
-use super::faults::process::{DiskLoss, ProcessFaultSpec};
 use super::model::{Mode, TopologySpec};
 use super::shard_patterns::SHARD_PATTERNS;
 use super::target::{ClientSide, Links, Target};

@@ -6,9 +6,9 @@ use thiserror::Error;
 
 use super::aliases::{fold, without_alias};
 use super::catalogue::{CATALOGUE, FaultKindSpec, list, unknown};
+use super::families::Family;
+use super::families::server::ServerFault;
 use super::fault_spec::FaultSpec;
-use super::faults::Family;
-use super::faults::server::ServerFault;
 use super::model::{Tolerance, TopologySpec};
 
 /// The set of faults that a generated plan may contain.

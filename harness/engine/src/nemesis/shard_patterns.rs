@@ -10,10 +10,10 @@ use squall_model::sharding::Layout;
 use squall_workloads::decide::Draw;
 
 use super::draw::{length_ms, small};
-use super::faults::cluster::{ClusterChange, ClusterFaultSpec};
-use super::faults::link::LinkFaultSpec;
-use super::faults::partition::PartitionFaultSpec;
-use super::faults::process::{DiskLoss, ProcessFaultSpec};
+use super::families::cluster::{ClusterChange, ClusterFaultSpec};
+use super::families::link::LinkFaultSpec;
+use super::families::partition::PartitionFaultSpec;
+use super::families::process::{DiskLoss, ProcessFaultSpec};
 use super::model::{SHARD_GROUPS, SHARDS, TopologySpec};
 use super::patterns::{FaultPattern, PatternPart, part, pattern};
 use super::target::{ClientSide, Links, Target};

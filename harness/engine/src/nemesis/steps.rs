@@ -3,11 +3,11 @@
 //! Step times are relative to the fault's start, so its timing does not depend on the simulation's step boundaries.
 //! Roles have already been resolved to servers.
 
+use super::families::cluster::ClusterChange;
+use super::families::disk::DiskEffectSpec;
+use super::families::process::DiskLoss;
+use super::families::server::ServerFault;
 use super::fault_spec::FaultSpec;
-use super::faults::cluster::ClusterChange;
-use super::faults::disk::DiskEffectSpec;
-use super::faults::process::DiskLoss;
-use super::faults::server::ServerFault;
 use super::surface::{ClockChangeSpec, Endpoint, LinkEffectSpec};
 use super::target::ClientSide;
 

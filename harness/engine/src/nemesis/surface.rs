@@ -9,11 +9,11 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use squall_model::role::Role;
 
+use super::families::cluster::ClusterChange;
+use super::families::disk::DiskEffectSpec;
+use super::families::process::DiskLoss;
+use super::families::server::ServerFault;
 use super::fault_spec::FaultSpec;
-use super::faults::cluster::ClusterChange;
-use super::faults::disk::DiskEffectSpec;
-use super::faults::process::DiskLoss;
-use super::faults::server::ServerFault;
 use super::planned::FaultId;
 use super::target::Target;
 use super::trigger::FiredTrigger;

@@ -10,8 +10,8 @@ use squall_model::protocols::message_kinds;
 use squall_model::role::Role;
 use thiserror::Error;
 
+use super::families::Downtime;
 use super::fault_spec::PlannedFaultSpec;
-use super::faults::Downtime;
 use super::line::{WHERE_EVENTS, WHERE_MESSAGES, suggestion};
 use super::model::{MACHINE_EVENTS, TopologySpec};
 use super::planned::FaultId;

@@ -7,10 +7,10 @@ use squall_model::role::Role;
 use squall_workloads::decide::Draw;
 
 use super::draw::{length_ms, small};
-use super::faults::disk::DiskFaultSpec;
-use super::faults::link::LinkFaultSpec;
-use super::faults::partition::PartitionFaultSpec;
-use super::faults::process::{DiskLoss, ProcessFaultSpec};
+use super::families::disk::DiskFaultSpec;
+use super::families::link::LinkFaultSpec;
+use super::families::partition::PartitionFaultSpec;
+use super::families::process::{DiskLoss, ProcessFaultSpec};
 use super::model::TopologySpec;
 use super::patterns::{FaultPattern, PatternPart, part, pattern};
 use super::target::{ClientSide, Links, Target};

@@ -5,8 +5,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::faults::cluster::ClusterChange;
-use super::faults::process::DiskLoss;
+use super::families::cluster::ClusterChange;
+use super::families::process::DiskLoss;
 use super::line::PlanLine;
 use super::read::ReadError;
 use super::steps::Endpoints;

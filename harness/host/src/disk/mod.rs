@@ -8,7 +8,9 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use squall_durability::{DiskConditions, FailingReads, FailingSyncs, Journal, PAGE_BYTES, Rules, Tearing, WHOLE};
+use squall_durability::{
+    DiskConditions, FailingReads, FailingSyncs, Journal, PAGE_BYTES, Rules, Tearing, WHOLE,
+};
 
 mod attributes;
 mod content;
@@ -220,7 +222,8 @@ impl Disk {
     /// Reads from offset `at`. Returns the number of bytes read, which is 0 at the end of the file.
     pub fn read(&mut self, inode: Inode, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let needs_disk = at < self.metadata(inode).length && !buffer.is_empty();
-        if needs_disk && self.faults.failing_reads.is_some_and(|failing| failing.fails(&mut self.reads_left)) {
+        if needs_disk && self.faults.failing_reads.is_some_and(|failing| failing.fails(&mut self.reads_left))
+        {
             self.fault_hits += 1;
             self.has_failed = true;
             return Err(io::Error::other("input/output error of the simulated disk"));

@@ -1,7 +1,6 @@
 //! Unites the records of the soaks in a merge, after checking that their programs have read the same files.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
 use super::config::SoakConfig;
 use super::merge::{MergeFailure, config_of};

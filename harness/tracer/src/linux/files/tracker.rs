@@ -139,7 +139,12 @@ impl DiskTracker {
 
     /// Fails the thread's syscall with `EIO` if it reads from the simulated disk and a fault makes that read fail.
     /// `offset` is `None` for the descriptor's current position.
-    pub(crate) fn require_readable(&self, thread: &Thread, descriptor: c_int, offset: Option<u64>) -> Handling<()> {
+    pub(crate) fn require_readable(
+        &self,
+        thread: &Thread,
+        descriptor: c_int,
+        offset: Option<u64>,
+    ) -> Handling<()> {
         if self.disk().is_none_or(|disk| disk.conditions.failing_reads.is_none()) {
             return Ok(());
         }

@@ -22,13 +22,10 @@ use crate::nemesis::validate::{FaultCheck, PlanError, RECORDS_MAX};
 use crate::nemesis::words::FaultField;
 use crate::systems::{Capability, SystemDescription};
 
-pub use crate::compat::fault_families::DiskFault;
-
 /// A disk fault on one server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-#[doc(hidden)]
 pub enum DiskFaultSpec {
     /// Slows down fsyncs. Halfway through the fault, the server crashes and loses its unsynced writes.
     LoseUnsynced {
@@ -98,7 +95,6 @@ pub enum DiskFaultSpec {
 
 /// An effect on a server's disk. It lasts until the fault ends, unless it is a [corruption](Self::is_corruption).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum DiskEffectSpec {
     /// Every fsync takes longer.
     SlowSync {
@@ -193,7 +189,8 @@ impl DiskFaultSpec {
             | Self::TornWrite { .. }
             | Self::LyingSync { .. }
             | Self::FailedSync { .. }
-            | Self::DiskFull { .. } | Self::ReadError { .. } => true,
+            | Self::DiskFull { .. }
+            | Self::ReadError { .. } => true,
             Self::SlowSync { .. } | Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => false,
         }
     }
@@ -209,7 +206,8 @@ impl DiskFaultSpec {
             | Self::BitFlip { target }
             | Self::Truncate { target, .. }
             | Self::DiskFull { target }
-            | Self::Wipe { target } | Self::ReadError { target, .. } => *target,
+            | Self::Wipe { target }
+            | Self::ReadError { target, .. } => *target,
         }
     }
 }
@@ -255,7 +253,11 @@ impl FaultDefinition for DiskFaultSpec {
                 |draw| draw_disk(draw, SHORTEST_MS..=600, |target, _| Self::DiskFull { target }),
             ),
             Self::Wipe { .. } => kind("wipe", "all data on the disk is lost", draw_wipe),
-            Self::ReadError { .. } => kind("read-error", "reads of files fail with EIO, and the server restarts; only if named", draw_read_error),
+            Self::ReadError { .. } => kind(
+                "read-error",
+                "reads of files fail with EIO, and the server restarts; only if named",
+                draw_read_error,
+            ),
         }]
     }
 
@@ -270,7 +272,9 @@ impl FaultDefinition for DiskFaultSpec {
             Self::Truncate { target, records } => {
                 vec![Field::Target(target), Field::Word("by"), Field::Count(records, "records")]
             }
-            Self::ReadError { target, after } => vec![Field::Target(target), Field::Word("after"), Field::Count(after, "reads")],
+            Self::ReadError { target, after } => {
+                vec![Field::Target(target), Field::Word("after"), Field::Count(after, "reads")]
+            }
             Self::LyingSync { target }
             | Self::FailedSync { target }
             | Self::BitFlip { target }
@@ -288,8 +292,11 @@ impl FaultDefinition for DiskFaultSpec {
             Self::Truncate { records, .. } => {
                 check.number("records", u64::from(*records), 1, u64::from(RECORDS_MAX))
             }
-            Self::ReadError { .. } if !check.topology.system.can(Capability::Files) => Err(check.problem("only servers and Rust systems on Squall's hosts read files: remove this fault")),
-            Self::ReadError { after, .. } => check.number("after", u64::from(*after), 0, u64::from(RECORDS_MAX)),
+            Self::ReadError { .. } if !check.topology.system.can(Capability::Files) => Err(check
+                .problem("only servers and Rust systems on Squall's hosts read files: remove this fault")),
+            Self::ReadError { after, .. } => {
+                check.number("after", u64::from(*after), 0, u64::from(RECORDS_MAX))
+            }
             Self::LyingSync { .. }
             | Self::FailedSync { .. }
             | Self::BitFlip { .. }
@@ -317,7 +324,8 @@ impl FaultDefinition for DiskFaultSpec {
             | Self::TornWrite { .. }
             | Self::FailedSync { .. }
             | Self::SlowSync { .. }
-            | Self::DiskFull { .. } | Self::ReadError { .. } => Tolerance::Always,
+            | Self::DiskFull { .. }
+            | Self::ReadError { .. } => Tolerance::Always,
         }
     }
 
@@ -377,7 +385,11 @@ impl FaultDefinition for DiskFaultSpec {
                 vec![crash_at_once, disk(DiskEffectSpec::Truncate { records: *records })]
             }
             Self::Wipe { .. } => vec![crash_at_once, disk(DiskEffectSpec::Wipe)],
-            Self::ReadError { after, .. } => vec![disk(DiskEffectSpec::FailedRead { after: *after }), crash_half_way(DiskLoss::Nothing), (for_ms / 2, SurfaceCall::Start { server })],
+            Self::ReadError { after, .. } => vec![
+                disk(DiskEffectSpec::FailedRead { after: *after }),
+                crash_half_way(DiskLoss::Nothing),
+                (for_ms / 2, SurfaceCall::Start { server }),
+            ],
         }
     }
 
@@ -388,7 +400,8 @@ impl FaultDefinition for DiskFaultSpec {
             | Self::TornWrite { .. }
             | Self::LyingSync { .. }
             | Self::FailedSync { .. }
-            | Self::DiskFull { .. } | Self::ReadError { .. } => Downtime::Partial,
+            | Self::DiskFull { .. }
+            | Self::ReadError { .. } => Downtime::Partial,
             Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => Downtime::FullAndCorrupted,
         };
         Some((self.target(), downtime))
@@ -403,7 +416,9 @@ impl FaultDefinition for DiskFaultSpec {
         let crash = |target, loss| vec![ProcessFaultSpec::Crash { target, loss }.into()];
         match self {
             Self::FailedSync { target } => vec![ProcessFaultSpec::Pause { target: *target }.into()],
-            Self::BitFlip { target } | Self::Wipe { target } | Self::ReadError { target, .. } => crash(*target, DiskLoss::Nothing),
+            Self::BitFlip { target } | Self::Wipe { target } | Self::ReadError { target, .. } => {
+                crash(*target, DiskLoss::Nothing)
+            }
             Self::LoseUnsynced { target, .. } => crash(*target, DiskLoss::Unsynced),
             Self::TornWrite { target, sync_ms } => {
                 vec![Self::LoseUnsynced { target: *target, sync_ms: *sync_ms }.into()]

@@ -20,14 +20,11 @@ use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 use crate::systems::Capability;
 
-pub use crate::compat::fault_families::LinkFault;
-
 /// A fault that affects the messages on a set of links. `ppm` is a probability in parts per million. `kinds` restricts
 /// the fault to those message kinds; empty means all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-#[doc(hidden)]
 pub enum LinkFaultSpec {
     /// Some messages are lost at random.
     Loss {

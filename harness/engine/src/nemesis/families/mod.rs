@@ -5,12 +5,12 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-pub mod clock;
-pub mod cluster;
-pub mod disk;
-pub mod link;
-pub mod partition;
-pub mod process;
+pub(super) mod clock;
+pub(super) mod cluster;
+pub(super) mod disk;
+pub(super) mod link;
+pub(super) mod partition;
+pub(super) mod process;
 pub(super) mod server;
 
 use serde::{Deserialize, Serialize};
@@ -25,8 +25,6 @@ use super::target::Target;
 use super::validate::{FaultCheck, PlanError};
 use super::words::FaultField;
 use crate::systems::Capability;
-
-pub use crate::compat::fault_families::Fault;
 
 /// A group of faults that act on the same part of the system. A family can be selected as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]

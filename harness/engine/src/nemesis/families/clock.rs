@@ -18,13 +18,10 @@ use crate::nemesis::target::Target;
 use crate::nemesis::validate::{CLOCK_MS_MAX, DRIFT_PPM_MAX, FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 
-pub use crate::compat::fault_families::ClockFault;
-
 /// Clock skew on one server. When the fault ends, a jump is reverted but accumulated drift remains.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-#[doc(hidden)]
 pub enum ClockFaultSpec {
     /// A server's clock is offset by a fixed amount.
     ClockJump {

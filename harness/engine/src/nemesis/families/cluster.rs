@@ -15,8 +15,6 @@ use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 use crate::systems::Capability;
 
-pub use crate::compat::fault_families::ClusterFault;
-
 /// A configuration change in a sharded cluster. Groups are numbered from 1, shards from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -55,7 +53,6 @@ impl Display for ClusterChange {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-#[doc(hidden)]
 pub enum ClusterFaultSpec {
     /// The operator changes the configuration once: a group joins or leaves, or a shard moves.
     Reconfigure {

@@ -15,8 +15,6 @@ use crate::nemesis::validate::{COST_US_MAX, FaultCheck, PlanError, SPAN_MS_MAX};
 use crate::nemesis::words::FaultField;
 use crate::systems::{Capability, SystemDescription};
 
-pub use crate::compat::fault_families::ProcessFault;
-
 /// The choices for the maximum thread stall in a slow program, in microseconds.
 const STALLS_US: [u64; 3] = [3_000, 30_000, 300_000];
 
@@ -37,7 +35,6 @@ pub enum DiskLoss {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-#[doc(hidden)]
 pub enum ProcessFaultSpec {
     /// One server crashes, and starts again when the fault ends.
     Crash {

@@ -18,13 +18,10 @@ use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 use crate::systems::Capability;
 
-pub use crate::compat::fault_families::PartitionFault;
-
 /// A network partition between servers, or between clients and servers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
-#[doc(hidden)]
 pub enum PartitionFaultSpec {
     /// One server is isolated from all others, in both directions.
     Isolate {
