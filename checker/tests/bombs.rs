@@ -291,6 +291,7 @@ fn judged((name, model, _): &Shape, text: &str, bounds: &Bounds<'_>) -> Verdict 
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_check_ends_soon_after_any_question_whether_to_stop() {
     for shape in &SHAPES {
         let text = shape.2(200);

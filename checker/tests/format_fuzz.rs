@@ -217,6 +217,7 @@ fn samples_are_histories() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn mutated_samples_give_a_history_or_an_error() {
     let rounds = std::env::var("SQUALL_FUZZ_ROUNDS").ok().and_then(|text| text.parse().ok());
     for round in 0..rounds.unwrap_or(crate::common::share(ROUNDS)) {

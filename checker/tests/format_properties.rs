@@ -143,6 +143,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: .ci/run"]
     fn json_lines_read_as_the_events_that_they_were_written_from(
         script in prop::collection::vec((0u64..5, operation(), 0u8..6, value(), any::<Option<String>>()), 0..30),
     ) {

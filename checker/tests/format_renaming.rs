@@ -69,7 +69,8 @@ fn check_rounds(rounds: Range<u64>) -> [usize; 3] {
 }
 
 #[test]
-fn a_renamed_field_never_changes_the_verdict() {
+#[ignore = "slow: .ci/run"]
+fn a_renamed_field_never_changes_the_verdict_in_the_first_rounds() {
     let rounds = std::env::var("SQUALL_RENAMING_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
     let [same, refused, invalid] = check_rounds(0..rounds);
     println!("{same} files with the same verdict, {refused} refused; {invalid} invalid originals");

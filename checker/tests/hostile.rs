@@ -75,6 +75,7 @@ fn a_million_operations_of_one_client_on_one_key_are_judged() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_operations_of_ten_thousand_clients_are_judged() {
     for repeated in [false, true] {
         let mut text = String::new();
@@ -146,6 +147,7 @@ fn indeterminate_operations_are_judged() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn values_of_a_megabyte_are_judged() {
     let value = |number: u64| format!("{number}{}", "x".repeat(1 << 20));
     let mut text = String::new();

@@ -54,6 +54,7 @@ fn table(random: &mut Random) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn rows_are_judged_like_their_operations() {
     let numbers = cases(4_000);
     let cases = numbers.end - numbers.start;

@@ -77,6 +77,7 @@ fn history(random: &mut Random) -> History<KvOp, KvRet> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn verdicts_do_not_depend_on_the_number_of_threads() {
     let mut verdicts = [0; 3];
     let mut reasons = [0; 3];

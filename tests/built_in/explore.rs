@@ -78,6 +78,7 @@ fn small_clusters_are_correct_in_every_order_of_events() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn threads_change_neither_the_counts_nor_the_counterexample() {
     for bug in [None, Some(Bug::DeduplicationBeforeLog), Some(Bug::RetryWithNewSequence)] {
         let (origin, mut settings) =
@@ -120,6 +121,7 @@ fn requests_are_executed_exactly_once_in_every_order() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn views_and_failovers_are_correct_in_every_order() {
     let cluster = SmallCluster::new(Mode::PrimaryBackup, "append; read");
     assert_tells_apart(
@@ -160,6 +162,7 @@ fn random_orders_reach_deposed_primaries_holes_late_proposers_and_snapshots() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn clusters_without_bugs_survive_random_schedules() {
     for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup, Mode::Sharded] {
         let found = hunt(None, mode, Duration::MAX, 100_000).expect("possible").found;
@@ -187,6 +190,7 @@ fn at(plan: &ClusterPlan, bug: Option<Bug>, moment: &StartPoint, operations: Opt
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_search_begins_in_the_middle_of_all_faults() {
     for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup] {
         let plan = plan(mode, "append", None);
@@ -244,6 +248,7 @@ fn squall(results: &tempfile::TempDir, arguments: &[&str]) -> (Option<i32>, Stri
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_result_is_explained_in_plain_words() {
     let (clean, text) = command(&[]);
     insta::assert_snapshot!("explore_clean", text);
@@ -255,6 +260,7 @@ fn the_result_is_explained_in_plain_words() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failing_run_is_found_again_in_a_few_steps_which_replay_and_shrink() {
     let results = tempfile::tempdir().expect("a directory");
     let command = |line: &str| squall(&results, &line.split(' ').collect::<Vec<_>>());

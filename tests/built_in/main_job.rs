@@ -16,6 +16,7 @@ fn datagrams(run: &Path) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_main_job_runs_inside_turmoil() {
     let directory = directory();
     let output = done(directory.path(), "");

@@ -53,6 +53,7 @@ fn clients_finish_although_half_of_all_messages_are_lost() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn many_concurrent_clients_make_progress() {
     for workload in ["register", "append"] {
         for faults in ["", "at 0ms: loss 10% on all links for 5s"] {
@@ -129,6 +130,7 @@ fn groups_that_are_cut_off_from_each_other_serve_their_own_shards() {
 
 /// A group that has left serves no shards, so most of its replicas may stop without affecting any key.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_group_that_has_left_is_not_needed() {
     // Group 3 runs on n3, n4 and n5. The other groups keep a majority without n3 and n4.
     let faults =
@@ -145,6 +147,7 @@ fn a_group_that_has_left_is_not_needed() {
 
 /// Transactions must finish even if the coordinator or a participant crashes partway through.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn every_participant_of_a_transaction_may_crash_at_every_step() {
     for event in ["begun", "prepared", "decided", "finished", "forgotten"] {
         for moment in ["", " before sync", " before send"] {
@@ -163,6 +166,7 @@ fn every_participant_of_a_transaction_may_crash_at_every_step() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn both_groups_of_a_shard_transfer_may_crash_at_every_step() {
     for event in ["configured", "shard-frozen", "transfer-sent", "shard-installed", "shard-dropped"] {
         for moment in ["", " before sync", " before send"] {

@@ -26,6 +26,7 @@ fn times_ms(outcome: &Outcome, kind: &str) -> Vec<u64> {
 const STORM: &str = "storm leave g2, move s0 to g3, join g2, leave g3, join g3, move s7 to g1";
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn groups_join_and_leave_under_load() {
     for (seed, workload) in (0..).zip(["append", "kv", "register", "transactions", "bank", "multi", "swap"]) {
         let outcome = run(workload, seed, &format!("at 500ms: {STORM} for 3s"));
@@ -35,6 +36,7 @@ fn groups_join_and_leave_under_load() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_cluster_survives_all_faults_at_once() {
     for workload in ["kv", "transactions", "multi"] {
         for seed in 0..5 {

@@ -70,6 +70,7 @@ fn every_mode_and_workload_gives_the_same_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn every_kind_of_fault_gives_the_same_run() {
     for kind in KINDS.iter() {
         let experiment =

@@ -160,6 +160,7 @@ fn check(directory: &Path, name: &str, arguments: &str) -> Ended {
 /// Without limits, each history would take gigabytes or hours. Use `--nocapture` to see the actual time and memory.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow: .ci/run"]
 fn no_history_exceeds_the_limits() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path();

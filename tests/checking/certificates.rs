@@ -28,6 +28,7 @@ fn a_violation_without_a_cycle_of_transactions_has_a_proof() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_certificate_is_verified_or_refused() {
     let directory = directory();
     let directory = directory.path();
@@ -80,6 +81,7 @@ fn put_with_unreduced_proof(directory: &Path, history: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_proof_that_is_too_large_names_the_bound() {
     let directory = directory();
     let writes = (0..30).map(|process| format!("{process}\t0\t10\tw\tx\t{process}\n"));

@@ -101,6 +101,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow: .ci/run"]
     fn a_converted_history_has_the_same_verdict_and_operations(
         steps in prop::collection::vec((any::<bool>(), text(), value(), prop::bool::weighted(0.1)), 1..12),
     ) {

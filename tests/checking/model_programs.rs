@@ -32,6 +32,7 @@ fn check(history: &str, flags: &str, model: &str) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_model_in_python_judges_and_explains() {
     if !has_program("python3") {
         return;
@@ -63,6 +64,7 @@ fn a_lease_expires_by_the_recorded_times() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_program_that_fails_gets_an_error_or_an_unknown_verdict() {
     if !has_program("sh") {
         return;
@@ -117,6 +119,7 @@ fn a_model_of_porcupine_judges_through_the_adapter() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_model_program_judges_runs_of_servers() {
     if !has_program("python3") || !can_simulate_programs() {
         return;

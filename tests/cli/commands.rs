@@ -92,6 +92,7 @@ fn a_run_without_faults_is_valid_and_stored() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_invalid_run_prints_its_files_and_the_next_commands() {
     let directory = directory();
     let output = squall(&directory, &[&["run", "--seed", "4"], &FAILING[..]].concat());
@@ -114,6 +115,7 @@ fn an_invalid_run_prints_its_files_and_the_next_commands() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_is_shrunk_and_a_fixed_bug_is_reported() {
     let directory = directory();
     let bug = ["--bug", "no-deduplication", "--nemesis", "duplication", "--seed", "5"];
@@ -217,6 +219,7 @@ fn a_replay_is_compared_with_the_stored_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_saved_plan_fails_again() {
     let directory = directory();
     let output =
@@ -238,6 +241,7 @@ fn a_saved_plan_fails_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn two_processes_give_the_same_digest() {
     let directory = directory();
     let digest = || {
@@ -315,6 +319,7 @@ fn too_many_vacuous_seeds_make_a_soak_vacuous() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn planted_bugs_are_found_and_the_control_is_valid() {
     let directory = directory();
     let output = squall(
@@ -329,6 +334,7 @@ fn planted_bugs_are_found_and_the_control_is_valid() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn mutants_are_shrunk_and_compared_with_a_baseline() {
     let directory = directory();
     let hunt = [

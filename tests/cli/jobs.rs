@@ -164,6 +164,7 @@ impl Project {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn every_job_ends_with_the_verdict_of_all_shards() {
     let failing = format!("{SMALL} --bug no-deduplication --nemesis duplicate --timeout 90s");
     for scheduler in [SLURM, KUBERNETES, GITHUB] {
@@ -178,6 +179,7 @@ fn every_job_ends_with_the_verdict_of_all_shards() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn every_job_fails_if_a_shard_is_missing() {
     let soak = "--mode single --clients 2 --duration 300ms --nemesis none --budget 50ms --jobs 1";
     for scheduler in [SLURM, KUBERNETES, GITHUB] {
@@ -188,6 +190,7 @@ fn every_job_fails_if_a_shard_is_missing() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn file_names_reach_the_soak_and_the_merge_unchanged() {
     for (scheduler, name) in
         [SLURM, KUBERNETES, GITHUB].into_iter().flat_map(|one| NAMES.map(|name| (one, name)))
@@ -236,6 +239,7 @@ fn a_program_and_its_arguments_come_last() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_pod_has_the_rights_memory_and_files_of_its_servers() {
     if !(can_simulate_servers() && has_program("python3")) {
         return;

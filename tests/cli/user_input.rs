@@ -53,6 +53,7 @@ fn known_causes_are_read_in_any_spelling() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_pasted_cause_is_known_and_an_unused_line_gets_a_warning() {
     let directory = directory();
     let soak = "soak --mode single --bug no-deduplication --nemesis duplication --duration 1s --seeds 0..4 --shrink 0s";

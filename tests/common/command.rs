@@ -88,5 +88,9 @@ pub(crate) fn examples() -> PathBuf {
 /// Runs one test from this test binary in a child process, with an environment variable set.
 pub(crate) fn run_test(name: &str, variable: &str, value: &str) -> Output {
     let program = env::current_exe().expect("this program");
-    Command::new(program).args([name, "--exact"]).env(variable, value).output().expect("it runs")
+    Command::new(program)
+        .args([name, "--exact", "--include-ignored"])
+        .env(variable, value)
+        .output()
+        .expect("it runs")
 }

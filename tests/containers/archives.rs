@@ -19,6 +19,7 @@ fn project(script: &str, layers: Vec<Layer>) -> Option<Project> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn later_layers_remove_and_replace_the_files_of_earlier_ones() {
     let first = Layer::new()
         .file("d/gone/x", "")
@@ -34,6 +35,7 @@ fn later_layers_remove_and_replace_the_files_of_earlier_ones() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_layer_may_end_with_the_last_byte_of_its_file() {
     let Some(project) = project("cat a", Vec::new()) else { return };
     let layer = Layer::new().file("a", "text\n").bytes()[..512 + 5].to_vec();
@@ -43,6 +45,7 @@ fn a_layer_may_end_with_the_last_byte_of_its_file() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn zstandard_may_have_many_frames() {
     let Some(project) = project("cat a", vec![Layer::new().file("a", "text\n")]) else { return };
     let frames = |part: &[u8]| {
@@ -59,6 +62,7 @@ fn zstandard_may_have_many_frames() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn links_of_an_image_lead_nowhere_on_the_host() {
     let Some(project) = project("", Vec::new()) else { return };
     project.write("host/precious", "safe");
@@ -80,6 +84,7 @@ fn links_of_an_image_lead_nowhere_on_the_host() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_bad_archive_gets_an_error_and_leaves_nothing_in_the_cache() {
     let Some(project) = project("", Vec::new()) else { return };
     let of = |layer: Layer| archive(&[layer.bytes()], &json!({}));
@@ -111,6 +116,7 @@ fn a_bad_archive_gets_an_error_and_leaves_nothing_in_the_cache() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_image_comes_from_a_compressed_archive_or_once_from_an_engine() {
     let Some(project) = project("true", Vec::new()) else { return };
     fs::rename(project.path("images.tar"), project.path("saved")).unwrap();
@@ -133,6 +139,7 @@ fn an_image_comes_from_a_compressed_archive_or_once_from_an_engine() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_pinned_digest_selects_the_image_and_the_run_names_its_source() {
     let Some(project) = project("true", Vec::new()) else { return };
     let blob = |bytes: Vec<u8>| {
@@ -165,6 +172,7 @@ fn a_pinned_digest_selects_the_image_and_the_run_names_its_source() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_named_pipe_of_an_image_works_before_and_after_a_power_loss() {
     let layer = Layer::new().entry(Fifo, "run/pipe", b"", |_| ());
     let script = "test -p /run/pipe || exit 1; exec 3<>/run/pipe; echo text >&3; read line <&3; echo $line; sleep 1000";
@@ -174,6 +182,7 @@ fn a_named_pipe_of_an_image_works_before_and_after_a_power_loss() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_cache_reports_lack_of_space_and_drops_abandoned_directories() {
     let Some(project) = project("true", Vec::new()) else { return };
     let limited = ["sh", "-c", "trap '' XFSZ; ulimit -f 8; exec \"$@\"", "sh"];

@@ -14,6 +14,7 @@ fn after(other: &str, condition: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn services_start_in_their_order_and_a_job_runs_once() {
     let services = json!({
         "api": service("echo serving; sleep 1000", after("migrate", "completed_successfully")),
@@ -30,6 +31,7 @@ fn services_start_in_their_order_and_a_job_runs_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_service_that_is_never_healthy_leaves_the_run_without_a_verdict() {
     let services = json!({"api": service("true", after("db", "healthy")), "db": service("sleep 1000", checked("echo no luck; false"))});
     let Some(project) = Project::new(services, Vec::new()) else { return };
@@ -40,6 +42,7 @@ fn a_service_that_is_never_healthy_leaves_the_run_without_a_verdict() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_service_must_be_healthy_again_after_the_faults() {
     let Some(project) = Project::new(json!({}), Vec::new()) else { return };
     let locks = "mkdir /lock || exit 7; sleep 1000";
@@ -60,6 +63,7 @@ fn a_service_must_be_healthy_again_after_the_faults() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn all_names_of_a_service_lead_to_its_address() {
     let network = json!({"back": {"aliases": ["alias"], "ipv4_address": "10.0.1.1"}});
     let script = "for name in db box host alias linked demo-web-2 extra far; do set -- $(getent hosts $name); echo $name $1; done";
@@ -75,6 +79,7 @@ fn all_names_of_a_service_lead_to_its_address() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_test_commands_of_a_container_run_there_and_no_fault_reaches_it() {
     let tests =
         json!({"volumes": [{"type": "bind", "source": "tests", "target": "/opt/antithesis/test/v1/main"}]});
@@ -90,6 +95,7 @@ fn the_test_commands_of_a_container_run_there_and_no_fault_reaches_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn test_commands_are_found_in_an_image_that_several_services_have() {
     let layer = Layer::new().file("opt/antithesis/test/v1/t/anytime_a", "#!/bin/sh\ntest $HOSTNAME != db-2");
     let Some(project) = Project::new(json!({"db": service("sleep 1000", json!({"scale": 2}))}), vec![layer])
@@ -100,6 +106,7 @@ fn test_commands_are_found_in_an_image_that_several_services_have() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_key_that_is_not_honoured_is_named() {
     let Some(project) = Project::new(json!({}), Vec::new()) else { return };
     let cases = [
@@ -137,6 +144,7 @@ fn a_key_that_is_not_honoured_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn init_lets_clients_ask_the_service_that_publishes_a_port() {
     let services = json!({"db": service("true", json!({})), "web.v2": service("true", json!({"ports": [{"target": 81}]}))});
     let Some(project) = Project::new(services, Vec::new()) else { return };
@@ -151,6 +159,7 @@ fn init_lets_clients_ask_the_service_that_publishes_a_port() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn post_start_hooks_run_once_in_order_before_dependent_services() {
     let show = json!(["sh", "-c", "sleep 1; echo $(id -un) $PWD $V"]);
     let hooks = json!([{"command": show, "user": "app", "working_dir": "/bin", "environment": {"V": "2"}}, {"command": show}]);
@@ -174,6 +183,7 @@ fn post_start_hooks_run_once_in_order_before_dependent_services() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn keys_for_the_host_get_a_note_and_a_variable_without_a_value_is_unset() {
     let keys = json!({"extra_hosts": ["up=host-gateway"], "network_mode": "bridge", "ipc": "host", "runtime": "runc", "environment": {"V": null}});
     let services = json!({"a": service("echo ${V-unset} $(getent hosts up)", keys)});
@@ -202,6 +212,7 @@ fn all_obstacles_are_reported_at_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_secret_may_come_from_a_variable_that_only_compose_knows() {
     let Some(project) = Project::new(json!({}), Vec::new()) else { return };
     let a = service("echo $(cat /run/secrets/key); sleep 1000", json!({"secrets": [{"source": "key"}]}));

@@ -21,6 +21,7 @@ fn each_start_has_empty_memory_and_the_same_pid() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn process_one_stands_for_the_service() {
     let script = "trap 'echo reloaded' HUP
         (echo $(cat /proc/1/comm) $(grep -z ^V= /proc/1/environ) >/proc/1/fd/1) >/dev/null
@@ -37,6 +38,7 @@ fn process_one_stands_for_the_service() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn root_can_change_its_root_and_the_disk_follows_the_files() {
     let jailed = "import os
 def write(name):
@@ -58,6 +60,7 @@ os.chdir('/'); write('draft'); os.rename('draft', '/relative'); write('last')";
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_script_can_raise_its_limits_and_ping_another_service() {
     let ping = "import socket
 own = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)

@@ -28,6 +28,7 @@ fn checked() -> Value {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_slow_crash_loop_is_invalid_but_a_single_restart_is_not() {
     let Some(project) = project() else { return };
     let cases = [
@@ -57,6 +58,7 @@ fn a_project_whose_services_have_all_exited_is_not_valid() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_worker_may_not_quit_after_a_fault_but_a_job_may_finish() {
     let Some(project) = project() else { return };
     for keys in [checked(), json!({}), json!({"restart": "always"})] {
@@ -68,6 +70,7 @@ fn a_worker_may_not_quit_after_a_fault_but_a_job_may_finish() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_start_period_applies_to_each_start() {
     let keys = json!({"healthcheck": {"test": ["CMD-SHELL", "test ! -e /busy"], "start_period": "3m"}});
     let script = "mkdir /1 || { echo >/busy; sleep 70; rm /busy; }; sleep 1000";
@@ -78,6 +81,7 @@ fn the_start_period_applies_to_each_start() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_page_that_has_worked_must_work_again() {
     let Some(project) = project().filter(|_| has_program("cc")) else { return };
     project.write("serve.c", include_str!("serve.c"));
@@ -113,6 +117,7 @@ fn a_page_that_has_worked_must_work_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn faults_spare_all_test_containers_but_not_a_server_that_has_tests() {
     let tester = |directory: &str, mut keys: Value| {
         keys["volumes"] = json!([{"type": "bind", "source": directory, "target": "/opt/antithesis/test/v1/t", "read_only": true}]);

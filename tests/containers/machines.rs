@@ -31,6 +31,7 @@ fn an_entry_script_gives_its_data_to_a_user_and_becomes_that_user() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_power_loss_takes_what_was_not_synced_wherever_a_container_has_written_it() {
     let script = "files='/etc/old /etc/new /var/lib/volume/f /bound/f /var/single /memory/f'
         if [ -e /marks/started ]; then
@@ -70,6 +71,7 @@ fn a_power_loss_takes_what_was_not_synced_wherever_a_container_has_written_it() 
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_image_has_the_defaults_and_the_service_changes_them() {
     let services = json!({
         "a": {"image": "app"},

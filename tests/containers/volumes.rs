@@ -47,6 +47,7 @@ fn a_volume_inside_another_mount_starts_from_the_image_and_is_on_the_disk() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn containers_see_the_same_contents_owners_times_and_locks_in_a_shared_volume() {
     let writer =
         "echo key >/static/new; chown app /static/new; mv /static/new /static/key; touch -d @5 /static/key
@@ -65,6 +66,7 @@ fn containers_see_the_same_contents_owners_times_and_locks_in_a_shared_volume() 
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn bind_mounts_are_shared_between_containers_but_not_with_the_host() {
     let services = json!({
         "a": lasting("./src:/app :/app/own ./file:/file", "for f in /app/f /app/own/f /app/www/f /file; do echo a >>$f; done"),
@@ -85,6 +87,7 @@ fn bind_mounts_are_shared_between_containers_but_not_with_the_host() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn sockets_and_futexes_in_a_shared_volume_wake_another_container_and_a_named_pipe_is_reported() {
     let service = |mode| lasting("v:/shared", &format!("exec python3 -S /shared_files.py {mode}"));
     let Some(project) = Project::new(json!({"a": service("wait"), "b": service("wake")}), programs()) else {
@@ -98,6 +101,7 @@ fn sockets_and_futexes_in_a_shared_volume_wake_another_container_and_a_named_pip
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_link_in_a_shared_volume_does_not_lead_a_mount_to_the_host() {
     let Some(project) = Project::new(json!({}), Vec::new()) else { return };
     project.write("outside/kept", "");
@@ -134,6 +138,7 @@ fn check_snapshot(squall: fn(&Project, &str) -> Command) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn driver_options_make_a_volume_a_bind_mount_or_a_tmpfs() {
     let service =
         lasting("bound:/bound memory:/memory", "echo $(cat /bound/f /memory/f); echo kept >/memory/f; sync");
@@ -149,6 +154,7 @@ fn driver_options_make_a_volume_a_bind_mount_or_a_tmpfs() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_snapshot_keeps_volumes_shared() {
     check_snapshot(Project::command);
 }

@@ -41,6 +41,7 @@ fn a_failure_is_explained_and_compared_with_a_passing_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn reports_link_to_each_other_and_name_the_server_that_answered() {
     let directory = stale_read();
     let original = report(&directory.path().join("results/latest/report.html"));
@@ -55,6 +56,7 @@ fn reports_link_to_each_other_and_name_the_server_that_answered() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn every_exported_arrival_has_its_sending() {
     let directory = command::directory();
     done(directory.path(), "run --nodes 3 --clients 3 --duration 1s --nemesis duplication,delay,loss,crash");
@@ -77,6 +79,7 @@ fn every_exported_arrival_has_its_sending() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_report_of_the_shrunk_run_opens() {
     let directory = stale_read();
     let opened = |arguments| {
@@ -88,6 +91,7 @@ fn the_report_of_the_shrunk_run_opens() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn one_bug_is_one_cause_which_can_be_known() {
     let directory = command::directory();
     let soak = "soak --mode single --bug no-deduplication --nemesis duplication --duration 1s --seeds 0..12 --shrink 0s";
@@ -106,6 +110,7 @@ fn one_bug_is_one_cause_which_can_be_known() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_tutorial_command_finds_its_bug() {
     let directory = command::directory();
     let lesson = stdout(&directory, "list bugs accept-below-promise", 0);
@@ -118,6 +123,7 @@ fn a_tutorial_command_finds_its_bug() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stored_schedule_of_the_explorer_replays() {
     let directory = command::directory();
     stdout(&directory, "explore --mode paxos --bug no-deduplication", 1);

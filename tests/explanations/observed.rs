@@ -111,6 +111,7 @@ fn the_leader_key_shows_the_terms_and_step_downs_that_servers_log() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn traffic_shows_the_leader_of_silent_servers() {
     let Some(cluster) = failover("silent", "") else { return };
     let roles = embedded(&cluster.file("report.html"))["observations"]["roles"].to_string();
@@ -122,6 +123,7 @@ fn traffic_shows_the_leader_of_silent_servers() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_decoder_labels_the_messages_of_a_stored_run() {
     let Some(cluster) = failover("silent", "") else { return };
     let decoder = "import base64, json, sys\n\

@@ -80,6 +80,7 @@ fn sample() -> Vec<ClusterPlan> {
 
 /// The plan must pass when the bug is disabled on the server or client that the explanation blames.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_party_of_an_explanation_is_at_fault() {
     let (plans, mut holds, mut wrong) = (planted_failures(), 0, Vec::new());
     for plan in &plans {
@@ -110,6 +111,7 @@ fn the_party_of_an_explanation_is_at_fault() {
 
 /// Every counterfactual claim has its own stored plan, which must pass when loaded and replayed.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn what_a_failure_needs_can_be_replayed() {
     let mut claims = 0;
     for plan in sample() {

@@ -126,6 +126,7 @@ fn first_attempts_at_the_exercises_fail() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn programs_can_run_in_real_time() {
     let run = |workload, mistake| {
         let system = MaelstromSystem::new(node(workload, mistake), 3).in_real_time();
@@ -181,6 +182,7 @@ fn programs_of_every_language_give_the_same_run_twice() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_program_gives_the_same_run_twice() {
     if can_simulate_programs() {
         let workload = MaelstromWorkload::GSet;
@@ -222,6 +224,7 @@ fn squall(directory: &Path, options: &str, program: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn failures_of_programs_are_explained() {
     if !can_simulate_programs() {
         return;
@@ -242,6 +245,7 @@ fn failures_of_programs_are_explained() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_with_more_nodes_than_usual_is_shrunk() {
     if can_simulate_programs() {
         let example = example().display().to_string();
@@ -252,6 +256,7 @@ fn a_failure_with_more_nodes_than_usual_is_shrunk() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stored_run_needs_its_program_again() {
     if !can_simulate_programs() {
         return;
@@ -284,6 +289,7 @@ fn a_stored_run_needs_its_program_again() {
 
 /// Every command suggested in a result must include the program, or it would test the built-in cluster.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn soaks_of_a_program_name_it_and_can_be_merged() {
     if !can_simulate_programs() {
         return;

@@ -46,6 +46,7 @@ fn json_of(output: &Output) -> Value {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_run_with_maelstroms_flags_is_shrunk_and_replayed_without_them() {
     if !can_simulate_programs() {
         return;
@@ -103,6 +104,7 @@ fn wrong_flags_are_explained() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn programs_that_maelstrom_accepts_are_valid() {
     if !can_simulate_programs() || !has_program("python3") {
         return;
@@ -117,6 +119,7 @@ fn programs_that_maelstrom_accepts_are_valid() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn mistakes_in_the_protocol_are_named() {
     if !can_simulate_programs() || !has_program("python3") {
         return;
@@ -137,6 +140,7 @@ fn mistakes_in_the_protocol_are_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn consumers_poll_everything_and_their_committed_offsets_are_judged() {
     if !can_simulate_programs() || !has_program("python3") {
         return;
@@ -173,6 +177,7 @@ fn exported_operations(events: &[Value]) -> Vec<Exported> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_graded_figures_follow_from_the_exported_events() {
     if !can_simulate_programs() {
         return;

@@ -256,6 +256,8 @@ fn no_fact_is_read_from_a_sentence_or_a_name() {
     for (name, text) in sources() {
         let is_core = [
             "harness/cli/src",
+            "harness/clients/src",
+            "harness/cluster-file/src",
             "harness/engine/src",
             "harness/pipeline/src",
             "harness/programs/src",
@@ -420,11 +422,15 @@ fn no_unfinished_code_is_left() {
     complain("no unfinished code is left", &unfinished.collect::<Vec<_>>());
 }
 
-/// `.ci/long STEP` selects tests by their ignore reason, so a test ignored for any other reason would never run.
+/// `.ci/run` and `.ci/long STEP` select tests by their ignore reason, so a test ignored for any other reason would never run.
 #[test]
-fn every_ignored_test_runs_in_a_long_step() {
+fn every_ignored_test_runs_in_a_step() {
     let script = fs::read_to_string(root().join(".ci/long")).expect("the script");
+    let run = fs::read_to_string(root().join(".ci/run")).expect("the script");
     let has_step = |line: &str| {
+        if line == "#[ignore = \"slow: .ci/run\"]" {
+            return run.lines().any(|line| line.starts_with("ignored_tests .ci/run"));
+        }
         let step =
             line.strip_prefix("#[ignore = \"slow: .ci/long ").and_then(|rest| rest.strip_suffix("\"]"));
         step.is_some_and(|step| {
@@ -437,6 +443,25 @@ fn every_ignored_test_runs_in_a_long_step() {
         left_out.extend(ignored.filter(|line| !has_step(line)).map(|line| format!("{name}: {line}")));
     }
     complain("an ignored test names its step: #[ignore = \"slow: .ci/long STEP\"]", &left_out);
+}
+
+/// A step passes the names of its tests as filters, which also match longer names.
+#[test]
+fn no_step_selects_a_test_of_another_step() {
+    let mut tests = Vec::new();
+    for (_, text) in sources() {
+        let lines: Vec<&str> = text.lines().map(str::trim).collect();
+        for (index, step) in lines.iter().enumerate().filter(|(_, line)| line.starts_with("#[ignore")) {
+            let name = lines[index..].iter().find_map(|line| line.split_once("fn ")?.1.split_once('('));
+            tests.push((step.to_string(), name.expect("a test follows").0.to_owned()));
+        }
+    }
+    let mut found = Vec::new();
+    for (step, name) in &tests {
+        let selected = tests.iter().filter(|(other_step, other)| other_step != step && other.contains(name));
+        found.extend(selected.map(|(_, other)| format!("{name} selects {other}")));
+    }
+    complain("the name of an ignored test is not part of a name in another step", &found);
 }
 
 /// The line limit for adapters excludes imports, comments and blank lines.

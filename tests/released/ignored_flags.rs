@@ -34,6 +34,7 @@ fn assert_ignored(flags: &[&str], run: impl Fn(&str) -> Output) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn programs_and_servers_ignore_the_flags_of_the_built_in_cluster() {
     let directory = workspace(None);
     let flags = [&BUILT_IN_FLAGS[..], &["--until-breach"]].concat();
@@ -67,6 +68,7 @@ fn the_built_in_cluster_ignores_require_assertions() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_rust_test_ignores_the_flags_of_other_systems() {
     /// A test that passes `SQUALL_COMMAND` to a correct system with optional planted bugs.
     const NAME: &str = "rust::sans_io::bugs_that_a_user_has_planted_are_hunted";

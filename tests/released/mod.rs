@@ -20,7 +20,7 @@ use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, can_simulate_servers};
 use crate::project::tidy::root;
 
-const RELEASES: [&str; 4] = ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2"];
+const RELEASES: [&str; 5] = ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2", "0aedd2c9"];
 
 fn released(path: &str) -> PathBuf {
     root().join("tests/released").join(path)
@@ -97,6 +97,7 @@ fn lost_fields(then: &Value, now: &Value, place: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn command_lines_give_their_exit_codes_and_json_fields() {
     // Later releases repeat most commands, so each runs once and is compared with every release that has it.
     let (directory, mut finished) = (workspace(None), BTreeMap::new());
@@ -123,6 +124,7 @@ fn command_lines_give_their_exit_codes_and_json_fields() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn every_flag_is_known() {
     let directory = command::directory();
     let lines = RELEASES.map(|release| text(&released(release).join("flags.txt"))).concat();
@@ -142,8 +144,9 @@ fn every_flag_is_known() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn stored_runs_replay_to_their_verdicts() {
-    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16]) {
+    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16, 18]) {
         let directory = workspace(Some(release));
         let mut records = files(&directory.path().join("results"));
         records.retain(|path| path.ends_with("run.json"));
@@ -204,7 +207,7 @@ fn stored_failures_of_programs_open_without_the_programs() {
             opened += 1;
         }
     }
-    assert_eq!(opened, 9);
+    assert_eq!(opened, 13);
 }
 
 #[test]
@@ -326,6 +329,8 @@ fn cluster_files_are_read() {
     assert_cluster_files_are_read("3ce1c2e/cluster_files", "servers", 7);
     assert_cluster_files_are_read("c160ee2/cluster_files/servers", "servers", 16);
     assert_cluster_files_are_read("c160ee2/cluster_files/known-bugs", "known-bugs", 15);
+    assert_cluster_files_are_read("0aedd2c9/cluster_files/known-bugs", "known-bugs", 22);
+    assert_cluster_files_are_read("0aedd2c9/cluster_files/servers", "servers", 15);
 }
 
 /// Reads each of the `count` files in `fixtures` as if it were in this subdirectory of `examples`.
@@ -358,6 +363,7 @@ fn assert_prints(program: &str, arguments: &str, expected: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn rust_programs_compile_and_run() {
     assert_prints("3ce1c2e-thread_locals", "", "two leaders");
     // The examples of later releases are the same.
@@ -375,6 +381,7 @@ fn rust_programs_compile_and_run() {
     assert_prints("9e9413f-documents", "", "14 blocks");
     assert_prints("9e9413f-own_system", "", "20 seeds under partitions and crashes: valid");
     assert_prints("c160ee2-former_names", "", "valid under the former names");
+    assert_prints("0aedd2c9-own_surface", "", "disk,-crash only slows the disks down");
     assert_prints("3ce1c2e-two_copies", "", "two copies: ");
     if can_simulate_programs() {
         assert_prints("3ce1c2e-documents", "", "20 blocks");

@@ -145,6 +145,7 @@ where
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_workload_without_keys_is_shrunk_and_its_operations_look_as_in_rust() {
     let message = failure::<false, _>(jobs(3));
     assert!(message.contains("jobs is not linearizable") && message.contains("shrunk to"), "{message}");

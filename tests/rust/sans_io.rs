@@ -127,6 +127,7 @@ fn only_the_wall_clock_jumps() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_is_shrunk_and_its_test_repeats_it() {
     let directory = command::directory();
     let trial = forgetful().results(directory.path()).shrink_s(60);
@@ -153,6 +154,7 @@ fn a_failure_is_shrunk_and_its_test_repeats_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_test_executes_the_commands_of_squall() {
     if std::env::var_os("SQUALL_COMMAND").is_some() {
         return forgetful().assert_valid();
@@ -170,6 +172,7 @@ fn a_test_executes_the_commands_of_squall() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn bugs_that_a_user_has_planted_are_hunted() {
     if std::env::var_os("SQUALL_COMMAND").is_some() {
         return careful().assert_valid();
@@ -212,6 +215,7 @@ fn the_log_is_printed_with_the_steps_of_clients() {
 
 /// Shrinking tries a single-node cluster, which the user's library may reject with a different panic.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn shrinking_does_not_slip_to_another_panic() {
     let start = |boot: Boot<KvOp>| {
         assert!(boot.nodes.len() > 1, "too few nodes");
@@ -309,6 +313,7 @@ fn flushing(mistake: Option<FlushMistake>) -> SansIo<FlushingStore> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_flush_ends_late() {
     let trial =
         |mistake| trial(flushing(mistake), append(2)).nemesis("lose-unsynced,crash").duration_ms(3_000);

@@ -122,6 +122,7 @@ fn never_the_same() -> u64 {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_that_cannot_be_repeated_is_stored() {
     let directory = command::directory();
     let store = || Store { forgets: true, duration_ms: Some(never_the_same), ..Store::default() };
@@ -136,6 +137,7 @@ fn a_failure_that_cannot_be_repeated_is_stored() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_offered_command_repeats_a_failure() {
     let directory = command::directory();
     let trial = short_trial(|| Store { forgets: true, ..Store::default() }).results(directory.path());
@@ -178,6 +180,7 @@ fn software_that_asks_for_time_and_randomness_runs_the_same_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_valid_system_that_differs_from_run_to_run_is_reported() {
     let directory = command::directory();
     let store = || Store { duration_ms: Some(never_the_same), ..Store::default() };
@@ -192,6 +195,7 @@ fn an_empty_list_may_stand_for_an_absent_key() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_correct_system_of_one_server_survives_all_faults() {
     // Most host faults act on sockets and files, which this store does not use. The `effects` tests cover them.
     short_trial(Store::default)
@@ -203,6 +207,7 @@ fn a_correct_system_of_one_server_survives_all_faults() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_socket_of_tokio_under_turmoil_is_named_as_the_mistake() {
     let directory = command::directory();
     let trial =
@@ -316,6 +321,7 @@ fn a_server_with_corrupt_data_may_exit() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_contents_of_replicas_are_compared_and_the_report_has_their_logs_and_roles() {
     let directory = command::directory();
     let message = failure(|| corrupt_replicas(false).results(directory.path()).assert_valid());
@@ -337,6 +343,7 @@ fn only_replicated_user_systems_can_survive_corruption() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn commands_search_shrink_and_explain_on_hosts() {
     const NAME: &str = "rust::systems::commands_search_shrink_and_explain_on_hosts";
     if std::env::var_os("SQUALL_COMMAND").is_some() {

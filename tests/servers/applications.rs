@@ -57,6 +57,7 @@ const NO_FAULTS: (&str, &str) = ("", "");
 const WORKER_CRASH: &str = "on value-received of worker plus 40ms: crash worker for 100ms";
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_double_payment_is_found_explained_shrunk_and_replayed() {
     let Some(buggy) = shop("twice", PAID_ONCE) else { return };
     let explanation = [
@@ -78,6 +79,7 @@ fn a_double_payment_is_found_explained_shrunk_and_replayed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_final_check_finds_an_order_that_a_power_loss_has_erased() {
     let Some(buggy) = shop("unsynced", PAID_ONCE) else { return };
     let faults = ("on write-acknowledged nth 3 plus 5ms: crash api losing unsynced for 10ms", "");
@@ -93,6 +95,7 @@ fn a_final_check_finds_an_order_that_a_power_loss_has_erased() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_long_list_of_faults_keeps_the_first_crash_of_a_service() {
     let check = "
     @final_check(within_s=1)
@@ -107,6 +110,7 @@ fn a_long_list_of_faults_keeps_the_first_crash_of_a_service() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_application_must_recover() {
     let Some(buggy) = shop("stuck", "") else { return };
     expect(&buggy, ("at 1s: crash api for 10ms", ""), 1, &["did not succeed", "no connection"]);
@@ -115,6 +119,7 @@ fn an_application_must_recover() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_model_finds_a_race() {
     let methods = "
     buy = None
@@ -140,6 +145,7 @@ MODEL = Tickets()";
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_id_that_the_application_assigns_is_traced_to_overlapping_calls() {
     let methods = "
     buy = None
@@ -156,6 +162,7 @@ fn an_id_that_the_application_assigns_is_traced_to_overlapping_calls() {
 
 /// The final check examines the history itself, and the last assertion shows that it got that far.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn arguments_and_outcomes_reach_the_history() {
     let methods = "
     @setup
@@ -182,6 +189,7 @@ fn arguments_and_outcomes_reach_the_history() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_mistake_in_the_client_is_never_a_violation() {
     for (decorator, method, code, message) in [
         ("operation", "def f(self) pass", 2, "line 8"),

@@ -50,6 +50,7 @@ fn finds(trial: &Trial<ServerSystem, KeyValue>) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_correct_server_survives_all_faults() {
     if can_simulate_servers() {
         trial("register.toml", "").seeds(0..seeds(2)).assert_valid();
@@ -57,6 +58,7 @@ fn a_correct_server_survives_all_faults() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_server_gives_the_same_run_twice() {
     if can_simulate_servers() {
         assert_repeats("register_server", |seed| {
@@ -67,6 +69,7 @@ fn a_server_gives_the_same_run_twice() {
 
 /// A forked child holds copies of its parent's descriptors until it calls `exec`. They must not keep connections open.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_run_repeats_while_another_thread_starts_processes() {
     if !can_simulate_servers() {
         return;
@@ -81,6 +84,7 @@ fn a_run_repeats_while_another_thread_starts_processes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_forgotten_sync_is_found() {
     if can_simulate_servers() {
         let message = finds(&trial("register.toml", "no-sync").nemesis("crash"));
@@ -89,6 +93,7 @@ fn a_forgotten_sync_is_found() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn reads_from_a_cache_are_found() {
     if can_simulate_servers() {
         finds(&trial("register.toml", "cached-reads").nemesis("none"));
@@ -104,6 +109,7 @@ fn a_server_that_exits_is_reported_with_its_last_log_lines() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_program_can_be_the_client() {
     if can_simulate_servers() && has_program("python3") {
         trial("register-client.toml", "")
@@ -116,6 +122,7 @@ fn a_program_can_be_the_client() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn servers_can_run_in_real_time() {
     let outcome =
         |mistake| trial_of("register.toml", mistake, true).duration_ms(2_000).nemesis("crash,isolate").run();
@@ -147,6 +154,7 @@ fn test_commands(scripts: &[(&str, &str)]) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn test_commands_judge_the_servers() {
     if !can_simulate_servers() {
         return;

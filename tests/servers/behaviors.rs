@@ -77,6 +77,7 @@ fn expect(behavior: &str, keys: &str, plan: &str, code: i32, words: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn whatever_was_synced_survives_a_power_loss() {
     for behavior in ["home", "attributes", "mprotect", "pid-file"] {
         expect(behavior, "", POWER_LOSS, 0, &[]);
@@ -85,6 +86,7 @@ fn whatever_was_synced_survives_a_power_loss() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_power_loss_takes_data_outside_of_the_data_directory() {
     expect("home-unsynced", "", POWER_LOSS, 1, &["had not synced it", "/tmp/log"]);
     expect("shm", "", POWER_LOSS, 1, &["kept it in /dev/shm/log"]);
@@ -92,6 +94,7 @@ fn a_power_loss_takes_data_outside_of_the_data_directory() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_sync_that_is_repeated_after_an_error_loses_data() {
     let Some(server) = Server::new("retries-sync", "") else { return };
     let mut runs = (0..8).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
@@ -118,6 +121,7 @@ fn check_ignored_syncs(is_sweep: bool) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_server_that_ignores_failed_syncs_is_not_said_to_make_none() {
     check_ignored_syncs(false);
 }
@@ -130,6 +134,7 @@ fn every_variant_of_a_failed_sync_is_explained() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_sync_that_fails_after_the_answer_is_named() {
     let Some(server) = Server::new("syncs-late", "") else { return };
     let mut runs = (0..12).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
@@ -137,6 +142,7 @@ fn a_sync_that_fails_after_the_answer_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_file_whose_sync_failed_is_suspected_before_harmless_losses() {
     let Some(server) = Server::new("many-files", "") else { return };
     let mut runs = (0..8).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
@@ -144,6 +150,7 @@ fn a_file_whose_sync_failed_is_suspected_before_harmless_losses() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_server_that_starts_again_without_a_reboot_trusts_pages_that_were_never_written() {
     check_unwritten_pages(false);
 }
@@ -169,6 +176,7 @@ fn a_pid_file_serves_the_operator_and_is_stale_after_a_crash() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn clocks_agree_unless_the_plan_is_older_than_that_rule() {
     let keys = "monitors = { nodes = 4, command = 'python3 -S main.py tells-time' }";
     let Some(server) = Server::new("correct", keys) else { return };
@@ -187,6 +195,7 @@ fn clocks_agree_unless_the_plan_is_older_than_that_rule() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn messages_name_the_keys_for_the_date_and_the_timeout() {
     expect("has-certificate", "", "", 3, &["not yet valid at 2023-11-26", "`date`"]);
     expect("has-certificate", "date = 2031-05-17", "", 0, &[]);
@@ -200,6 +209,7 @@ fn messages_name_the_keys_for_the_date_and_the_timeout() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn clients_wait_for_the_first_write() {
     expect(
         "read-only",
@@ -211,6 +221,7 @@ fn clients_wait_for_the_first_write() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn limits_protect_the_host_and_count_shared_memory_once() {
     expect("fills-disk", "limits = { disk_mib = 20 }", "", 3, &["the files on n1", "`disk_mib`"]);
     expect("floods", "limits = { output_mib = 1 }", "", 3, &["a program on n1", "`output_mib`"]);
@@ -225,11 +236,13 @@ fn limits_protect_the_host_and_count_shared_memory_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_server_that_ends_without_io_uring_has_the_call_named() {
     expect("needs-io-uring", "", "", 3, &["exited with code 1", "io_uring_setup"]);
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn requests_have_headers_and_only_the_functions_of_the_file() {
     let Some(server) = Server::new("needs-headers", "") else { return };
     let requests = "headers = { Authorization = 'secret' }
@@ -248,6 +261,7 @@ fn requests_have_headers_and_only_the_functions_of_the_file() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_long_boot_shows_progress_and_a_signal_stores_its_log() {
     let Some(server) = Server::new("boots-for-ever", "ready_timeout_s = 1000000") else { return };
     let mut run = server.command("run --nemesis none").stderr(Stdio::piped()).spawn().expect("it starts");
@@ -267,6 +281,7 @@ fn a_long_boot_shows_progress_and_a_signal_stores_its_log() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_replay_that_differs_names_what_has_changed() {
     let Some(server) = Server::new("home-unsynced", "") else { return };
     assert_eq!(server.run(POWER_LOSS, 0).0, 1);
@@ -288,6 +303,7 @@ fn a_replay_that_differs_names_what_has_changed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_program_in_real_time_leaves_no_process_behind() {
     let Some(server) = Server::new("", "") else { return };
     let script =

@@ -52,6 +52,7 @@ fn digests(server: &Replicas) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_names_the_functions_that_never_ran_and_keeps_its_digests() {
     for mode in ["threads", "forks"] {
         let Some(server) = counter(WITH_LINES, mode) else { return };
@@ -97,6 +98,7 @@ fn a_merge_unites_the_coverage_of_its_shards_and_counts_the_seeds_without_any() 
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_resumed_soak_keeps_its_coverage() {
     let Some(server) = counter(WITH_LINES, "threads") else { return };
     let (soak, latest) =
@@ -110,6 +112,7 @@ fn a_resumed_soak_keeps_its_coverage() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_says_what_it_cannot_measure() {
     let soak = format!("soak --seeds 0..1 --nemesis none {SHORT}");
     for (build, words) in [
@@ -124,6 +127,7 @@ fn a_soak_says_what_it_cannot_measure() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn breakpoints_decide_no_verdict() {
     for (mode, keys) in [("verifies", ""), ("verifies", "limits.snapshots_mib = 0\n"), ("hesitates", "")] {
         let Some(server) = counter(WITH_LINES, mode) else { return };
@@ -145,6 +149,7 @@ fn assert_go_has_lines(build: &str) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stripped_go_server_has_the_lines_of_its_own_code() {
     assert_go_has_lines("go build -ldflags=-s -o a.out counter.go");
 }
@@ -165,6 +170,7 @@ fn a_go_server_has_its_lines_however_it_was_linked() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn stalls_at_functions_find_a_race_without_a_system_call() {
     for (build, function) in [(WITH_LINES, "store_counter"), (GO, "main.storeCounter")] {
         let Some(server) = counter(build, "racy") else { return };
@@ -179,6 +185,7 @@ fn stalls_at_functions_find_a_race_without_a_system_call() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn stalls_at_functions_are_deterministic_and_leave_a_correct_server_valid() {
     let Some(server) = counter(WITH_LINES, "forks") else { return };
     let options = "--seed 1 --nemesis slow --duration 1s --clients 3";

@@ -63,6 +63,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_program_runs_every_workload_and_each_finds_lost_writes() {
     if can_run() {
         Cluster::new(SERVER, &program("")).expect_all(&WORKLOADS, 0);
@@ -71,6 +72,7 @@ fn a_program_runs_every_workload_and_each_finds_lost_writes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn requests_of_http_run_other_workloads() {
     if can_run() {
         Cluster::new(SERVER, HTTP).expect_all(&["append", "bank", "transactions"], 0);
@@ -90,6 +92,7 @@ fn connections_of_http_are_kept_but_never_while_a_new_one_waits() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stored_run_repeats_with_a_longer_path() {
     if can_run() {
         // The server's startup delay depends on the length of its PATH.
@@ -104,6 +107,7 @@ fn a_stored_run_repeats_with_a_longer_path() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stored_run_keeps_its_workload_and_level() {
     if can_run() {
         let cluster = Cluster::new(&format!("{FORGETFUL}\nworkload = 'transactions:serializable'"), HTTP);
@@ -121,6 +125,7 @@ fn a_stored_run_keeps_its_workload_and_level() {
 
 /// When stale reads are allowed, only the final reads can reveal lost writes.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn lost_writes_are_found_where_old_reads_are_allowed() {
     if can_run() {
         let change = "Store.poll = lambda *_: []; \
@@ -133,6 +138,7 @@ fn lost_writes_are_found_where_old_reads_are_allowed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_repeated_transaction_appends_new_elements() {
     if can_run() {
         // Every third response is lost after its transaction has committed.
@@ -143,6 +149,7 @@ fn a_repeated_transaction_appends_new_elements() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_workload_that_cannot_run_is_an_error() {
     if can_run() {
         let cluster = Cluster::new(SERVER, HTTP);
@@ -158,6 +165,7 @@ fn a_workload_that_cannot_run_is_an_error() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_server_is_not_blamed_for_its_client() {
     if !can_run() {
         return;
@@ -176,6 +184,7 @@ fn the_server_is_not_blamed_for_its_client() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_module_joins_the_path_of_the_user() {
     if can_run() {
         let keys = format!("{SERVER}\nenvironment = {{ PYTHONPATH = '/own' }}");

@@ -8,6 +8,7 @@ fn check(mode: &str, command: &str) -> Option<(i32, String)> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn output_files_and_system_calls_are_compared() {
     for (mode, difference) in [
         ("prints", ["write(0x1, ", "] is all"]),
@@ -32,6 +33,7 @@ fn a_result_that_the_program_ignores_is_not_a_difference() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_shows_the_whole_difference_and_does_not_blame_the_snapshot() {
     let Some((code, text)) = check("prints", "soak --seeds 0..2 --jobs 1") else { return };
     assert!(code == 5 && !text.contains("from a snapshot"), "{text}");

@@ -6,6 +6,7 @@ use crate::common::page;
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_checkpoint_during_a_stall_is_named() {
     let Some(servers) = Replicas::new(1, "checkpoints", "") else { return };
     let crashes = (1..8).map(|nth| format!("on sync-after-stall from {}ms: crash it for 50ms\n", nth * 200));
@@ -31,6 +32,7 @@ fn a_checkpoint_during_a_stall_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_unsynced_file_is_proved_among_others_although_it_is_encoded() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
     let (_, text) =
@@ -46,6 +48,7 @@ fn the_unsynced_file_is_proved_among_others_although_it_is_encoded() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_unsynced_directory_is_distinguished_from_an_unsynced_file() {
     let Some(server) = Replicas::compacting("no-directory-sync", "disk = 'strict'") else { return };
     let plan = "at 300ms: maintain n1 with compact for 1ms\nat 1s: crash n1 losing unsynced for 50ms";
@@ -59,6 +62,7 @@ fn an_unsynced_directory_is_distinguished_from_an_unsynced_file() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_early_one_of_many_renames_is_not_shown_as_the_lost_one() {
     let Some(server) = Replicas::compacting("no-directory-sync", "disk = 'strict'") else { return };
     let compaction = |nth| format!("at {nth}00ms: maintain n1 with compact for 1ms\n");
@@ -70,6 +74,7 @@ fn an_early_one_of_many_renames_is_not_shown_as_the_lost_one() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_loss_that_is_not_the_cause_is_not_blamed() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
     let (_, text) = server.run("at 500ms: crash n1 losing unsynced for 50ms\nat 551ms: wipe n1 for 50ms", "");
@@ -82,6 +87,7 @@ fn a_loss_that_is_not_the_cause_is_not_blamed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn other_reads_tell_a_late_write_from_a_lost_and_a_doubled_one() {
     for (mode, words) in [
         ("replicates-late", &[" appears once on n1, n2. No fault had begun."][..]),
@@ -95,6 +101,7 @@ fn other_reads_tell_a_late_write_from_a_lost_and_a_doubled_one() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_answer_before_the_replication_is_named() {
     for mode in ["replicates-late", "encodes"] {
         let Some(servers) = Replicas::new(2, mode, "") else { return };
@@ -114,6 +121,7 @@ fn a_write_at_the_end_of_a_long_message_counts_as_received() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_doubled_message_is_named_and_shrinking_counts_its_runs() {
     let Some(servers) = Replicas::new(2, "forwards-twice", "") else { return };
     let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "--shrink 6runs");
@@ -126,6 +134,7 @@ fn a_doubled_message_is_named_and_shrinking_counts_its_runs() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_repeated_message_and_a_new_line_of_the_log_are_named() {
     let Some(servers) = Replicas::new(2, "loops", "recovery_timeout_s = 7") else { return };
     let (_, text) = servers.run("at 0s: crash-all for 2s", "--ops 4");
@@ -134,6 +143,7 @@ fn a_repeated_message_and_a_new_line_of_the_log_are_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_fault_that_ends_the_service_and_the_lasting_error_are_named() {
     let Some(servers) = Replicas::new(1, "forgets", "recovery_timeout_s = 1\ndisk = 'strict'") else {
         return;
@@ -147,6 +157,7 @@ fn the_fault_that_ends_the_service_and_the_lasting_error_are_named() {
 
 /// The workload stops using `k0` before the crash, so only the final reads access it.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_old_key_has_the_time_for_recovery_too() {
     let Some(servers) = Replicas::new(2, "loads-late", "recovery_timeout_s = 30") else { return };
     let (code, text) = servers.run("at 1800ms: crash-all for 50ms", "");
@@ -154,6 +165,7 @@ fn an_old_key_has_the_time_for_recovery_too() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_errors_of_final_reads_are_named_and_large_heartbeats_are_not() {
     let Some(servers) = Replicas::new(2, "loads-late", "") else { return };
     let (_, text) = servers.run("at 1800ms: crash-all for 50ms", "");
@@ -162,6 +174,7 @@ fn the_errors_of_final_reads_are_named_and_large_heartbeats_are_not() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_loss_before_an_exit_is_named() {
     let Some(servers) = Replicas::new(2, "exits", "disk = 'strict'") else { return };
     let (_, text) = servers.run("at 300ms: crash-all losing unsynced for 100ms", "");
@@ -172,6 +185,7 @@ fn the_loss_before_an_exit_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_debugger_gets_the_stopped_process() {
     let Some(servers) = Replicas::new(2, "correct", "") else { return };
     servers.run("at 1s: pause n1 for 1ms", "--ops 40");

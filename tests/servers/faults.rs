@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::common::replicas::{Replicas, SAMPLES, SERVER, assert_in_order};
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_leader_is_inferred_from_traffic_unless_a_command_names_it() {
     for (keys, leader) in [("", "n2"), ("leader = { command = 'test {name} = n3' }", "n3")] {
         let Some(servers) = Replicas::new(3, "correct", keys) else { return };
@@ -17,6 +18,7 @@ fn the_leader_is_inferred_from_traffic_unless_a_command_names_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_line_of_the_log_triggers_a_fault() {
     let Some(servers) = Replicas::new(3, "correct", "") else { return };
     let plan =
@@ -28,6 +30,7 @@ fn a_line_of_the_log_triggers_a_fault() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_operator_stops_upgrades_and_replaces_servers() {
     let keys = format!(
         "[operator]\nstop = 'SIGTERM'\ntransfer = 'echo hands over'\nremove = 'echo removes {{name}}'\n\
@@ -67,6 +70,7 @@ fn a_server_that_does_not_stop_is_killed_and_a_missing_command_is_named() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn seeds_draw_actions_bursts_and_keys_that_are_written_once() {
     let Some(servers) = Replicas::new(1, "correct", "operator.stop = 'SIGTERM'") else { return };
     let file = servers.0.path().join("cluster.toml");
@@ -98,6 +102,7 @@ fn seeds_draw_actions_bursts_and_keys_that_are_written_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stop_is_a_fault_of_processes_and_can_be_selected() {
     let Some(servers) = Replicas::new(1, "correct", "operator.stop = 'SIGTERM'") else { return };
     let (_, text) =
@@ -118,6 +123,7 @@ fn a_stop_is_a_fault_of_processes_and_can_be_selected() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn long_seeds_outlast_a_slow_failover_and_a_soak_without_one_says_so() {
     let command = format!("{SAMPLES}/slow_failover.py {{name}}");
     let Some(servers) = Replicas::of_command(2, &command, "leader = 'I lead'") else { return };
@@ -129,6 +135,7 @@ fn long_seeds_outlast_a_slow_failover_and_a_soak_without_one_says_so() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failover_counts_although_the_new_leader_takes_no_write_alone() {
     let command = format!("{SAMPLES}/slow_failover.py {{name}} declines");
     let Some(servers) = Replicas::of_command(2, &command, "leader = 'I lead'") else { return };

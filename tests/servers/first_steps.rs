@@ -33,6 +33,7 @@ fn expect(cluster: &str, code: i32, parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn messages_lead_from_a_server_on_localhost_without_cas_to_a_valid_run() {
     let impatient = format!("{REDIS}\nready_timeout_s = 2");
     expect(&format!("{impatient}\nport = 8080"), 3, &["only on another port"]);
@@ -52,6 +53,7 @@ fn an_http_client_accepts_cas_false_and_a_table_as_its_body() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn errors_name_the_line_and_the_key() {
     expect(&format!("{HTTP}\nwrite = {{ post = 1 }}"), 2, &["line 6", "`client.write.post`"]);
     expect(&format!("{HTTP}\ncas = true"), 2, &["line 6", "`client.cas`"]);
@@ -60,6 +62,7 @@ fn errors_name_the_line_and_the_key() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn keys_without_an_effect_get_a_warning() {
     let write = WRITE.replace("json", "missing = 404, json");
     expect(
@@ -75,12 +78,14 @@ fn keys_without_an_effect_get_a_warning() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_leader_message_that_no_server_logs_gets_a_note() {
     let cluster = "leader = 'I lead'\nroles.a = { nodes = 2, command = 'sleep 999', ready = 'true' }";
     expect(cluster, 0, &["`leader` in the cluster file never matched"]);
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn placeholders_give_the_index_and_the_other_nodes() {
     let cluster = r#"roles.a.nodes = 3
         roles.a.command = """sh -c 'test $0 = 1 || exec sleep 999; echo $# $@; exit 1' \
@@ -89,6 +94,7 @@ fn placeholders_give_the_index_and_the_other_nodes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_worker_need_not_listen_on_the_port_of_another_role() {
     let cluster = r#"port = 80
         ready_timeout_s = 8

@@ -30,11 +30,13 @@ fn assert_finds_with(keys: &str, workload: &str, bugs: &[(u32, &str, &str)]) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn versions_show_a_second_application_and_a_removal_without_effect() {
     assert_finds("versions", &[(1, "applies-twice", "not linearizable"), (1, "keeps-removed", "remove k")]);
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn watches_show_a_missing_and_a_repeated_event() {
     assert_finds(
         "watch",
@@ -43,6 +45,7 @@ fn watches_show_a_missing_and_a_repeated_event() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn leases_show_an_early_end_and_a_token_that_does_not_fence() {
     assert_finds(
         "lease",
@@ -51,6 +54,7 @@ fn leases_show_an_early_end_and_a_token_that_does_not_fence() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn queues_show_a_lost_message_and_a_lost_acknowledgement() {
     assert_finds(
         "queue",
@@ -59,6 +63,7 @@ fn queues_show_a_lost_message_and_a_lost_acknowledgement() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn convergence_shows_servers_that_differ_and_a_value_from_nowhere() {
     // Two of these servers never speak to each other.
     assert_finds(
@@ -75,6 +80,7 @@ fn leases_require_a_client_program() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn store_wide_revisions_must_increase_across_keys_and_removals() {
     let words = "after the store had reached revision";
     let bugs = [(1, "counts-per-key", words), (1, "reuses-removal-revision", words)];
@@ -82,6 +88,7 @@ fn store_wide_revisions_must_increase_across_keys_and_removals() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn open_watches_show_a_gap_and_a_missing_removal() {
     assert_finds_with(
         "capabilities = { open_watches = true, watch_removals = true, store_wide_revisions = true }",
@@ -91,6 +98,7 @@ fn open_watches_show_a_gap_and_a_missing_removal() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn queues_show_a_forgotten_late_acknowledgement() {
     let bugs =
         [(1, "forgets-late-ack", "again, after its"), (1, "delivers-once", "no client acknowledged it")];
@@ -98,6 +106,7 @@ fn queues_show_a_forgotten_late_acknowledgement() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_final_reads_wait_for_the_redelivery_timeout() {
     for (keys, expected) in [("", 0), ("capabilities.redelivery_timeout_s = 5", 1)] {
         let Some(server) = servers(1, "redelivers-after-30s", keys) else { return };
@@ -117,6 +126,7 @@ fn run_with_large_values(server: &Replicas) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn large_values_show_truncation_if_the_cluster_file_allows_them() {
     let large = "value_bytes_max = 100_000";
     for (workload, bug, keys, expected) in [
@@ -136,6 +146,7 @@ fn large_values_show_truncation_if_the_cluster_file_allows_them() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_built_in_client_sends_values_that_exceed_the_receive_buffer() {
     let client = "kind = 'http'\nread = { get = '/{key}' }\nwrite = { put = '/{key}', form = '{value}' }";
     let command = format!("{SAMPLES}/blobs.py");

@@ -47,6 +47,7 @@ fn an_exit_after_a_crash_shows_the_outages_of_other_servers() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_hang_shows_a_fault_that_hit_before_the_server_had_time_to_recover() {
     for (recovery_s, first_fault, is_shown) in [
         (20, "crash n1 for 100ms", true),
@@ -66,6 +67,7 @@ fn a_hang_shows_a_fault_that_hit_before_the_server_had_time_to_recover() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn python_shows_its_stacks() {
     let run = |mode| failure("", "server.py", &format!("python3 -S server.py {mode}"));
     assert_crash(run("crash"), "ValueError: lost entry, in compact (server.py:13) < store (server.py:21)");
@@ -77,6 +79,7 @@ fn python_shows_its_stacks() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn stripped_go_shows_its_stacks() {
     let run = |mode| failure("go build -ldflags=-s server.go", "server.go", &format!("./server {mode}"));
     assert_crash(
@@ -91,6 +94,7 @@ fn stripped_go_shows_its_stacks() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn java_shows_its_stacks() {
     let run = |mode| {
         failure(
@@ -111,6 +115,7 @@ fn java_shows_its_stacks() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn rust_shows_its_stacks() {
     let compiler = "rustc --edition=2021 -Cpanic=abort -Cforce-unwind-tables server.rs";
     let run = |mode| failure(compiler, "server.rs", &format!("env RUST_BACKTRACE=1 ./server {mode}"));
@@ -123,6 +128,7 @@ fn rust_shows_its_stacks() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn node_shows_the_stack_of_a_crash() {
     assert_crash(
         failure("node --check server.js", "server.js", "node server.js"),

@@ -44,6 +44,7 @@ fn probe(mode: &str, plan: &str, options: &str) -> Ended {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn nodes_have_names_addresses_and_the_same_ports() {
     if can_run() {
         let Ended { code, text, log, .. } = probe("calm", "", "--seed 1 --duration 1s --check-determinism");
@@ -61,6 +62,7 @@ fn in_a_partition_connect_hangs_and_bytes_come_late_or_never() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_cluster_is_set_up_checked_and_prepared_in_this_order() {
     if !can_run() {
         return;
@@ -97,6 +99,7 @@ fn a_cluster_is_set_up_checked_and_prepared_in_this_order() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn faults_target_the_self_reported_leader() {
     if can_run() {
         let command = format!(
@@ -110,6 +113,7 @@ fn faults_target_the_self_reported_leader() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_cluster_that_never_forms_is_unknown_and_says_why() {
     if !can_run() {
         return;
@@ -136,6 +140,7 @@ fn a_cluster_that_never_forms_is_unknown_and_says_why() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_client_whose_writes_never_succeed_is_no_bug_of_the_server() {
     if can_run() {
         // This server does not support PUT.
@@ -150,6 +155,7 @@ fn a_client_whose_writes_never_succeed_is_no_bug_of_the_server() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_file_that_cannot_run_is_an_error() {
     if !can_run() {
         return;
@@ -166,6 +172,7 @@ fn a_file_that_cannot_run_is_an_error() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_process_that_ends_is_a_failure_unless_it_starts_again() {
     if !can_run() {
         return;

@@ -108,6 +108,7 @@ fn compare(guarantee: &str, host: &str, faults: &str, expected: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_kernel_of_a_killed_server_ends_its_connections_and_keeps_its_port() {
     let expected = [
         "observer is refused",
@@ -136,6 +137,7 @@ fn a_machine_without_power_is_silent() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_peer_that_does_not_read_blocks_its_sender() {
     compare(
         "window",
@@ -146,6 +148,7 @@ fn a_peer_that_does_not_read_blocks_its_sender() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_long_write_arrives_in_parts() {
     let expected =
         ["observer gets all bytes: True", "observer gets less than 200,000 at once: True", "peer has sent"];
@@ -153,6 +156,7 @@ fn a_long_write_arrives_in_parts() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_programs_of_a_machine_share_processes_and_ipc() {
     let expected = [
         "observer finds the peer which runs as itself: True",

@@ -48,6 +48,7 @@ fn failing_seed(trial: &Trial<ServerSystem, KeyValue>) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn partitions_cut_udp_and_ports_that_the_file_does_not_name() {
     if !can_run() {
         return;
@@ -67,6 +68,7 @@ fn partitions_cut_udp_and_ports_that_the_file_does_not_name() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_run_with_a_gap_is_unknown_and_names_it() {
     if !can_run() {
         return;

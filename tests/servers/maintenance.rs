@@ -6,6 +6,7 @@ use crate::common::replicas::{Replicas, assert_in_order};
 const COMPACT: &str = "at 500ms: maintain n1 with compact for 1ms";
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_crash_falls_between_two_calls_without_a_wait() {
     let Some(server) = Replicas::compacting("removes-first", "") else { return };
     // The system calls are create, fsync, unlink and rename. The log is missing only between the last two.
@@ -32,6 +33,7 @@ fn a_crash_falls_between_two_calls_without_a_wait() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_crash_waits_for_a_call_of_its_kind() {
     let Some(server) = Replicas::compacting("removes-first", "") else { return };
     for (trigger, code) in
@@ -43,6 +45,7 @@ fn a_crash_waits_for_a_call_of_its_kind() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn crashes_at_new_calls_get_one_step_further_each_time_and_the_harmful_one_is_proved() {
     let Some(server) = Replicas::compacting("removes-first", "") else { return };
     let round = |nth| {
@@ -63,6 +66,7 @@ fn crashes_at_new_calls_get_one_step_further_each_time_and_the_harmful_one_is_pr
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn crash_timing_is_not_blamed_if_any_crash_causes_the_failure() {
     let Some(server) = Replicas::compacting("starts-empty", "") else { return };
     // The second crash would be moved beyond the end of the run.
@@ -75,6 +79,7 @@ fn crash_timing_is_not_blamed_if_any_crash_causes_the_failure() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn seeds_repeat_maintenance_whose_sync_has_failed() {
     let run =
         |mode, seed| Some(Replicas::compacting(mode, "")?.squall(&format!("run --seed {seed} --shrink 0s")));
@@ -107,6 +112,7 @@ fn check_correct_maintenance(seeds: u64) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn seeds_run_maintenance_and_say_what_they_have_reached() {
     check_correct_maintenance(2);
 }
@@ -120,6 +126,7 @@ fn seeds_find_a_mistake_in_maintenance() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_error_of_the_disk_excuses_an_exit_and_no_defect() {
     let plan = format!("{COMPACT}\non before-rare-call from 500ms: disk-full it for 100ms");
     let cases = [

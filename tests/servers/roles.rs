@@ -42,6 +42,7 @@ fn sixty_four_machines_have_their_names_everywhere() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn clients_ask_one_role_and_the_explanation_blames_another() {
     let example = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/compose");
     let text = format!(

@@ -58,6 +58,7 @@ fn loops(case: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn calibration_loops_end_with_every_clock() {
     if can_run() {
         assert_eq!(loops("clocks").len(), 5);
@@ -72,6 +73,7 @@ fn a_busy_wait_with_exponential_backoff_ends_and_lets_other_threads_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_calibration_loop_ends_in_an_interpreter() {
     if can_run() {
         assert_eq!(observe_twice(&python("calibration")).len(), 1);
@@ -79,6 +81,7 @@ fn a_calibration_loop_ends_in_an_interpreter() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_loop_that_takes_a_lock_lets_other_threads_have_it() {
     if can_run() {
         assert_eq!(loops("locks").len(), 4);
@@ -86,6 +89,7 @@ fn a_loop_that_takes_a_lock_lets_other_threads_have_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_burst_within_a_machine_arrives_at_once() {
     if can_run() {
         assert_eq!(observe(&python("burst"), None), ["100"; 4]);
@@ -93,6 +97,7 @@ fn a_burst_within_a_machine_arrives_at_once() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn all_sockets_of_a_shared_port_get_the_same_traffic_in_every_run() {
     if can_run() {
         let receivers = observe_twice(&python("shared_port"));
@@ -103,6 +108,7 @@ fn all_sockets_of_a_shared_port_get_the_same_traffic_in_every_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_snapshot_keeps_the_order_of_listeners_that_share_a_port() {
     if !can_run() {
         return;
@@ -117,6 +123,7 @@ fn a_snapshot_keeps_the_order_of_listeners_that_share_a_port() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_lists_of_interfaces_and_addresses_are_the_same_in_every_run() {
     if can_run() {
         assert!(observe_twice(&python("interfaces")).len() >= 2);
@@ -124,6 +131,7 @@ fn the_lists_of_interfaces_and_addresses_are_the_same_in_every_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn keepalive_ends_connections_to_unreachable_machines_only() {
     if !can_run() {
         return;

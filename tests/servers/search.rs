@@ -25,6 +25,7 @@ fn run_with_rules(servers: &Replicas, rules: Value) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn partitions_expose_a_deposed_primary() {
     for (mode, seeds, code) in
         [("stale-reads", 10, 1), ("late-reply", 10, 1), ("gives-up", 40, 1), ("correct", 6, 0)]
@@ -40,6 +41,7 @@ fn partitions_expose_a_deposed_primary() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn only_a_patient_client_receives_the_reply_of_a_deposed_primary() {
     let Some(servers) = standby("late-reply") else { return };
     servers.run("at 200ms: isolate n1, clients reach all for 1300ms", "");
@@ -48,6 +50,7 @@ fn only_a_patient_client_receives_the_reply_of_a_deposed_primary() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_sticky_client_stays_with_a_server_that_refuses_it_until_the_faults_end() {
     let Some(servers) = standby("correct") else { return };
     servers.run("at 0ms: delay 1ms between servers for 1s", "");
@@ -75,6 +78,7 @@ fn successes_during_the_warm_up_do_not_make_a_run_valid() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_run_whose_size_the_seed_chose_ends_at_its_message_limit() {
     let Some(servers) = standby("correct") else { return };
     for (options, has_limit) in [("", true), ("--duration 2s --clients 2", false)] {
@@ -86,6 +90,7 @@ fn a_run_whose_size_the_seed_chose_ends_at_its_message_limit() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn targeted_reads_find_the_written_keys_among_many() {
     let Some(servers) = standby("correct") else { return };
     servers.run("at 0ms: delay 1ms between servers for 1s", "");
@@ -97,6 +102,7 @@ fn targeted_reads_find_the_written_keys_among_many() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_fault_can_start_some_time_after_a_write_or_an_operators_step() {
     let Some(server) = Replicas::new(1, "correct", "operator.stop = 'SIGTERM'") else { return };
     let start_ms = |trigger: &str| {
@@ -113,6 +119,7 @@ fn a_fault_can_start_some_time_after_a_write_or_an_operators_step() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_says_how_many_operator_actions_succeeded() {
     for (mode, words) in
         [("correct", "1 of 1 operator action succeeded"), ("stubborn", "0 of 1 operator action succeeded")]

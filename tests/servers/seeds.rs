@@ -18,6 +18,7 @@ fn again_with_rule(server: &Replicas, rule: &str) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_durable_boot_shows_the_bug_behind_an_unsynced_identity() {
     let Some(server) = Replicas::of_command(1, "sh start.sh", "") else { return };
     let script = format!(
@@ -31,6 +32,7 @@ fn a_durable_boot_shows_the_bug_behind_an_unsynced_identity() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_crash_in_the_first_boot_finds_a_setup_that_cannot_be_repeated() {
     let script = format!(
         "set -e; if [ ! -e done ]; then mkdir a; sync; mkdir b c d e; sync; :>done; sync; fi; exec {SAMPLES}/compacting.py correct"
@@ -47,6 +49,7 @@ fn a_crash_in_the_first_boot_finds_a_setup_that_cannot_be_repeated() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stall_at_any_call_finds_a_race_around_a_rename() {
     let Some(server) = Replicas::of_command(1, &format!("{SAMPLES}/renaming.py"), "") else { return };
     // Stall locations depend on the Python build, so no single seed finds the race everywhere.
@@ -75,6 +78,7 @@ fn a_server_is_not_blamed_for_clients_whose_pause_outlasts_the_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_error_for_a_client_without_cas_suggests_disabling_it() {
     let script = "from squall_client import Client\nclass Forgetful(Client):\n def write(self, key, value): pass\n def read(self, key): pass\nForgetful().serve()";
     for (key, code, words) in

@@ -44,6 +44,7 @@ fn register_servers(keys: &str) -> Option<Replicas> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn signals_do_not_refuse_connections_on_a_shared_network() {
     let Some(servers) = register_servers("") else { return };
     let [calm, flooded] =
@@ -53,6 +54,7 @@ fn signals_do_not_refuse_connections_on_a_shared_network() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn signals_do_not_prevent_snapshots() {
     let Some(server) = Replicas::compacting("correct", "").filter(|_| can_take_snapshots()) else { return };
     let soak = "soak --seeds 0..3 --jobs 1 --nemesis none --clients 4 --duration 1s";
@@ -65,6 +67,7 @@ fn signals_do_not_prevent_snapshots() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn signals_do_not_prevent_keepalive_timeouts() {
     let program = format!("{SAMPLES}/runtimes.py keepalive");
     let keys = format!("sidecars = ['{program}']\nmonitors = {{ nodes = 1, command = '{program}' }}");
@@ -77,6 +80,7 @@ fn signals_do_not_prevent_keepalive_timeouts() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn signals_do_not_close_the_output_of_programs_in_real_time() {
     let sidecar = r#"sidecars = ['sh -c "sleep 0.1; echo still open; sleep 600"']"#;
     let Some(servers) = register_servers(sidecar) else { return };

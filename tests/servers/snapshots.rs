@@ -35,6 +35,7 @@ fn count_resumed(lines: &[Value]) -> usize {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn every_kind_of_state_is_as_in_a_run_from_the_boot() {
     let (Some(with), Some(without)) = (stateful("plain", ""), stateful("plain", "limits.snapshots_mib = 0"))
     else {
@@ -48,6 +49,7 @@ fn every_kind_of_state_is_as_in_a_run_from_the_boot() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_benchmark_compares_seeds_with_crashes_in_both_ways() {
     let Some(server) = Replicas::compacting("correct", "").filter(|_| can_take_snapshots()) else { return };
     let output = squall(server.0.path(), "bench --servers cluster.toml --seeds 5..9 --json")
@@ -60,6 +62,7 @@ fn the_benchmark_compares_seeds_with_crashes_in_both_ways() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_that_only_a_snapshot_causes_does_not_count() {
     let Some(server) = stateful("needs-its-peer", "") else { return };
     let lines = soak(&server, "--jobs 1");
@@ -74,6 +77,7 @@ fn a_failure_that_only_a_snapshot_causes_does_not_count() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn servers_that_cannot_be_saved_boot_each_time_and_the_soak_says_why() {
     for (mode, keys, reason) in [
         ("watches", "", "a descriptor of type inotify"),
@@ -89,6 +93,7 @@ fn servers_that_cannot_be_saved_boot_each_time_and_the_soak_says_why() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_snapshot_that_changes_a_run_shows_in_the_summary_and_the_exit_code() {
     for (mode, options, difference) in [
         ("needs-its-peer", "", "from boot"),
@@ -104,6 +109,7 @@ fn a_snapshot_that_changes_a_run_shows_in_the_summary_and_the_exit_code() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_resumed_run_makes_the_same_system_calls() {
     let Some(server) = stateful("plain", "") else { return };
     let lines = soak(&server, "--jobs 1 --check-determinism");
@@ -111,6 +117,7 @@ fn a_resumed_run_makes_the_same_system_calls() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn state_that_would_be_lost_prevents_the_snapshot_and_its_owner_is_named() {
     for (mode, state) in [
         ("scan", "an unfinished scan of the directory /squall/data"),
@@ -166,6 +173,7 @@ fn a_killed_soak_leaves_no_process() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_is_shrunk_from_its_end_and_has_a_point_of_no_return() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
     let later: String = (10..19).map(|nth| format!("at {nth}00ms: pause n1 for 5ms\n")).collect();
@@ -185,6 +193,7 @@ fn a_failure_is_shrunk_from_its_end_and_has_a_point_of_no_return() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_client_outlives_its_server_unless_it_cannot_connect_again() {
     let sidecar = r#"sidecars = ['python3 -Sc "import socket, time; own = socket.create_server((str(), 81)); time.sleep(900)"']"#;
     for (mode, is_replaced) in [("reconnects", false), ("exits", true), ("stays-broken", true)] {
@@ -207,6 +216,7 @@ fn a_client_outlives_its_server_unless_it_cannot_connect_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_measurement_is_kept_until_a_file_of_the_server_changes() {
     let Some(servers) = Replicas::of_command(2, "python3 -uS server.py correct {name} {each:{name}| }", "")
     else {
@@ -257,6 +267,7 @@ fn zookeeper_starts_with_the_same_archive_of_classes_in_every_command() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_script_that_starts_a_recent_erlang_gets_its_flag() {
     use std::os::unix::fs::PermissionsExt;
     let cases = [

@@ -84,6 +84,7 @@ fn one_of_the_first_commands_runs_and_its_failure_counts() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn commands_take_as_long_as_the_project_allows() {
     if can_run() {
         let scripts = [
@@ -98,6 +99,7 @@ fn commands_take_as_long_as_the_project_allows() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn each_last_command_has_a_branch_of_its_own() {
     if can_run() {
         let driver = ("singleton_driver_a", "touch data");
@@ -113,6 +115,7 @@ fn each_last_command_has_a_branch_of_its_own() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn no_assertion_is_lost_to_a_large_file_or_a_second_process() {
     if can_run() {
         let broken = assertion("always", "all is well", false);
@@ -127,6 +130,7 @@ fn no_assertion_is_lost_to_a_large_file_or_a_second_process() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn assertions_that_no_seed_meets_are_listed_and_fail_under_a_flag() {
     if !can_run() {
         return;
@@ -149,6 +153,7 @@ fn assertions_that_no_seed_meets_are_listed_and_fail_under_a_flag() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn commands_wait_for_setup_complete() {
     if can_run() {
         let signal = format!(r#"echo '{{"antithesis_setup":{{"status":"complete"}}}}' >{OUTPUT}"#);
@@ -160,6 +165,7 @@ fn commands_wait_for_setup_complete() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn faults_kill_no_command_on_a_test_machine() {
     if !can_run() {
         return;
@@ -175,6 +181,7 @@ fn faults_kill_no_command_on_a_test_machine() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_client_that_prints_something_else_shifts_no_answers() {
     if !can_run() {
         return;

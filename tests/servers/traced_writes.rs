@@ -36,6 +36,7 @@ fn proofs(cluster: &Replicas) -> usize {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_encoded_value_shows_whether_it_was_unwritten_unrecovered_or_removed() {
     for (bug, words) in [
         (
@@ -51,6 +52,7 @@ fn an_encoded_value_shows_whether_it_was_unwritten_unrecovered_or_removed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn nothing_is_concluded_from_files_that_hide_their_values() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
     let (_, text) = server.run("at 500ms: wipe n1 for 50ms", "");
@@ -69,6 +71,7 @@ fn a_stale_leader_is_named_with_its_partition_and_its_successor() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_deposed_leader_is_blamed_and_released_names_still_match_it() {
     let Some(cluster) = quorum("acknowledges") else { return };
     let plan = "at 500ms: isolate n1 for 400ms";
@@ -85,6 +88,7 @@ fn a_deposed_leader_is_blamed_and_released_names_still_match_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_rejected_write_that_was_replicated_is_traced() {
     let Some(cluster) = quorum("rejects") else { return };
     let text = first_failure(&cluster, "at 300ms: deaf n1 for 300ms\nat 600ms: isolate n1 for 400ms");
@@ -95,6 +99,7 @@ fn a_rejected_write_that_was_replicated_is_traced() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_leader_that_lacks_a_replicated_write_is_blamed() {
     let Some(cluster) = quorum("none") else { return };
     let text = first_failure(&cluster, "at 500ms: isolate n2 for 200ms\nat 700ms: isolate n1 for 400ms");
@@ -102,6 +107,7 @@ fn a_leader_that_lacks_a_replicated_write_is_blamed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_write_that_a_later_one_overtakes_is_traced() {
     let Some(server) = store("reverses") else { return };
     assert_in_order(
@@ -111,6 +117,7 @@ fn a_write_that_a_later_one_overtakes_is_traced() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_hang_names_the_leader_and_shows_how_far_a_write_got() {
     let Some(cluster) = quorum("stalls") else { return };
     let text = first_failure(&cluster, "at 10ms: pause n3 for 10ms");
@@ -127,6 +134,7 @@ fn a_hang_names_the_leader_and_shows_how_far_a_write_got() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_write_of_a_maelstrom_program_is_traced_to_its_dropped_message() {
     if !can_simulate_programs() || !has_program("python3") {
         return;
@@ -140,6 +148,7 @@ fn a_write_of_a_maelstrom_program_is_traced_to_its_dropped_message() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_confirms_a_cause_once_and_gives_the_counts() {
     let Some(server) = store("unsynced") else { return };
     let (_, text) = soak(&server, POWER_LOSS, "--seeds 0..3");
@@ -152,6 +161,7 @@ fn a_soak_confirms_a_cause_once_and_gives_the_counts() {
 
 /// Preserving the log delays the restart, which often moves the bug's window away from the next read.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_unsynced_request_log_is_not_blamed_for_a_logic_bug() {
     let Some(server) = store("early") else { return };
     let runs = (0..40).map(|seed| server.run(POWER_LOSS, &format!("--seed {seed}")));
@@ -164,6 +174,7 @@ fn an_unsynced_request_log_is_not_blamed_for_a_logic_bug() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_write_that_only_reached_the_request_log_is_not_blamed_on_an_fsync() {
     let Some(server) = store("drops") else { return };
     assert_in_order(&first_failure(&server, POWER_LOSS), &["wrote it only to requests.log, and not to wal"]);

@@ -83,6 +83,7 @@ fn plan_with_every_fault(experiment: &Experiment) -> ClusterPlan {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn plans_with_absurd_numbers_are_refused_or_run() {
     for (mode, workload) in [("paxos", "bank"), ("sharded", "config")] {
         let experiment = experiment_config(mode, workload, &[]).experiment().expect("possible");

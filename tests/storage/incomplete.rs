@@ -45,6 +45,7 @@ fn missing_seeds_are_reported_and_can_fail_a_merge() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_missing_shard_of_an_unbounded_range_is_found_after_any_number_of_merges() {
     let directory = directory();
     let path = directory.path();

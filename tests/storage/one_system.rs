@@ -83,6 +83,7 @@ fn a_soak_begins_anew_after_an_imported_module_has_changed() {
 
 /// Every file that the first soak has read is still there.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_begins_anew_after_a_link_leads_to_another_version() {
     let Some(project) = Project::new() else { return };
     for (version, code) in [(1, 0), (0, 1)] {
@@ -94,6 +95,7 @@ fn a_soak_begins_anew_after_a_link_leads_to_another_version() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_resumes_with_a_warning_on_other_libraries_or_without_a_record() {
     let Some(project) = Project::new() else { return };
     project.soak();
@@ -110,6 +112,7 @@ fn a_soak_resumes_with_a_warning_on_other_libraries_or_without_a_record() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn shards_of_different_servers_do_not_merge() {
     let Some(project) = Project::new() else { return };
     // The second shard runs in a copy of the project, as on another machine.
@@ -132,6 +135,7 @@ fn shards_of_different_servers_do_not_merge() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_file_that_changes_during_a_soak_is_reported_and_prevents_resuming() {
     let Some(project) = Project::new() else { return };
     let soak = format!("{SOAK} cluster.toml --seeds 0..100000");

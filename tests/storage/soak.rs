@@ -101,6 +101,7 @@ fn killed_after(directory: &Path, arguments: &str, lines_more: u64, then: Durati
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_that_is_killed_loses_and_repeats_no_seed() {
     assert_survives_kills(5, 60);
 }
@@ -171,6 +172,7 @@ fn search(soak: &Path) -> (Vec<Value>, Value) {
 /// Fails if runs are not recorded individually, if a resumed search duplicates or loses a failure, or if it does not
 /// restore the known cluster states.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_guided_soak_that_is_killed_repeatedly_makes_the_same_search() {
     const GUIDED: &str =
         "soak --guided --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --seeds 0..240 --jobs 2";
@@ -206,6 +208,7 @@ fn a_guided_soak_that_is_killed_repeatedly_makes_the_same_search() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_shards_of_a_guided_soak_search_apart_and_are_merged() {
     let directory = directory();
     let soak = "soak --guided --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --seeds 0..32";
@@ -297,6 +300,7 @@ impl Running {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_interrupted_soak_summarizes_its_seeds_and_can_be_resumed() {
     for (flags, noun) in [("", "seeds"), ("--guided", "runs")] {
         for (signal, code) in [("INT", 130), ("TERM", 143)] {
@@ -353,6 +357,7 @@ fn complete_lines(soak: &Path) -> usize {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_incomplete_line_is_reported_and_its_seed_runs_again() {
     let directory = directory();
     let arguments = format!("{SMALL} --seeds 0..20 --jobs 1");
@@ -378,6 +383,7 @@ fn an_incomplete_line_is_reported_and_its_seed_runs_again() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn two_merged_shares_equal_one_soak() {
     let (apart, whole) = (directory(), directory());
     let arguments = format!("{SMALL} --seeds 3..73");
@@ -436,6 +442,7 @@ fn a_soak_with_absurd_times_can_be_merged() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_soak_over_everything_lists_each_mode_and_workload() {
     let directory = directory();
     let output = done(

@@ -47,6 +47,7 @@ fn expect(directory: &Path, line: &str, code: i32) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_space_in_the_name_of_a_file_does_not_change_the_cause() {
     // The next test has a plain name.
     for name in ["my data", "a: b for 3 ms, in c"] {
@@ -59,6 +60,7 @@ fn a_space_in_the_name_of_a_file_does_not_change_the_cause() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_of_servers_is_shown_after_the_server_and_its_cluster_file_are_deleted() {
     let Some((directory, _)) = failure_of_a_server("data", "--shrink 4runs") else { return };
     let (directory, read) = (directory.path(), |path: &Path| fs::read_to_string(path).expect("a file"));
@@ -95,6 +97,7 @@ fn a_failure_of_servers_is_shown_after_the_server_and_its_cluster_file_are_delet
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_run_without_its_result_is_read_as_far_as_its_files_go() {
     let Some((directory, _)) = failure_of_a_server("data", "--shrink 0s") else { return };
     let (directory, report) = (directory.path(), directory.path().join("results/latest/report.html"));

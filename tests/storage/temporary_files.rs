@@ -9,6 +9,7 @@ use crate::common::signals::signalled;
 const ENDLESS: &str = "--real-time --workload echo --nodes 1 --nemesis none --duration 600s -- sh node.sh";
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn temporary_directories_end_with_their_command_or_with_the_next_one() {
     let (project, temporary) = (directory(), directory());
     let started = project.path().join("started");

@@ -71,6 +71,7 @@ fn a_soak_that_times_out_is_unknown_and_can_be_resumed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_before_the_limit_is_stored_and_decides_the_exit_code() {
     for flags in ["", "--guided"] {
         let directory = directory();
@@ -89,6 +90,7 @@ fn a_failure_before_the_limit_is_stored_and_decides_the_exit_code() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_limit_stops_a_calibration_or_a_setup_that_never_ends() {
     for (command, keys) in [
         ("sh -c \"while sleep 0.001; do :; done\"", "ready_timeout_s = 1000000"),
@@ -167,6 +169,7 @@ fn a_failure_is_kept_if_its_confirmation_is_cut_short() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn all_phases_are_counted_and_a_cause_that_is_cut_short_is_not_confirmed() {
     let Some(server) = Replicas::of_command(1, "python3 -SI main.py", "") else { return };
     fs::write(server.0.path().join("main.py"), NO_SYNC).expect("written");

@@ -63,6 +63,7 @@ fn files(directory: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_text_of_a_stored_failure_names_no_other_directory() {
     let directory = directory();
     let record = soak(&directory).join("run.json");
@@ -78,6 +79,7 @@ fn the_text_of_a_stored_failure_names_no_other_directory() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn links_and_pipes_among_results_are_refused() {
     let directory = directory();
     let failure = soak(&directory);
@@ -117,6 +119,7 @@ fn links_and_pipes_among_results_are_refused() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stored_run_is_read_and_written_only_in_its_directory() {
     let directory = directory();
     let run = run(&directory);
@@ -182,6 +185,7 @@ fn a_report_survives_a_full_disk() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_history_is_not_replaced_by_an_output() {
     let directory = directory();
     let at = |name: &str| directory.path().join(name);
@@ -229,6 +233,7 @@ fn the_next_command_removes_what_killed_processes_left() {
 
 /// Kills runs at various times, and checks that only complete results remain after the next run.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_killed_run_leaves_nothing_behind() {
     let directory = directory();
     for delay in 0..24 {

@@ -246,11 +246,13 @@ fn table(events: &[Event]) -> String {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_log_agrees_with_brute_force() {
     compare_with_brute_force(Model::LOG, 7);
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_exactly_once_log_agrees_with_brute_force() {
     compare_with_brute_force(Model::EXACTLY_ONCE_LOG, 8);
 }

@@ -445,6 +445,7 @@ fn totals_oracle(bank: Bank, operations: &[BankOperation]) -> Verdict {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn banks_agree_with_brute_force() {
     let mut tally = Tally::default();
     let mut totals = BTreeMap::<Verdict, u64>::new();

@@ -361,6 +361,7 @@ fn monitors_decide_every_history_of_unique_values_without_indeterminate_removals
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn monitors_agree_with_the_search_on_longer_histories() {
     let mut tally = [[0u64; 2]; 3];
     for number in cases(4_000) {

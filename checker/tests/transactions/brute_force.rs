@@ -152,6 +152,7 @@ const SERIAL_LEVELS: [IsolationLevel; 3] = [
 ];
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn lists_agree_with_brute_force() {
     let mut kinds = BTreeMap::<String, u64>::new();
     let mut statuses = BTreeMap::<(IsolationLevel, bool), u64>::new();
@@ -235,6 +236,7 @@ impl Tally {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn decided_levels_of_registers_agree_with_brute_force() {
     let mut tally = Tally::default();
     for number in cases(100_000) {

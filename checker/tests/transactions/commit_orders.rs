@@ -284,6 +284,7 @@ pub(crate) fn has_commit_order(datatype: Datatype, all: &[Transaction], level: I
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn levels_below_snapshots_agree_with_their_definitions() {
     let mut counts = BTreeMap::<(bool, IsolationLevel, bool), u64>::new();
     for number in all_cases(20_000) {

@@ -105,6 +105,7 @@ fn proven_levels(datatype: Datatype, all: &[Transaction], repeats: bool) -> Vec<
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_verifier_refuses_all_claims_against_levels_that_a_history_has() {
     let mut tried = 0u64;
     for number in cases(1_000) {

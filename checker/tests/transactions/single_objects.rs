@@ -251,6 +251,7 @@ fn as_transaction(operation: &squall_checker::Operation<KvOp, KvRet>, initial: &
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn weak_levels_of_single_objects_agree_with_their_definitions() {
     let levels = [
         IsolationLevel::Causal,

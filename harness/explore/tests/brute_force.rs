@@ -129,6 +129,7 @@ fn brute_force(protocol: &RandomProtocol, faults_max: u8) -> (BTreeSet<Vec<u64>>
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn reductions_lose_no_state_and_no_broken_rule() {
     let (mut all_worlds, mut reduced_worlds) = (0, 0);
     for (seed, faults) in (0..900).zip([0, 1, 1].into_iter().cycle()) {

@@ -237,6 +237,7 @@ fn three_clients_have_as_many_worlds_as_in_stateright() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn four_clients_have_as_many_worlds_as_in_stateright() {
     assert_eq!(search(4, 1).worlds(), 2_372_188);
 }

@@ -89,7 +89,8 @@ impl Copy {
                     with_mutants(file, &text, &mut self.mutants)
                 }
                 _ if name == "Cargo.toml" => without_lints(&text),
-                _ => text,
+                // Every test that guards a commit may kill a mutant.
+                _ => text.replace("#[ignore = \"slow: .ci/run\"]", ""),
             };
             write_changed(&target, &text);
         }

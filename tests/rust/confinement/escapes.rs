@@ -232,6 +232,7 @@ fn a_listener_on_the_loopback_address_is_a_mistake_in_the_setup() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn software_that_keeps_time_from_passing_is_named() {
     let spinning = servers(2, async |context: NodeContext| {
         tokio::time::sleep(Duration::from_millis(5)).await;

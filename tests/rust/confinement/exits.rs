@@ -20,6 +20,7 @@ pub(super) fn failure<S: SystemUnderTest<W>, W: squall::workloads::Workload + Cl
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_exit_after_a_crash_fails_the_trial_with_seed_node_and_place() {
     fn leave() -> ! {
         process::exit(0)
@@ -73,6 +74,7 @@ fn an_exit_on_the_thread_of_the_run_gives_no_verdict() {
 /// The standard library lets only one thread call `exit`. The test binary must still be able to exit after nodes have
 /// done so.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_program_of_the_tests_reports_a_failure_after_nodes_have_exited() {
     if std::env::var_os("SQUALL_TEST_EXITS").is_some() {
         let results = command::directory();

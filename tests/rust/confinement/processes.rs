@@ -98,6 +98,7 @@ fn lists(pool: &'static LazyLock<mpsc::Sender<Job>>) -> Trial<impl SystemUnderTe
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_static_thread_works_in_processes_and_a_lost_write_is_found_there() {
     static POOL: LazyLock<mpsc::Sender<Job>> = LazyLock::new(pool);
     let short = || lists(&POOL).clients(4).duration_ms(1_000).seeds(0..8);
@@ -137,6 +138,7 @@ fn a_static_variable_that_a_second_node_sets_again_names_the_remedy() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_names_the_static_variables_that_have_changed() {
     static A_LEADER: Mutex<Option<usize>> = Mutex::new(None);
     let message = failure(servers(2, async |context: NodeContext| {
@@ -148,6 +150,7 @@ fn a_failure_names_the_static_variables_that_have_changed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_explanation_of_a_deadlock_names_both_places() {
     struct Blocked;
     fn forwards(locks: &[Mutex<()>; 2]) {

@@ -71,6 +71,7 @@ fn a_thread_is_interrupted_where_it_writes_a_file() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_thread_of_a_process_is_interrupted_where_it_allocates() {
     let (right, wrong) = (lists(|| ()).as_processes(), lists(|| ()).bug("lock-released").as_processes());
     if !can_simulate_servers() {

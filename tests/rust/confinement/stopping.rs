@@ -65,6 +65,7 @@ fn a_loop_without_any_system_call_does_not_stall_the_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stall_while_a_node_stops_names_the_node() {
     let trial = servers(1, async |_| {
         let (_sender, receiver) = mpsc::channel::<()>();
@@ -77,6 +78,7 @@ fn a_stall_while_a_node_stops_names_the_node() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_stall_on_a_real_pipe_names_the_pipe() {
     let pipe = Arc::new(std::io::pipe().expect("a pipe"));
     let outcome = servers(1, async move |_| Ok((&pipe.0).read_exact(&mut [0])?)).stall_s(1).run();

@@ -123,6 +123,7 @@ fn a_destructor_saves_nothing_in_a_crash() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_explanation_names_the_lost_write_and_its_place() {
     for way in [Way::Unsynced, Way::UnsyncedInTokio] {
         let message = failure(counter(way));
@@ -133,6 +134,7 @@ fn the_explanation_names_the_lost_write_and_its_place() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn only_a_strict_disk_needs_the_sync_of_a_directory() {
     let renamed = |syncs_directory| counter(Way::Renamed { syncs_directory });
     renamed(false).assert_valid();

@@ -155,6 +155,7 @@ fn check_mirrors(mistake: RecoveryMistake, effect: &str, without: Replace) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn software_without_mistakes_survives_all_faults() {
     let seeds = std::env::var("SQUALL_EFFECT_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(6);
     let found = [
@@ -167,22 +168,26 @@ fn software_without_mistakes_survives_all_faults() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_runs_of_a_single_server_are_not_vacuous() {
     trial(|| Store { mistake: None, tcp: true }, append(2)).duration_ms(4_000).seeds(0..20).assert_valid();
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_lost_datagram_is_gone() {
     check_store(Mistake::TrustsHeartbeats, false, "loss", |fault| unless(fault.name() == "loss", fault));
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_datagram_arrives_twice() {
     let without: Replace = |fault| unless(fault.name() == "duplication", fault);
     check_store(Mistake::AcceptsDuplicates, false, "duplication", without);
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn datagrams_overtake_each_other() {
     check_store(Mistake::AcceptsOldRequests, false, "delay,reordering", |fault| {
         unless(["reordering", "delay", "duplication"].contains(&fault.name()), fault)
@@ -190,6 +195,7 @@ fn datagrams_overtake_each_other() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_datagram_is_corrupted() {
     check_store(Mistake::NoChecksum, false, "corruption", |fault| {
         unless(fault.name() == "corruption", fault)
@@ -204,11 +210,13 @@ fn an_answer_by_tcp_comes_too_late() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_end_of_a_process_resets_its_connections() {
     check_store(Mistake::TrustsResets, true, "crash,crash-loop", without_process_crash);
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_loss_of_power_takes_what_was_not_synced() {
     check_store(Mistake::NeverSyncs, false, "crash,lose-unsynced", without_power_loss);
     check_store(Mistake::NeverSyncsDirectory, false, "crash,lose-unsynced", without_power_loss);
@@ -216,12 +224,14 @@ fn a_loss_of_power_takes_what_was_not_synced() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_sync_fails() {
     let without: Replace = |fault| unless(fault.name() == "failed-sync", fault);
     check_store(Mistake::IgnoresFailedSyncs, false, "failed-sync,crash", without);
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_sync_is_slow() {
     check_store(Mistake::GivesUpSlowSyncs, false, "slow-sync,lose-unsynced", |fault| {
         unless(["slow-sync", "lose-unsynced", "torn-write"].contains(&fault.name()), fault)
@@ -229,6 +239,7 @@ fn a_sync_is_slow() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_disk_is_full() {
     let without: Replace = |fault| unless(fault.name() == "disk-full", fault);
     check_store(Mistake::IgnoresFullDisk, false, "disk-full,crash", without);
@@ -242,6 +253,7 @@ fn a_sync_lies() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_bit_on_a_disk_flips() {
     check_mirrors(RecoveryMistake::SkipsChecksums, "bit-flip", |fault| {
         unless(fault.name() == "bit-flip", fault)
@@ -254,6 +266,7 @@ fn a_disk_is_wiped() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_server_is_paused() {
     check_leases(LeaseMistake::TrustsTimer, "pause", |fault| unless(fault.name() == "pause", fault));
 }
@@ -264,12 +277,14 @@ fn a_server_is_slow() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_clock_is_wrong() {
     let without: Replace = |fault| unless(fault.name().starts_with("clock"), fault);
     check_leases(LeaseMistake::ComparesClocks, "clock", without);
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_clock_runs_at_a_wrong_rate() {
     check_leases(LeaseMistake::AssumesEqualRates, "clock-drift", |fault| {
         unless(fault.name() == "clock-drift", fault)

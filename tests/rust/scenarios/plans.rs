@@ -8,6 +8,7 @@ use crate::common::command::{done, stderr, stdout};
 const POWER_LOSS: &str = "\u{feff}# a comment\r\nat 500ms: crash db losing unsynced for 50ms\r\n";
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_found_bug_becomes_a_regression_test() {
     let home = directory();
     let results = home.path().join("results");
@@ -37,6 +38,7 @@ fn a_found_bug_becomes_a_regression_test() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_wrong_plan_names_its_place() {
     assert_fails(store().plan_text("\nat 1s: crash dv for 1s"), &["plan_text:2:14", "db, proxy"]);
     assert_fails(store().plan_text("at 9s: crash db for 1s"), &["plan_text:1", "until 3000 ms"]);

@@ -6,6 +6,7 @@ use super::*;
 use crate::common::needs::can_simulate_servers;
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_scenario_and_its_setup_work_with_processes() {
     let test = || store().scenario(faults::overtake).repeated_seeds(1).seed(0);
     let [right, lossy, unprepared] =

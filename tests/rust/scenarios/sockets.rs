@@ -123,6 +123,7 @@ fn a_multicast_reaches_every_member_of_its_group() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn code_with_turmoils_sockets_gets_partitions_holds_and_restarts() {
     let echo = async |context: NodeContext| {
         let socket = turmoil::net::UdpSocket::bind("0.0.0.0:7").await?;

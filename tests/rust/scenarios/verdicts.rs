@@ -23,6 +23,7 @@ fn a_failed_assertion_names_its_line_and_what_came_before() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_error_names_the_line_of_its_question_mark() {
     let line = format!("verdicts.rs:{}: ", line!() + 3);
     let test = store().scenario(async |sim| {
@@ -34,6 +35,7 @@ fn an_error_names_the_line_of_its_question_mark() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn the_final_reads_find_a_lost_write_without_an_assertion() {
     let test = store().scenario(async |sim| {
         // A scenario may repeat a value, and leave a call in flight.
@@ -53,6 +55,7 @@ fn the_final_reads_find_a_lost_write_without_an_assertion() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_mistake_or_a_hang_is_unknown_and_names_its_line() {
     let faults = [
         (Fault::crash("n1"), "no node is named \"n1\"; the system has db, proxy"),
@@ -102,6 +105,7 @@ fn a_background_client_ends_with_its_scenario() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_setup_that_keeps_failing_is_unknown() {
     assert_fails(
         store().bug("no-table").start_timeout(SECOND),
@@ -110,6 +114,7 @@ fn a_setup_that_keeps_failing_is_unknown() {
 }
 
 #[tokio::test]
+#[ignore = "slow: .ci/run"]
 async fn a_trial_works_inside_a_tokio_test() {
     store().scenario(faults::overtake).assert_valid();
     let paxos = trial(squall::paxos(3), workloads::register(1)).nemesis("none").duration(2 * SECOND);
