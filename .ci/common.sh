@@ -55,3 +55,21 @@ install_python_packages() {
     fi
     "$target/tools/bin/pip" install -q "$@"
 }
+
+# Runs the tests marked #[ignore = "slow: REASON"]. Any further arguments replace the default cargo arguments.
+ignored_tests() {
+    local names arguments=("${@:2}")
+    mapfile -t names < <(git grep -hA3 -F "#[ignore = \"slow: $1\"]" -- '*.rs' |
+        awk '/#\[ignore/ { is_next = 1 } is_next && match($0, /fn [a-z_0-9]+/) { print substr($0, RSTART + 3, RLENGTH - 3); is_next = 0 }')
+    [ ${#names[@]} -gt 0 ]
+    cargo test "${arguments[@]:---workspace}" -- --ignored "${names[@]}"
+}
+
+# Writes the rustdoc JSON for each library of the workspace in directory $1 to the new directory $2.
+describe_items() {
+    rm -rf "$target/api/doc"
+    RUSTC_BOOTSTRAP=1 \
+        RUSTDOCFLAGS="-Z unstable-options --output-format json --document-private-items --document-hidden-items --cap-lints allow" \
+        RUSTFLAGS="--cap-lints allow" cargo doc --manifest-path "$1/Cargo.toml" --workspace --lib --no-deps --target-dir "$target/api"
+    mv "$target/api/doc" "$2"
+}
