@@ -1,6 +1,8 @@
 //! Builds the instrumented tests once, and runs them for each mutant until one fails. Test modules that never reach a
 //! mutant cannot kill it, and are skipped.
 
+#![expect(clippy::disallowed_methods, reason = "a test that hangs is stopped by the wall clock")]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -164,7 +164,10 @@ fn other_tasks_run_during_block_in_place() {
         async || Ok(()),
         async || {
             let (sender, receiver) = tokio::sync::oneshot::channel();
-            tokio::spawn(async { sender.send(sleep(Duration::from_millis(5)).await) });
+            tokio::spawn(async {
+                sleep(Duration::from_millis(5)).await;
+                sender.send(())
+            });
             let wait = || tokio::runtime::Handle::current().block_on(receiver);
             Ok(tokio::spawn(async { tokio::task::block_in_place(wait) }).await??)
         },

@@ -1,7 +1,7 @@
 //! Translates the services in a Compose file into roles.
 //!
 //! Compose itself resolves variables, anchors, `extends`, profiles and `env_file`, and Squall reads only the resulting
-//! JSON. See [`project`] for the schema and [`keys`] for unsupported keys.
+//! JSON. See `project` for the schema and `keys` for unsupported keys.
 
 mod keys;
 mod mounts;

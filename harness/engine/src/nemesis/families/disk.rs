@@ -93,7 +93,7 @@ pub enum DiskFaultSpec {
     },
 }
 
-/// An effect on a server's disk. It lasts until the fault ends, unless it is a [corruption](Self::is_corruption).
+/// An effect on a server's disk. It lasts until the fault ends, unless it is a corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskEffectSpec {
     /// Every fsync takes longer.
