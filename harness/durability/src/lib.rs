@@ -41,7 +41,7 @@ pub struct DiskConditions {
     pub failing_syncs: Option<FailingSyncs>,
     /// If true, every fsync reports success but makes nothing durable.
     pub syncs_lie: bool,
-    /// Whether and how the disk is full. Syscalls that need more space fail with `ENOSPC`.
+    /// The disk-full condition, if any. Syscalls that need more space fail with `ENOSPC`.
     pub fullness: Option<Fullness>,
     /// Which reads of files fail with `EIO`.
     pub failing_reads: Option<FailingReads>,

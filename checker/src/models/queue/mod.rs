@@ -54,7 +54,7 @@ trait Action: Clone {
     }
 }
 
-/// What an action does to a collection.
+/// The effect of an action on a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ActionKind<'a> {
     Insert(&'a Value),

@@ -10,7 +10,7 @@ use squall_model::protocols::Mode;
 pub use mode::SystemMode;
 pub use simulator::Simulator;
 
-/// What a kind of system is called, which faults it supports, and how it is run.
+/// The name, supported faults and runner of a kind of system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SystemDescription {
     /// The `mode` in plans and results.
@@ -31,7 +31,7 @@ pub struct SystemDescription {
     /// The kind of message in which the leader sends an operation to the other replicas.
     pub proposal: &'static str,
 
-    /// What the simulation of this system can do. A fault is supported if its capability is listed.
+    /// The capabilities of this system's simulation. A fault is supported if its capability is listed.
     pub capabilities: &'static [Capability],
     /// The events that can trigger generated faults.
     pub events: EventSource,

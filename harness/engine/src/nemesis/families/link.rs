@@ -91,7 +91,7 @@ pub enum LinkFaultSpec {
         cut: Vec<u32>,
         /// The same servers, in the order in which they are reconnected during the second half.
         restore: Vec<u32>,
-        /// Whether clients are isolated along with their servers.
+        /// If true, the servers' clients are isolated too.
         clients: ClientSide,
     },
 }

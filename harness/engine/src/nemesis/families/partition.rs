@@ -27,7 +27,7 @@ pub enum PartitionFaultSpec {
     Isolate {
         /// The server to isolate.
         target: Target,
-        /// Whether the server's clients are isolated along with it.
+        /// If true, the server's clients are isolated too.
         clients: ClientSide,
     },
     /// Two groups of servers are partitioned from each other, in both directions. A server in neither group reaches
@@ -38,7 +38,7 @@ pub enum PartitionFaultSpec {
         /// The servers of the other group. Empty means all servers that are not in `left`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         right: Vec<Target>,
-        /// Whether clients are partitioned along with their servers.
+        /// If true, the servers' clients are partitioned too.
         clients: ClientSide,
     },
     /// Every server reaches a majority, but no two servers reach the same majority.
@@ -50,7 +50,7 @@ pub enum PartitionFaultSpec {
     Bridge {
         /// The bridge server, which can still communicate with both halves of the partition.
         over: Target,
-        /// Whether clients are partitioned along with their servers.
+        /// If true, the servers' clients are partitioned too.
         clients: ClientSide,
     },
     /// One server receives nothing from the others, but they receive what it sends.
@@ -75,7 +75,7 @@ pub enum PartitionFaultSpec {
         cut_ms: u64,
         /// The time between two partitions, in milliseconds.
         connected_ms: u64,
-        /// Whether the server's clients are isolated along with it.
+        /// If true, the server's clients are isolated too.
         clients: ClientSide,
     },
     /// Some clients are partitioned from one server or from all servers.
