@@ -34,6 +34,7 @@ struct SoakPage<'a> {
     /// The upper bound of the probability that a seed fails, in percent.
     confidence: Option<String>,
     facts: Vec<(&'static str, String)>,
+    details: Vec<(&'static str, String)>,
     configurations: Vec<Vec<String>>,
     groups: Vec<FailureRow<'a>>,
     /// For each fault family: its name, its fault counts, and the percentage of faults that had an effect.
@@ -84,6 +85,7 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
         headline: headline(soak),
         confidence: soak.failure_probability_max.map(|bound| two_digits(100.0 * bound)),
         facts: facts(soak),
+        details: details(soak),
         configurations: soak.configurations.iter().map(configuration).collect(),
         groups: groups.collect(),
         families: soak.faults.iter().map(family).collect(),
@@ -103,8 +105,8 @@ fn headline(soak: &SoakResult) -> String {
             format!("No seed met {}", pluralize(soak.unmet_assertions.len() as u64, "assertion"))
         }
         Verdict::Invalid => {
-            let causes = pluralize(soak.groups.len() as u64, "cause");
-            format!("{} of {} seeds failed, with {causes}", verdicts.invalid, soak.seeds)
+            let groups = pluralize(soak.groups.len() as u64, "group");
+            format!("{} of {} seeds failed, in {groups}", verdicts.invalid, soak.seeds)
         }
         Verdict::Unknown if verdicts.unknown == 0 => {
             format!("The soak is incomplete after {}", pluralize(soak.seeds, "seed"))
@@ -119,22 +121,31 @@ fn headline(soak: &SoakResult) -> String {
 }
 
 fn facts(soak: &SoakResult) -> Vec<(&'static str, String)> {
-    let SoakResult { shortfall, cpu_time, changed_files, .. } = soak;
+    let SoakResult { shortfall, changed_files, .. } = soak;
     let operations = soak.operations;
-    let recovery = |times: Percentiles| format!("{} / {} / {} ms", times.p50, times.p95, times.max);
-    let bugs = if soak.bugs.is_empty() { "none".into() } else { soak.bugs.join(", ") };
     let done = operations.ok.saturating_add(operations.fail).saturating_add(operations.info);
     let mut facts = vec![
         ("mode", soak.mode.clone()),
         ("workload", soak.workload.clone()),
         ("faults", soak.nemesis.clone()),
-        ("planted bugs", bugs),
         ("seeds", format!("{} from {:#x}", soak.seeds, soak.seed_first)),
         (
             "operations",
             format!("{done} ({} ok, {} fail, {} info)", operations.ok, operations.fail, operations.info),
         ),
         ("simulated time", duration(soak.simulated_ms)),
+    ];
+    facts.extend((!soak.bugs.is_empty()).then(|| ("planted bugs", soak.bugs.join(", "))));
+    facts.extend(changed_files_warning(changed_files).map(|warning| ("warning", warning)));
+    facts.extend(shortfall.sentences().into_iter().map(|sentence| ("incomplete", sentence)));
+    facts
+}
+
+/// Returns the figures at the end of the page: CPU time, recovery times and the build.
+fn details(soak: &SoakResult) -> Vec<(&'static str, String)> {
+    let cpu_time = &soak.cpu_time;
+    let recovery = |times: Percentiles| format!("{} / {} / {} ms", times.p50, times.p95, times.max);
+    let mut facts = vec![
         ("CPU time", duration(cpu_time.total_ms)),
         ("shares of CPU time", cpu_time.shares()),
         ("seeds per CPU minute", format!("{:.0}", soak.seeds_per_cpu_minute)),
@@ -142,8 +153,6 @@ fn facts(soak: &SoakResult) -> Vec<(&'static str, String)> {
         ("recovery: all keys (median / p95 / max)", recovery(soak.recovery_all_ms)),
         ("build", soak.build.clone()),
     ];
-    facts.extend(changed_files_warning(changed_files).map(|warning| ("warning", warning)));
-    facts.extend(shortfall.sentences().into_iter().map(|sentence| ("incomplete", sentence)));
     let family = |(name, line): (&String, &RecoveryLine)| format!("{name} {}", recovery(line.full_ms));
     let families: Vec<String> = soak.recovery.iter().map(family).collect();
     if !families.is_empty() {

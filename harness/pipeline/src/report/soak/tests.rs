@@ -177,8 +177,22 @@ fn the_page_loads_nothing_has_no_scripts_and_states_its_confidence() {
         assert!(!page.contains(way_out), "{way_out}");
     }
     let clean = index(&summary(0));
-    assert!(clean.contains("under 1.0 %") && !clean.contains("Failures by cause"), "{clean}");
+    assert!(clean.contains("under 1.0 %") && !clean.contains("failures-title"), "{clean}");
     assert_eq!(summary(0).verdict, Verdict::Valid);
+}
+
+#[test]
+fn the_page_explains_a_failure_once_and_keeps_details_out_of_its_header() {
+    let page = index(&summary(5));
+    assert_eq!(occurrences(&page, "was applied twice"), 1, "{page}");
+    let (_, body) = page.split_once("<body>").expect("a body");
+    let (header, rest) = body.split_once("</header>").expect("a header");
+    assert!(header.contains("5 of 305 seeds failed, in 2 groups"), "{header}");
+    for detail in ["0.1.0-cafe", "12 / 400 / 900 ms"] {
+        assert!(!header.contains(detail) && rest.contains(detail), "{detail}: {body}");
+    }
+    assert!(!body.contains("planted bugs"), "{body}");
+    assert!(index(&SoakSummary { bugs: vec!["local-reads".into()], ..summary(5) }).contains("local-reads"));
 }
 
 #[test]
