@@ -59,6 +59,44 @@ fn an_election_that_the_explanation_omits_is_not_folded_away() {
     assert_harmless(&page);
 }
 
+/// True if the selected step's row, its marker in the diagram and the lane names are all on screen.
+const SELECTION_IS_VISIBLE: &str = "['#story-steps .current', '#picture .number.current', '#picture .names']
+    .every((selector) => [...document.querySelectorAll(selector)].some((part) => {
+        const { x, y, width, height } = part.getBoundingClientRect();
+        return document.elementsFromPoint(x + width / 2, y + height / 2).some((hit) => part.contains(hit));
+    }))";
+
+#[test]
+fn thirty_steps_are_rows_and_the_diagram_follows_the_selected_one() {
+    let Some(cluster) = failover("loud", "") else { return };
+    let mut record: serde_json::Value = serde_json::from_str(&cluster.file("run.json")).expect("JSON");
+    let steps = record["story"]["steps"].as_array_mut().expect("steps");
+    let last = steps.last().expect("a step").clone();
+    let end_us = last["at_us"].as_u64().expect("a time");
+    *steps = vec![last; 30];
+    for (step, number) in steps.iter_mut().zip(1_u64..) {
+        step["at_us"] = (end_us * number / 30).into();
+    }
+    std::fs::write(cluster.0.path().join("results/latest/run.json"), record.to_string()).expect("a file");
+    assert_eq!(cluster.squall("report results/latest").0, 0);
+    let browser = Browser::start();
+    for width in [1000, 390] {
+        let page = browser.open(&cluster.0.path().join(REPORT), width, 1000, false);
+        let are_rows = "[...document.querySelectorAll('#story-steps li')].every((row) => row.offsetWidth === row.parentElement.clientWidth)";
+        assert_eq!(page.evaluate(are_rows), true, "at {width}");
+        page.evaluate("document.getElementById('story-steps').scrollIntoView()");
+        page.settle();
+        assert_eq!(page.evaluate(SELECTION_IS_VISIBLE), true, "on opening at {width}");
+        for step in [0, 15, 29] {
+            page.evaluate("scrollTo(0, 0)");
+            page.evaluate(&format!("document.querySelectorAll('#story-steps button')[{step}].click()"));
+            page.settle();
+            assert_eq!(page.evaluate(SELECTION_IS_VISIBLE), true, "step {step} at {width}");
+        }
+        assert_harmless(&page);
+    }
+}
+
 #[test]
 fn logs_are_searched_and_lead_to_the_diagram() {
     let Some(cluster) = failover("loud", "") else { return };

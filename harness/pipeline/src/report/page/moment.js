@@ -10,8 +10,18 @@ function moveMoment(event, cone = null) {
   Object.assign(pictureView, { event, cone });
   history.replaceState(null, "", `#event=${event.id}${cone === null ? "" : `&show=${cone}`}`);
   drawPicture();
-  const [box, along] = [byId("picture"), sheet.axis.place(event.at_us)];
-  if (!sheet.isNarrow && (along < box.scrollLeft || along > box.scrollLeft + box.clientWidth)) box.scrollLeft = along - box.clientWidth / 2;
+  revealMoment();
+}
+
+/** Scrolls the diagram and the list of steps to the selected event, without scrolling the page. */
+function revealMoment() {
+  const [box, along] = [byId("picture"), sheet.axis.place(pictureView.event.at_us)];
+  const [scroll, size] = sheet.isNarrow ? ["scrollTop", box.clientHeight] : ["scrollLeft", box.clientWidth];
+  if (along < box[scroll] + sheet.axis.first || along > box[scroll] + size - 2 * BAND) box[scroll] = along - size / 2;
+  if (sheet.isNarrow) box.scrollLeft = (sheet.lanes.get(pictureView.event.node) ?? 0) + 4 * BAND - box.clientWidth;
+  const list = byId("story-steps");
+  const row = list.querySelector(".current:focus-within") ?? list.querySelector(".current");
+  if (row) list.scrollTop = Math.min(row.offsetTop, Math.max(list.scrollTop, row.offsetTop + row.offsetHeight - list.clientHeight));
 }
 
 /** Shows a node at a time: in the picture if it has an event there, and otherwise in the timeline. */
@@ -103,6 +113,8 @@ function setUpPicture() {
     else return;
     key.preventDefault();
   });
+  byId("picture").addEventListener("scroll", pinLaneNames, { passive: true });
   drawPicture();
+  revealMoment();
   byId("picture-legend").replaceChildren(...pictureLegend());
 }

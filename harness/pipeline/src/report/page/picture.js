@@ -292,6 +292,13 @@ function visibleEvents() {
   return runEvents.filter((event) => event === pictureView.event || (hasLane(event.node) && hasLane(event.peer) && (showsRoutine || !isRoutine(event))));
 }
 
+/** Keeps the lane names at the edge of the diagram while it scrolls. */
+function pinLaneNames() {
+  const box = byId("picture");
+  const { x, y } = pointAt(sheet.isNarrow ? box.scrollTop : box.scrollLeft, 0);
+  box.querySelector(".names").setAttribute("transform", `translate(${x} ${y})`);
+}
+
 function drawPicture() {
   sheet = makeSheet();
   const { axis, lanes } = sheet;
@@ -315,6 +322,10 @@ function drawPicture() {
   drawMessageTypes();
   sheet.svg.append(...sheet.labels);
   drawStepNumbers();
+  const backdrop = addBox("", [-2, axis.first - 6], sheet.isNarrow ? [42, sheet.breadth] : [0, sheet.breadth]);
+  addShape("g", { class: "names" }).append(backdrop, ...sheet.svg.querySelectorAll(".name"));
+  byId("picture").classList.toggle("narrow", sheet.isNarrow);
   byId("picture").replaceChildren(sheet.svg);
+  pinLaneNames();
   showMoment();
 }

@@ -283,6 +283,7 @@ function setUpSize() {
     if (innerWidth === width) return;
     width = innerWidth;
     redrawAll();
+    if (report.picture) revealMoment();
   });
 }
 
