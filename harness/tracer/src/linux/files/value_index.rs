@@ -75,7 +75,15 @@ impl ValueIndex {
         let paths = self.paths.take().map_or_else(|| disk.all(), Ok)?;
         if have_names_changed {
             for (file, indexed) in &mut self.files {
-                indexed.rename(paths.get(file).map(name_of), &mut changes);
+                let name = paths.get(file).map(name_of);
+                // A new file may have the inode number of a deleted one, but none of its values.
+                if name != indexed.name {
+                    self.dirty
+                        .entry(*file)
+                        .or_default()
+                        .extend(indexed.pages.keys().map(|page| *page..page + 1));
+                }
+                indexed.rename(name, &mut changes);
             }
         }
         for (file, ranges) in std::mem::take(&mut self.dirty) {
