@@ -96,6 +96,8 @@ pub(crate) struct NodeHealth {
     pub(crate) output_tail: String,
     pub(crate) requests: u64,
     pub(crate) has_answered: bool,
+    /// The number of requests that succeeded or were refused.
+    responses: u64,
     has_served: bool,
     last_error: Option<String>,
 }
@@ -158,7 +160,8 @@ impl NodeHealth {
     /// Records the result of a client request.
     pub(crate) fn note_result<T>(&mut self, result: &Result<T, OpError>) {
         self.has_served |= result.is_ok();
-        self.has_answered |= !matches!(result, Err(OpError::Indeterminate(_)));
+        self.responses += u64::from(!matches!(result, Err(OpError::Indeterminate(_))));
+        self.has_answered |= self.responses > 0;
         self.note_error(result.as_ref().err());
     }
 
@@ -401,7 +404,14 @@ impl State {
         } else {
             ""
         };
-        format!("{missing}; last client error: {last_error}{remedy}")
+        let mut silent = String::new();
+        for NodeHealth { name, requests, responses, .. } in self.nodes.values() {
+            if responses < requests {
+                silent +=
+                    &format!("; {name} did not respond to {} of {requests} requests", requests - responses);
+            }
+        }
+        format!("{missing}; last client error: {last_error}{remedy}{silent}")
     }
 
     /// Returns the reasons why the cluster did not start serving within `timeout`.
